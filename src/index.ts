@@ -63,6 +63,7 @@ export type {
 export { type DurableCalls, type DurableMethod, durable, type StartCallOptions } from './agents/durable/durable.ts';
 export type { AgentList, AgentLists } from './agents/lists/lists.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
+export type { FindOptions, FoundAgent, FoundAgents } from './agents/search/search.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
 export type {
   Access,

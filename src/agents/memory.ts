@@ -188,9 +188,11 @@ export class Memory {
     const { stateVersion } = this.#config;
     if (this.#storedVersion === stateVersion) return undefined;
     const write = this.#writeOf(this.#encode(this.#state), this.#metadata);
-    return (this.record as FencedStore).write(() => write).then(() => {
-      this.#storedVersion = stateVersion;
-    });
+    return (this.record as FencedStore)
+      .write(() => write)
+      .then(() => {
+        this.#storedVersion = stateVersion;
+      });
   }
 
   /** Returns undefined if the draft has no changes. Throws `UNSUPPORTED_VALUE`, `PAYLOAD_TOO_LARGE` and `INVALID_METADATA`. */
@@ -211,7 +213,8 @@ export class Memory {
       this.#listParts?.stored.onStored(changes, lists);
       if (!isSame) this.#state = freezeAll(readVersioned(decodeStored(state)).state as object, this.isStrict);
     };
-    return (ends) => (this.record as FencedStore).write(() => ({ ...this.#writeOf(state, metadata, onStored), lists, ends }));
+    return (ends) =>
+      (this.record as FencedStore).write(() => ({ ...this.#writeOf(state, metadata, onStored), lists, ends }));
   }
 
   #writeOf(state: Uint8Array, metadata: string, onStored?: () => void) {

@@ -10,9 +10,9 @@ import { completeFields } from '../../crdt/registry/record-fields.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { type CommandClient, orderingOptions, parseReply, unwrap } from '../../protocols/store/store.ts';
-import type { SleepingKinds } from '../sleep/kinds.ts';
 import { candidatesSchema, kindsSchema, maxCandidates, maxFoundIds } from '../states/commands.ts';
 import { decodeMetadata, defaultZone } from '../states/terms.ts';
+import type { KindHosts } from '../supervision/kind-hosts.ts';
 import { decodeDescription } from './metadata.ts';
 import { type Plan, planOf } from './plan.ts';
 import type { FindOptions, FoundAgent, FoundAgents } from './search.ts';
@@ -20,7 +20,8 @@ import type { FindOptions, FoundAgent, FoundAgents } from './search.ts';
 export interface SearchParts {
   readonly client: Pick<CommandClient, 'query' | 'pages'>;
   readonly registry: Pick<LocalRegistry, 'lookup' | 'query'>;
-  readonly kinds: Pick<SleepingKinds, 'has' | 'hosts'>;
+  /** The kinds with `idleMs`, as their hosts announce them. */
+  readonly kinds: { readonly hosts: Pick<KindHosts, 'of'>; has(kind: string): boolean };
 }
 
 /**

@@ -11,7 +11,14 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { type CommandClient, type Following, isReleased, parseReply, type Sent, unwrap } from '../../protocols/store/store.ts';
+import {
+  type CommandClient,
+  type Following,
+  isReleased,
+  parseReply,
+  type Sent,
+  unwrap,
+} from '../../protocols/store/store.ts';
 import type { KindConfig } from '../kind-options.ts';
 import type { AgentRecords } from '../states/agent-records.ts';
 import { backlogSchema, maxRelisted, staleTopic } from '../states/commands.ts';

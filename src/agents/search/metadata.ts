@@ -19,7 +19,12 @@ export class MetadataRule {
   readonly #make: ((state: never) => unknown) | undefined;
 
   /** Throws `INVALID_METADATA` if the function fails on the initial state. */
-  constructor(kind: string, make: ((state: never) => unknown) | undefined, initialState: unknown, stateVersion: number) {
+  constructor(
+    kind: string,
+    make: ((state: never) => unknown) | undefined,
+    initialState: unknown,
+    stateVersion: number,
+  ) {
     this.#kind = kind;
     this.#make = make;
     this.initial = this.of(initialState, 'its initial state');
@@ -59,7 +64,10 @@ function excessOf(metadata: Metadata, encoded: string): string | undefined {
 const shared = ['capabilities', 'version', 'custom', 'description', 'capacity', 'preferences', 'timeoutMs'] as const;
 
 /** Returns undefined for a kind that has nothing to be found by, so that it costs no command. */
-export function encodeDescription(metadata: Readonly<Record<string, unknown>>, rule: MetadataRule): Uint8Array | undefined {
+export function encodeDescription(
+  metadata: Readonly<Record<string, unknown>>,
+  rule: MetadataRule,
+): Uint8Array | undefined {
   const fields = readFields(Object.fromEntries(shared.map((name) => [name, metadata[name]])), new Map());
   const given = Object.entries(fields).filter(([, value]) => !(Array.isArray(value) && value.length === 0));
   return given.length === 0 && rule.edition === 0 ? undefined : encodeValue(Object.fromEntries(given));

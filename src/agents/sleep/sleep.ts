@@ -21,6 +21,7 @@ import type { AgentStatus } from '../agents.ts';
 import type { PlainContext } from '../context.ts';
 import type { HostedKind, KindConfig } from '../kind-options.ts';
 import { refusalInWords } from '../placement/explain.ts';
+import { Indexer, type IndexerParts } from '../search/indexer.ts';
 import type { KindHosts } from '../supervision/kind-hosts.ts';
 import type { Resumption } from '../supervision/resumption.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
@@ -34,15 +35,11 @@ import { isCrowded, WakePlacer, type WakePlacerParts } from './wake-placer.ts';
 import { hasQuorum, MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
 
 export interface SleepParts
-  extends Pick<
-      HostParts,
-      'clock' | 'durable' | 'suspects' | 'startChild' | 'records' | 'onFailed' | 'onError' | 'onThrown'
-    >,
+  extends Pick<HostParts, 'clock' | 'durable' | 'suspects' | 'startChild' | 'onFailed' | 'onError' | 'onThrown'>,
     Pick<WakerParts, 'status' | 'supervised'>,
     Pick<OrphansParts, 'client'>,
     Pick<WakePlacerParts, 'membership'> {
-  /** Starts to keep the index of a kind that this node hosts. */
-  readonly index: (config: KindConfig) => { stop(): void };
+  readonly records: HostParts['records'] & IndexerParts['records'];
   readonly entries: SharedEntries;
   readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
@@ -68,7 +65,7 @@ export class Sleep {
   readonly #hosted = new Map<string, SleepingKind>();
   /** The hosted kinds that are not leaving this node. */
   readonly #orphans = new Map<string, Orphans>();
-  readonly #indexers = new Map<string, ReturnType<SleepParts['index']>>();
+  readonly #indexers = new Map<string, Indexer>();
   readonly #placer: WakePlacer;
   readonly #host: Host;
   readonly #waker: MeshWaker;
@@ -180,7 +177,7 @@ export class Sleep {
     if (!this.#isDraining) {
       const parts = { ...this.#parts, self: this.#self, kinds: this.kinds, waker: this.#waker };
       this.#orphans.set(name, new Orphans(parts, name));
-      this.#indexers.set(name, this.#parts.index(kind.config));
+      this.#indexers.set(name, new Indexer(this.#parts, kind.config));
     }
     this.#stopChecking ??= every(this.#parts.clock, checkMs, () => this.#check());
   }

@@ -39,7 +39,9 @@ import type {
 import { inRank, versionOf } from './version-vector.ts';
 import { readVersioned } from './versions.ts';
 
-type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token' | 'maxLosses'> & { readonly listing?: Listing };
+type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token' | 'maxLosses'> & {
+  readonly listing?: Listing;
+};
 
 /** What a take has found, before any state is loaded. */
 export type HoldResult =

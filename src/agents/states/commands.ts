@@ -2,7 +2,16 @@
 
 import * as v from 'valibot';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
-import { bytes, bytesOf, knownNode, maxNameLength, maxValueBytes, name, storedValue, whole } from '../../protocols/store/declare.ts';
+import {
+  bytes,
+  bytesOf,
+  knownNode,
+  maxNameLength,
+  maxValueBytes,
+  name,
+  storedValue,
+  whole,
+} from '../../protocols/store/declare.ts';
 import { filterBytes } from './id-filter.ts';
 import { decodeMetadata, defaultZone, maxMetadataBytes, maxTermLength, maxTerms, termsOf } from './terms.ts';
 import { isFenced, type SaveName, versionVectorSchema } from './version-vector.ts';

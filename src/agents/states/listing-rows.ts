@@ -28,7 +28,8 @@ export type Listed = readonly [zone: string, metadata: string];
 /** An agent with this listing has no row. */
 const unlisted: Listed = [defaultZone, ''];
 
-export const listedOf = (rows: RowReader, kind: string, id: string): Listed => rows.get(listings, [kind, id]) ?? unlisted;
+export const listedOf = (rows: RowReader, kind: string, id: string): Listed =>
+  rows.get(listings, [kind, id]) ?? unlisted;
 
 /** The schema of the commands has checked the metadata. */
 const termsIn = ([zone, metadata]: Listed): Set<string> => termsOf(zone, decodeMetadata(metadata) as Metadata);

@@ -69,7 +69,8 @@ export const kindsFrom = (rows: RowReader, after: string | undefined): Iterable<
   rows.range(counts, [], { after: after === undefined ? undefined : [after] }).map(([[kind]]) => kind);
 
 /** Returns the first id from this one on that has a save or a deletion. */
-export const firstIdFrom = (rows: RowReader, id: string): string | undefined => rows.first(saves, [], { from: [id] })?.[0][0];
+export const firstIdFrom = (rows: RowReader, id: string): string | undefined =>
+  rows.first(saves, [], { from: [id] })?.[0][0];
 
 export const hasSaves = (rows: RowReader): boolean => rows.first(saves, []) !== undefined;
 

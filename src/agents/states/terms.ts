@@ -79,7 +79,8 @@ export function spanOfType(path: Path, value: Value): Span | undefined {
 
 const cut = (text: string): string => (text.length <= keptLength ? text : [...text].slice(0, keptLength).join(''));
 
-const startOf = (path: Path, place: Place): string => `${cut(path.join('.').toWellFormed())}${place === 'field' ? '=' : '+'}`;
+const startOf = (path: Path, place: Place): string =>
+  `${cut(path.join('.').toWellFormed())}${place === 'field' ? '=' : '+'}`;
 
 /** The letters of the types are not neighbours in the alphabet, so the letter after one ends its span. */
 function textOf(value: Value): string | undefined {

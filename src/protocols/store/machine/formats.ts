@@ -137,6 +137,9 @@ export function isKnownIn(format: number, request: Request): boolean {
   if (kind.startsWith('hosts.')) return format >= 8;
   if (kind === 'journal.open' || kind === 'states.peek') return format >= 8;
   if (kind.startsWith('journal.') && ('namedKeys' in request || 'takes' in request)) return format >= 8;
+  if (['states.describe', 'states.relist', 'states.backlog', 'states.kinds', 'states.find'].includes(kind))
+    return format >= 8;
+  if (kind.startsWith('states.') && 'listing' in request) return format >= 8;
   if (kind === 'tasks.hasten' || kind === 'journal.activity') return format >= 8;
   if (kind === 'states.trial' || (kind === 'states.take' && 'maxLosses' in request)) return format >= 8;
   if (kindsForRuns.has(kind) || 'runs' in request || 'attends' in request) return format >= 8;
