@@ -7,6 +7,7 @@ import type { NodeId } from '../base/identity/node-id.ts';
 import type { Rng } from '../base/runtime/clock.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../base/value.ts';
+import type { Criteria } from '../crdt/registry/criteria.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
 import type { KindRules } from '../protocols/messaging/limits.ts';
@@ -64,6 +65,8 @@ import { type HostedKind, kindConfig } from './kind-options.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { byId } from './placement/residents.ts';
+import { AgentSearch } from './search/agent-search.ts';
+import type { FindOptions, FoundAgents } from './search/search.ts';
 import { kindOfId, type SleepingKinds } from './sleep/kinds.ts';
 import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
@@ -125,6 +128,7 @@ export class MeshAgents implements Agents {
   readonly #supervised: SupervisedAgents;
   readonly #sleep: Sleep;
   readonly #views: ViewWatches;
+  readonly #search: AgentSearch;
   readonly #refs: RefParts;
   /** Durable calls go on until their agents have left, which is after the node's workflows have stopped. */
   readonly #runs: MeshWorkflows;
@@ -187,6 +191,7 @@ export class MeshAgents implements Agents {
     });
     serveViews(parts, kinds);
     this.#views = new ViewWatches({ ...parts, kinds: this.#sleep.kinds });
+    this.#search = new AgentSearch({ ...parts, kinds: this.#sleep.kinds });
     this.#refs = { messaging: parts.messaging, workflows: this.#runs, supervised, kinds: this.#sleep.kinds };
     this.manager = {
       rulesOf: (id) => this.#rulesOf(id),
@@ -320,6 +325,10 @@ export class MeshAgents implements Agents {
         savedAt,
       };
     }
+  }
+
+  find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents> {
+    return this.#search.find(criteria, options);
   }
 
   async inspect(id: AgentId, options: InspectOptions = {}): Promise<AgentDetails | undefined> {

@@ -82,7 +82,7 @@ const clauses = v.pipe(
   v.check((all) => all.length <= maxSpans && all.flat().length <= maxSpans),
 );
 
-export const commands = v.variant('kind', [
+const ofRecords = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.save'), id: name, save, need }),
   /** Renews the lease. Like `take` and `release`, it opens the incarnation if necessary. */
   v.strictObject({ kind: v.literal('states.attend'), turn }),
@@ -132,6 +132,9 @@ export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.keep'), id: name, of: name }),
   v.strictObject({ kind: v.literal('states.delete'), id: name }),
   v.strictObject({ kind: v.literal('states.clear'), of: name, prefix, after: v.optional(name) }),
+]);
+
+const ofIndex = v.variant('kind', [
   /** Stores what the agents of a kind share. Another edition starts a sweep. */
   v.strictObject({
     kind: v.literal('states.describe'),
@@ -148,6 +151,8 @@ export const commands = v.variant('kind', [
     step: v.optional(step),
   }),
 ]);
+
+export const commands = v.variant('kind', [...ofRecords.options, ...ofIndex.options]);
 
 export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.get'), id: name }),
@@ -176,9 +181,10 @@ export const queries = v.variant('kind', [
   }),
 ]);
 
-export type Command = v.InferOutput<typeof commands>;
+export type Command = v.InferOutput<typeof ofRecords>;
+export type IndexCommand = v.InferOutput<typeof ofIndex>;
 export type Query = v.InferOutput<typeof queries>;
-export type CommandOf<Verb extends string> = Extract<Command, { kind: `states.${Verb}` }>;
+export type CommandOf<Verb extends string> = Extract<Command | IndexCommand, { kind: `states.${Verb}` }>;
 
 export interface OrderedSave extends SaveName {
   readonly kind: string;

@@ -46,7 +46,16 @@ import {
   withdraw,
   withdrawnFrom,
 } from '../../work/holds.ts';
-import { type Command, type CommandOf, commands, type OrderedSave, type Query, queries, sizeOf } from './commands.ts';
+import {
+  type Command,
+  type CommandOf,
+  commands,
+  type IndexCommand,
+  type OrderedSave,
+  type Query,
+  queries,
+  sizeOf,
+} from './commands.ts';
 import { keyedMarks, kindMark } from './id-filter.ts';
 import { deleteLists, editLists, listsOf, pageOfItems, sweepLists } from './list-rows.ts';
 import { list } from './listing-rows.ts';
@@ -78,7 +87,7 @@ const pageIds = 100;
 /** Whether other reducers keep something of this agent. */
 export type OwnsRows = (rows: RowReader, id: string) => boolean;
 
-export class StatesReducer implements RowReducer<Command, Query> {
+export class StatesReducer implements RowReducer<Command | IndexCommand, Query> {
   readonly name = 'states';
   readonly commands = commands;
   readonly queries = queries;
@@ -89,13 +98,13 @@ export class StatesReducer implements RowReducer<Command, Query> {
     this.#ownsRows = ownsRows;
   }
 
-  quotaClassOf(command: Command): QuotaClass {
+  quotaClassOf(command: Command | IndexCommand): QuotaClass {
     if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';
     if (['states.keep', 'states.describe', 'states.relist'].includes(command.kind)) return 'open';
     return 'save' in command && command.save.state !== undefined ? command.need : 'end';
   }
 
-  apply(command: Command, context: RowCommandContext): Answer {
+  apply(command: Command | IndexCommand, context: RowCommandContext): Answer {
     switch (command.kind) {
       case 'states.save':
         return file(command, context);

@@ -60,6 +60,7 @@ export function noAgents(): MeshParts<unknown>['agents'] & {
     move: async () => refuse('move')(),
     deleteAll: async () => refuse('deleteAll')(),
     inspect: async () => refuse('inspect')(),
+    find: async () => refuse('find')(),
     kinds: async () => [],
     all: refuse('all'),
     saved: refuse('saved'),
