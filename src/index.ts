@@ -276,7 +276,9 @@ export type {
 } from './protocols/variables/variable-options.ts';
 export type {
   CoordinateOptions,
+  Learnt,
   SetOptions,
+  TrialOptions,
   Variable,
   VariableChange,
   VariableNotice,
@@ -313,7 +315,7 @@ export type {
   StreamWriter,
 } from './work/streams/streams.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
-export type { MeshFlow } from './work/workflows/mesh-flow.ts';
+export type { FlowVariable, MeshFlow } from './work/workflows/mesh-flow.ts';
 export type { StepsOptions, WorkflowStep } from './work/workflows/step.ts';
 export type {
   HistoryOptions,

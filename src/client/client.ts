@@ -149,6 +149,10 @@ export interface ClientMap<V = Value> {
 export interface ClientVariable<T = Value> {
   readonly name: string;
   get(options?: RequestOptions): Promise<T>;
+  /** Resolves with a value that is worth a trial, for a variable that learns. */
+  suggest(options?: RequestOptions): Promise<T>;
+  /** Adds a trial of this subject, with a score from 0 to 1. Trials with the same `key` count once. */
+  report(score: number, trial: RequestOptions & { readonly value: T } & Some<{ key: string }>): Promise<void>;
   /** Unless the variable is strong, this is the contribution of the node that serves the client. */
   set(value: T, options?: WriteOptions): Promise<Versioned<T>>;
   /** Yields the value, and each change. */

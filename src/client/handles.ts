@@ -229,6 +229,10 @@ export function variableOf<T>(requests: Requests, name: string): ClientVariable<
     name,
     get: async (options) =>
       (await requests.ask<{ variable: { value: T } }>('variables/get', { name }, options)).variable.value,
+    suggest: async (options) => (await requests.ask<{ value: T }>('variables/suggest', { name }, options)).value,
+    async report(score, trial) {
+      await requests.ask('variables/report', { name, score, ...fieldsOf(trial) }, trial);
+    },
     set: (value, options) =>
       requests.inOrder(`variable ${name}`, 'variables/set', { name, value, ...fieldsOf(options) }, options),
     watch: (options) => loopOf(options, (signal) => requests.loop('variables/watch', { name }, signal)),

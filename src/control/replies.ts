@@ -300,6 +300,7 @@ export const explainedVariable = named(
       source: text,
       counted: list(contribution),
       ignored: list(v.object({ node: text, reason: text })),
+      learnt: v.optional(v.object({ score: v.number(), trials: whole, agents: whole })),
       summary: text,
     }),
   }),
@@ -328,4 +329,5 @@ export const variableWrite = named(
     unacknowledged: list(v.object({ agent: text, reason: text })),
   }),
 );
+export const variableValue = named('VariableValue', v.object({ name: text, value }));
 export const withdrawn = v.object({ name: text, withdrawn: v.boolean(), left: v.boolean() });

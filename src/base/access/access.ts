@@ -29,7 +29,8 @@ export interface Verbs {
   streams: OfData;
   maps: OfData;
   counters: OfData;
-  variables: OfData;
+  /** `report` adds trials to a variable that learns. `write` sets a value, which deletes those. */
+  variables: OfData | 'report';
   documents: OfData;
   /** Locks by name, and claims by path. */
   locks: 'hold' | 'read' | 'manage';

@@ -15,12 +15,12 @@ const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
   streams: ofData,
   maps: ofData,
   counters: ofData,
-  variables: ofData,
+  variables: [...ofData, 'report'],
   documents: ofData,
   locks: ['hold', 'read', 'manage'],
   rateLimits: ['use', 'read', 'manage'],
 };
-const usualVerbs: readonly string[] = ['read', 'call', 'start', 'add', 'write', 'hold', 'use'];
+const usualVerbs: readonly string[] = ['read', 'call', 'start', 'add', 'write', 'report', 'hold', 'use'];
 
 export const defaultLimits: ClientLimits = {
   /**

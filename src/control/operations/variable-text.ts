@@ -24,7 +24,7 @@ export interface VariableRow extends VariableDefinition {
   readonly source: Explanation['source'] | undefined;
   readonly version: number;
   readonly agreed: Observed['agreed'];
-  /** The number of counted contributions. `ignored` is the number of the others. */
+  /** The number of counted contributions, or of trials. `ignored` is the number of the others. */
   readonly contributions: number;
   readonly ignored: number;
   /** Why this node's own definition is not in effect. */

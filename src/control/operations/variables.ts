@@ -145,6 +145,8 @@ composite, needs a node that defines it.`,
     name: 'variables coordinate',
     access: needs('write', 'variables', 'name'),
     reply: replies.variableWrite,
+    help: `
+A variable that learns deletes its trials, and starts again from this value.`,
     summary:
       'agree on one value for all nodes (default: the current value); exit code 6 if agents have not acknowledged',
     input: { name, value: argument('[value]', 'JSON, or plain text', valueOrWord), ...writing },
@@ -157,6 +159,40 @@ composite, needs a node that defines it.`,
     },
     text: describeWrite,
     outcome,
+  }),
+  operation({
+    name: 'variables suggest',
+    access: needs('read', 'variables', 'name'),
+    reply: replies.variableValue,
+    isReading: true,
+    summary: 'print a value that is worth a trial, for a variable that learns',
+    input: { name },
+    async run(mesh, { name: wanted }) {
+      using variable = mesh.variables.observe(wanted);
+      return { name: wanted, value: await variable.suggest() };
+    },
+    text: ({ value }) => `${plainValue(value)}\n`,
+  }),
+  operation({
+    name: 'variables report',
+    access: needs('report', 'variables', 'name'),
+    reply: replies.variableValue,
+    summary: 'add a trial to a variable that learns, and print the best value so far',
+    input: {
+      name,
+      value: argument('<value>', 'the value that was tried: JSON, or plain text', valueOrWord),
+      score: argument('<score>', 'how well it did, from 0 (worst) to 1 (best)', numberFrom(0)),
+      key: option('--key <key>', 'trials with the same key count once', text),
+    },
+    check: checkValue,
+    async run(mesh, { name: wanted, value, score, key }, { client }) {
+      using variable = mesh.variables.observe(wanted);
+      // No subject can pass for an agent or a node, whose ids have no tab.
+      const by = client && `\t${client.subject}`;
+      variable.report(score, { value: parsedFor(variable, value), by, key });
+      return { name: wanted, value: await variable.get() };
+    },
+    text: ({ value }) => `${plainValue(value)}\n`,
   }),
   operation({
     name: 'variables withdraw',
@@ -206,7 +242,7 @@ function rowOf(terms: VariableDefinition, variable: Observed | undefined): Varia
     source: explanation?.source,
     version: variable?.version ?? 0,
     agreed: variable?.agreed,
-    contributions: explanation?.counted.length ?? 0,
+    contributions: explanation?.learnt?.trials ?? explanation?.counted.length ?? 0,
     ignored: explanation?.ignored.length ?? 0,
     conflict: variable?.conflict?.message,
   };
@@ -220,7 +256,8 @@ async function look<T>(
   show: (variable: Observed) => T,
 ): Promise<T> {
   using variable = mesh.variables.observe(terms.name);
-  if (terms.here === undefined && (terms.sync === 'strong' || terms.isAgreed)) {
+  if (terms.rule === 'learning') await variable.get();
+  else if (terms.here === undefined && (terms.sync === 'strong' || terms.isAgreed)) {
     const map = mesh.coordination.map(agreementsMap);
     const found = await map.get(terms.name, { signal, timeoutMs: agreementWaitMs });
     const until = performance.now() + agreementWaitMs;
@@ -285,14 +322,18 @@ interface Change {
   readonly value?: Value;
 }
 
-/** Parses the value and writes it with `write`. The value of a choice stays a string even if it looks like a number. */
+/** The value of a choice stays a string even if it looks like a number. */
+const parsedFor = ({ kind }: Pick<Observed, 'kind'>, typed: Value): Value =>
+  kind === 'choice' || typeof typed !== 'string' ? typed : parseJson(typed);
+
+/** Parses the value and writes it with `write`. */
 async function change(
   mesh: Mesh,
   { name: wanted, value: typed }: Change,
   write: (variable: ReturnType<Variables['adopt']>, value: Value) => Promise<Write>,
 ): Promise<Write & { readonly name: string; readonly adopted: boolean }> {
   const { variable, adopted } = takePart(mesh, wanted);
-  const value = variable.kind === 'choice' || typeof typed !== 'string' ? typed : parseJson(typed);
+  const value = parsedFor(variable, typed);
   try {
     return { name: wanted, adopted, ...(await write(variable, value)) };
   } catch (error) {

@@ -1,6 +1,8 @@
 /** Builds the variables on the shared entries, the registry of affected agents, and coordination. */
 
+import { attempt } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { pause } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
@@ -9,8 +11,15 @@ import type { Registry } from '../../protocols/registry/registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.ts';
 import { formerHints } from '../../protocols/variables/entries.ts';
+import { TrialLogs, trialsMap } from '../../protocols/variables/learning/trial-logs.ts';
 import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
+import { callerInRun } from '../../work/workflows/flow-variable.ts';
+import type { FlowServices } from '../../work/workflows/mesh-flow.ts';
 import type { Assembly } from '../parts.ts';
+
+/** For so long after its start, a node may continue a run whose variable the application has yet to define. */
+const definingMs = 10_000;
+const lookAgainMs = 50;
 
 export interface VariablesParts {
   readonly self: NodeId;
@@ -26,16 +35,20 @@ export interface VariablesParts {
 export function variablesOver<Custom>(
   { options, clock, rng, events, onError }: Assembly<Custom>,
   { self, entries, hlc, registry, messaging, coordination, former }: VariablesParts,
-): { readonly variables: MeshVariables; stop(): void } {
+): { readonly variables: MeshVariables; readonly observe: FlowServices['observe']; stop(): Promise<void> } {
   // Restore the hints: every node that published one may have ended, while the validators still hold the value.
   for (const key of formerHints(former, self)) if (entries.of(key).size === 0) entries.set(key, true);
   const agreements = new MapAgreements({ coordination, clock, hlc, onError });
+  const logs = new TrialLogs({ entries, hlc, clock, rng, map: coordination.map(trialsMap), onError });
+  logs.restore(former);
+  const definedBy = clock.now() + definingMs;
   const variables = new MeshVariables({
     entries,
     hlc,
     clock,
     audience: { self, registry, messaging, clock, rng, stamp: () => hlc.now(), onError },
     agreements,
+    learning: { logs, rng, caller: callerInRun },
     onError,
     onConflict: (name, error) => {
       options.logger.warn(error.message, { variable: name, code: error.code });
@@ -44,9 +57,18 @@ export function variablesOver<Custom>(
   });
   return {
     variables,
+    async observe(name) {
+      while (clock.now() < definedBy) {
+        const variable = attempt(() => variables.observe(name), 'NOT_FOUND', 'INVALID_ARGUMENT');
+        if (variable !== undefined) return variable;
+        await pause(clock, lookAgainMs);
+      }
+      return variables.observe(name);
+    },
     stop() {
       variables.stop();
       agreements.stop();
+      return logs.stop();
     },
   };
 }

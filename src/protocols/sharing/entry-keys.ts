@@ -45,6 +45,7 @@ export const entryKeys = {
   definition: family('d/'),
   contribution: family('c/'),
   agreedHint: family('a/'),
+  trials: family('t/'),
 } as const;
 
 /** Running nodes of 0.2.0 write their filter's version here, over their entry about the archive. It is only read. */

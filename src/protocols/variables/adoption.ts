@@ -9,6 +9,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Announcement, Announcements } from './announced.ts';
+import { learningRule } from './definition.ts';
 import { booleans, choices } from './kinds/choice.ts';
 import { numbers } from './kinds/number.ts';
 import { builtInRules } from './rules/select.ts';
@@ -118,7 +119,7 @@ export class Adoption {
 function obstacleTo({ kind, rule, zone, terms }: Announcement): string | undefined {
   if (zone !== undefined) return `it belongs to zone '${zone}'`;
   if (kind === 'composite') return 'the schema of a composite is code, so define it in a program on this node';
-  if (!builtInRules(kind).includes(rule)) {
+  if (rule !== learningRule && !builtInRules(kind).includes(rule)) {
     return `its rule '${rule.slice(0, 100)}' is code, so define it in a program on this node`;
   }
   const known = [...termsOfAll, ...Object.keys(kinds[kind].options)];
@@ -133,7 +134,11 @@ function obstacleTo({ kind, rule, zone, terms }: Announcement): string | undefin
 /** Defines an announced variable, validating every option again. Throws `INVALID_ARGUMENT`, `DEFINITION_CONFLICT`. */
 function define(variables: Definable, { name, kind, rule, definedVersion, terms }: Announcement): Variable<Value> {
   const { kind: _kind, rule: _rule, ...rest } = terms;
-  const options = { ...rest, resolve: rule, version: definedVersion } as unknown;
+  const options = {
+    ...rest,
+    ...(rule === learningRule ? { learn: true } : { resolve: rule }),
+    version: definedVersion,
+  } as unknown;
   if (kind === 'boolean') return variables.boolean(name, options as VariableOptions<boolean>) as Variable<Value>;
   if (kind === 'choice') return variables.choice(name, options as ChoiceOptions<string>) as Variable<Value>;
   // `outOfRange` is local to each node. Use `reject`, so that an operator who mistypes a number gets an error.
@@ -149,7 +154,7 @@ function isAffects(affects: Value): boolean {
   return typeof agents === 'object' && agents !== null && (method === undefined || typeof method === 'string');
 }
 
-/** Returns a read-only handle that calls `onDispose` at most once. */
+/** Returns an observer's handle that calls `onDispose` at most once. */
 function observedOf(variable: Variable<Value>, onDispose: () => void): ObservedVariable {
   let isHeld = true;
   return {
@@ -167,6 +172,10 @@ function observedOf(variable: Variable<Value>, onDispose: () => void): ObservedV
     get conflict() {
       return variable.conflict;
     },
+    get: () => variable.get(),
+    suggest: () => variable.suggest(),
+    // Without a trial, the score would become this node's contribution.
+    report: (score, trial) => variable.report(score, { ...trial }),
     watch: (options) => variable.watch(options),
     contributions: () => variable.contributions(),
     explain: () => variable.explain(),

@@ -6,7 +6,7 @@ import { type Definition, textOf } from './definition.ts';
 import { best, scores } from './rules/choices.ts';
 import { decideShown, type Held, type Shown } from './switching.ts';
 import type { Contribution } from './variable-options.ts';
-import type { VariableExplanation } from './variables.ts';
+import type { Learnt, VariableExplanation } from './variables.ts';
 
 export interface AgreedValue<T> {
   readonly value: T;
@@ -19,10 +19,12 @@ export interface Decision<T> {
   readonly source: VariableExplanation<T>['source'];
   /** Set for a choice with a threshold or a cooldown. */
   readonly shown: Shown<T> | undefined;
+  readonly learnt?: Learnt;
 }
 
 export interface Memory<T> {
   readonly agreed: AgreedValue<T> | undefined;
+  readonly learnt?: (Learnt & { readonly value: T }) | undefined;
   readonly held: Held<T> | undefined;
   readonly contributes: boolean;
   readonly wallNowMs: number;
@@ -31,7 +33,11 @@ export interface Memory<T> {
 
 export function decide<T>(definition: Definition<T>, reading: Reading<T>, memory: Memory<T>): Decision<T> {
   const { counted } = reading;
-  if (definition.sync === 'strong' || counted.length === 0) {
+  if (memory.learnt !== undefined) {
+    const { value, ...learnt } = memory.learnt;
+    return { value, source: 'contributions', shown: undefined, learnt };
+  }
+  if (definition.sync === 'strong' || definition.learns || counted.length === 0) {
     const { agreed } = memory;
     if (agreed !== undefined) return { value: agreed.value, source: 'agreed', shown: undefined };
     return { value: definition.default, source: 'default', shown: undefined };
@@ -69,11 +75,17 @@ function hysteresisOf<T>({
 export function explain<T>(
   definition: Definition<T>,
   { counted, ignored }: Reading<T>,
-  { value, source, shown }: Decision<T>,
+  { value, source, shown, learnt }: Decision<T>,
   nameOf: (node: NodeId) => string,
 ): VariableExplanation<T> {
   const rule = definition.sync === 'strong' ? 'agreement' : definition.rule.name;
   const base = { value, rule, source, ignored };
+  if (learnt !== undefined) {
+    const { trials, agents, score } = learnt;
+    const from = `${trials} trial${trials === 1 ? '' : 's'} of ${agents} agent${agents === 1 ? '' : 's'}`;
+    const summary = `${textOf(value as Value)}: learnt from ${from}, with an expected score of ${score.toFixed(2)}`;
+    return { ...base, counted: [], learnt, summary };
+  }
   const left = ignored.length === 0 ? '' : `; ${ignored.length} did not count`;
   if (source !== 'contributions') {
     const why =

@@ -38,6 +38,13 @@ const maxDescriptionLength = 1_000;
 /** The maximum number of differing fields listed in an error. */
 const maxDifferences = 20;
 const maxTextLength = 200;
+/** The name of the rule of a variable with `learn`. */
+export const learningRule = 'learning';
+/**
+ * The choices of a variable with `learn`. More are refused with `INVALID_ARGUMENT`.
+ * @limit Settings
+ */
+const maxLearntChoices = 100; // Each choice needs a few of the 512 trials.
 
 const weightText = 'must be a number above 0, at most 1e9';
 const descriptionText = `must be a text of at most ${maxDescriptionLength} characters`;
@@ -53,6 +60,7 @@ const commonOptions = {
   ),
   sync: v.optional(oneOf('eventual', 'strong'), 'eventual'),
   resolve: v.optional(v.unknown()),
+  learn: v.optional(v.boolean('must be true or false'), false),
   maxWeight: v.optional(v.pipe(v.number(weightText), v.gtValue(0, weightText), v.maxValue(1e9, weightText)), 1),
   description: v.optional(v.pipe(v.string(descriptionText), v.maxLength(maxDescriptionLength, descriptionText))),
   version: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
@@ -68,6 +76,7 @@ export interface Definition<T> {
   readonly default: T;
   readonly scope: Scope;
   readonly sync: 'eventual' | 'strong';
+  readonly learns: boolean;
   readonly maxWeight: number;
   readonly version: number;
   readonly migrate: ((value: Value, fromVersion: number) => T | undefined) | undefined;
@@ -97,12 +106,14 @@ export function defineVariable<T, Options extends object>(
   const terms = checkOptions(`${kindName} variable`, schema, { ...options, name }, (right) => ({
     ...commonProblems(kindName, right),
     ...between?.(right as Partial<Options>),
+    ...(right.learn === true && learningProblems(kindName, right)),
   }));
-  const { scope, sync, maxWeight, version, migrate, affects, historySize } = terms;
+  const { scope, sync, learn: learns, maxWeight, version, migrate, affects, historySize } = terms;
   if (affects !== undefined && hasMethod(affects)) refuseUnknown('affects', affects, { agents: true, method: true });
   const kind = make(name, terms as unknown as Options);
   const fallback = acceptDefault(name, kind, terms.default);
-  const rule = selectRule(kind, fallback, terms.resolve as RuleChoice<T>, onFault);
+  const selected = selectRule(kind, fallback, terms.resolve as RuleChoice<T>, onFault);
+  const rule = learns ? { ...selected, name: learningRule } : selected;
   const facts: Facts = {
     kind: kindName,
     scope,
@@ -113,7 +124,7 @@ export function defineVariable<T, Options extends object>(
     ...(affects === undefined ? {} : { affects: affectsFacts(affects) }),
     ...kind.facts,
   };
-  const shared = { scope, sync, maxWeight, version, migrate, affects, historySize };
+  const shared = { scope, sync, learns, maxWeight, version, migrate, affects, historySize };
   return { name, kind, rule, default: fallback, ...shared, facts, digest: digestOf(facts) };
 }
 
@@ -125,6 +136,21 @@ function commonProblems(
   if (sync === 'strong' && scope !== 'cluster') problems['sync'] = "'strong' needs scope: 'cluster'";
   const problem = ruleProblem(kind, resolve);
   if (problem !== undefined) problems['resolve'] = problem;
+  return problems;
+}
+
+function learningProblems(kind: Kind<unknown>['name'], terms: Readonly<Record<string, unknown>>): Problems {
+  if (kind === 'composite')
+    return { learn: 'cannot search a composite. Learn each field as a variable of its own, or a choice of presets' };
+  const { scope = 'cluster', sync, choices } = terms;
+  const problems: Problems = {};
+  if (scope !== 'cluster' || sync === 'strong') problems['learn'] = "needs scope: 'cluster' and sync: 'eventual'";
+  for (const option of ['resolve', 'threshold', 'cooldownMs'])
+    if (terms[option]) problems[option] = 'has no meaning with `learn`, where the trials decide';
+  if (terms['migrate'])
+    problems['migrate'] = 'cannot convert trials. If the values change their meaning, give the variable a new name';
+  if (Array.isArray(choices) && choices.length > maxLearntChoices)
+    problems['choices'] = `must be at most ${maxLearntChoices} with \`learn\``;
   return problems;
 }
 

@@ -1,13 +1,14 @@
 /**
  * Receives, validates and proposes the agreed value of one variable.
  *
- * Strong variables follow the validators from the start. Other variables do so only once some node publishes a hint
+ * Strong variables, and those that learn, follow the validators from the start. Other variables do so only once some node publishes a hint
  * (`a/<name>`) that an agreement exists.
  */
 import type { Value } from '../../base/value.ts';
 import type { EntryKey } from '../sharing/entry-keys.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import type { OrderingOptions } from '../store/options.ts';
+import { isExpected } from '../store/store.ts';
 import type { Agreed } from './agreed/agreements.ts';
 import type { MapAgreements } from './agreed/map-agreements.ts';
 import { readValue } from './contributions.ts';
@@ -30,6 +31,7 @@ export class SharedAgreement<T> {
   readonly #unwatch: () => void;
   #unfollow: (() => void) | undefined;
   #agreed: AgreedValue<T> | undefined;
+  #hasRead = false;
   #hasStopped = false;
 
   constructor(options: SharedAgreementOptions<T>) {
@@ -42,11 +44,23 @@ export class SharedAgreement<T> {
   /** Starts following the agreement, if one may exist. */
   start(): void {
     const { definition, entries } = this.#options;
-    if (definition.sync === 'strong' || entries.of(this.#hintKey).size > 0) this.#follow();
+    if (definition.sync === 'strong' || definition.learns || entries.of(this.#hintKey).size > 0) this.#follow();
   }
 
   get agreed(): AgreedValue<T> | undefined {
     return this.#agreed;
+  }
+
+  /** Reads the agreement once, if one may exist. Only a strong variable fails if the validators do not answer. */
+  async load(options: OrderingOptions): Promise<void> {
+    const { definition, agreements } = this.#options;
+    if (this.#hasRead || this.#unfollow === undefined) return;
+    try {
+      await agreements.read(definition.name, options);
+    } catch (error) {
+      if (definition.sync === 'strong' || !isExpected(error)) throw error;
+    }
+    this.#hasRead = true;
   }
 
   /** Proposes a value. `onAgreed` is called before the promise resolves. Throws what `MapAgreements.propose` throws. */

@@ -1,4 +1,5 @@
-import { invalid } from '../../base/checks/arguments.ts';
+import * as v from 'valibot';
+import { checkCall, invalid, text } from '../../base/checks/arguments.ts';
 import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
 import { type Current, current } from '../../base/deprecated.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -6,14 +7,23 @@ import { stampToMs } from '../../base/runtime/hlc.ts';
 import type { Value } from '../../base/value.ts';
 import { AffectedNotifier } from './affected/affected-notifier.ts';
 import type { ValueChange } from './affected/notice-queue.ts';
-import type { AgreedValue } from './decision.ts';
+import type { AgreedValue, Memory } from './decision.ts';
 import type { Definition } from './definition.ts';
 import { isPerformance } from './entries.ts';
+import { type Caller, Learner } from './learning/learner.ts';
+import { validatorsWaitMs } from './learning/trial-log.ts';
 import { OwnDefinition } from './own-definition.ts';
 import { SharedAgreement } from './shared-agreement.ts';
 import { ShownValue } from './shown-value.ts';
 import type { VariablesTools } from './tools.ts';
-import type { CoordinateOptions, SetOptions, Variable, VariableStatus, VariableWrite } from './variables.ts';
+import type {
+  CoordinateOptions,
+  SetOptions,
+  TrialOptions,
+  Variable,
+  VariableStatus,
+  VariableWrite,
+} from './variables.ts';
 
 /** The default timeout for the agreement and the agents' acknowledgements together. The same as in coordination. */
 const defaultTimeoutMs = 10_000;
@@ -24,6 +34,7 @@ const coordinateNames: OptionNames<Current<CoordinateOptions<unknown>, 'coordina
   value: true,
   ifVersion: true,
 };
+const trialArguments = v.object({ value: v.unknown(), by: v.optional(text(4_096)), key: v.optional(text(4_096)) });
 /** The minimum interval between reports of a conflict that comes and goes. */
 const conflictPauseMs = 10_000;
 
@@ -35,6 +46,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   readonly #ownDefinition: OwnDefinition<T>;
   readonly #agreement: SharedAgreement<T> | undefined;
   readonly #audience: AffectedNotifier | undefined;
+  readonly #learner: Learner<T> | undefined;
   #conflictToldAt = Number.NEGATIVE_INFINITY;
 
   /** Throws `DEFINITION_CONFLICT`, or what `SharedEntries.set` and `AffectedNotifier` throw, and leaves nothing running. */
@@ -48,6 +60,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
       this.#ownDefinition = new OwnDefinition(definition, tools, (hadConflict) => this.#onDefinitions(hadConflict));
       this.#audience = this.#openAudience();
       this.#agreement = this.#openAgreement();
+      this.#learner = this.#openLearner();
       this.#ownDefinition.start();
     } catch (error) {
       this.stop();
@@ -55,6 +68,11 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     }
     this.decide();
     this.#agreement?.start();
+  }
+
+  get value(): T {
+    this.#refuseUnrecorded();
+    return this.current;
   }
 
   get agreed(): { readonly value: T; readonly version: number } | undefined {
@@ -70,6 +88,10 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     return this.#agreement?.agreed;
   }
 
+  protected get learnt(): Memory<T>['learnt'] {
+    return this.#learner?.learnt;
+  }
+
   protected get isContested(): boolean {
     return this.#ownDefinition.conflict !== undefined;
   }
@@ -78,11 +100,25 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     this.#audience?.notify(this.#news());
   }
 
+  async get(): Promise<T> {
+    this.refuseEnded();
+    this.#refuseUnrecorded();
+    await Promise.all([this.#agreement?.load({ timeoutMs: validatorsWaitMs }), this.#learner?.log.loaded]);
+    return this.current;
+  }
+
+  async suggest(): Promise<T> {
+    const value = await this.get();
+    return this.#learner?.suggest() ?? value;
+  }
+
   async set(value: T, options: SetOptions = {}): Promise<VariableWrite<T>> {
     this.#refuseUnusable();
     refuseUnknown('set', options, setNames);
     options.signal?.throwIfAborted();
     const { kind, sync, maxWeight } = this.definition;
+    if (this.#learner !== undefined)
+      throw this.#wrong('value', 'is learnt. Add a trial with report(score, { value }), or start anew with coordinate');
     const taken = kind.accept(value);
     if (sync === 'strong') {
       if (options.weight !== undefined) throw this.#wrong('weight', 'has no meaning for a strong variable');
@@ -100,9 +136,15 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     return { value: taken, version: this.version, acknowledged: [], unacknowledged: [] };
   }
 
-  report(performance: number): void {
+  report(performance: number, trial?: TrialOptions<T>): void {
     this.#refuseUnusable();
     if (!isPerformance(performance)) throw this.#wrong('performance', 'must be a number from 0 to 1');
+    if (this.#learner !== undefined) {
+      this.#addTrial(this.#learner, performance, trial);
+      return;
+    }
+    // In `scores.forEach(report)`, the second argument is an index.
+    if (typeof trial === 'object') throw this.#wrong('trial', 'needs a variable that is defined with learn: true');
     if (this.definition.sync === 'strong') {
       throw this.#wrong('performance', 'has no meaning for a strong variable: it has no contributions to weigh');
     }
@@ -110,7 +152,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     const own = this.contributes ? this.own : undefined;
     this.contribute(
       own === undefined
-        ? { node: entries.self, value: this.value, weight: this.#usualWeight(), performance, at: hlc.now() }
+        ? { node: entries.self, value: this.current, weight: this.#usualWeight(), performance, at: hlc.now() }
         : { ...own, performance },
     );
   }
@@ -119,7 +161,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     this.#refuseUnusable();
     refuseUnknown('coordinate', current('coordinate', options), coordinateNames);
     if (this.definition.scope !== 'cluster') throw this.#wrong('scope', "of the variable must be 'cluster'");
-    const { value = this.value } = options;
+    const { value = this.current } = options;
     return this.#agree(this.definition.kind.accept(value), options);
   }
 
@@ -140,6 +182,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     this.#ownDefinition?.stop();
     this.#agreement?.stop();
     this.#audience?.stop();
+    this.#learner?.stop();
     super.stop();
   }
 
@@ -158,9 +201,9 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
       sync,
       rule: rule.name,
       definedVersion: version,
-      value: this.value as Value,
+      value: this.current as Value,
       version: this.version,
-      contributions: counted.length,
+      contributions: this.decision.learnt?.trials ?? counted.length,
       ignored: ignored.length,
       skewMs: stamps.length === 0 ? 0 : Math.max(...stamps) - Math.min(...stamps),
       conflict: this.#ownDefinition.conflict?.message,
@@ -172,7 +215,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   #news(): ValueChange {
     const isAgreed = this.decision.source === 'agreed';
     const at = isAgreed ? this.#agreement?.agreed?.at : undefined;
-    return { value: this.value as Value, agreed: isAgreed, ...(at === undefined ? {} : { at }) };
+    return { value: this.current as Value, agreed: isAgreed, ...(at === undefined ? {} : { at }) };
   }
 
   #openAudience(): AffectedNotifier | undefined {
@@ -191,7 +234,38 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     const { agreements, entries } = this.#tools;
     const { definition } = this;
     if (agreements === undefined || definition.scope !== 'cluster') return undefined;
-    return new SharedAgreement({ definition, agreements, entries, onAgreed: () => this.decide() });
+    return new SharedAgreement({ definition, agreements, entries, onAgreed: () => this.#onAgreed() });
+  }
+
+  #onAgreed(): void {
+    this.#learner?.log.forget(this.agreement?.at ?? 0);
+    this.decide();
+  }
+
+  #openLearner(): Learner<T> | undefined {
+    const { name, kind, learns } = this.definition;
+    const { learning } = this.#tools;
+    if (!learns) return undefined;
+    if (learning === undefined) throw this.#wrong('learn', 'needs a node with coordination');
+    return new Learner(name, kind, learning, () => this.decide());
+  }
+
+  #addTrial(learner: Learner<T>, score: number, trial: TrialOptions<T> | undefined): void {
+    this.#refuseUnrecorded();
+    if (trial?.value === undefined) throw this.#wrong('value', 'must say what was tried: report(score, { value })');
+    const { by, key } = checkCall('report', trialArguments, trial);
+    const value = this.definition.kind.accept(trial.value);
+    const step = this.#tools.learning?.caller() as Exclude<Caller, 'replayed'>;
+    learner.report(by ?? step?.by ?? this.#tools.entries.self, key ?? step?.nextKey(), value, score);
+  }
+
+  #refuseUnrecorded(): void {
+    if (this.#learner === undefined || this.#tools.learning?.caller() !== 'replayed') return;
+    throw new QuorateError(
+      'NOT_PERMITTED',
+      `Variable "${this.name}" learns, so a replay of this run would read another value, or report twice. Use flow.variable('${this.name}'), or move this into a step.`,
+      { variable: this.name },
+    );
   }
 
   async #agree(value: T, options: SetOptions | CoordinateOptions<T>): Promise<VariableWrite<T>> {

@@ -1,8 +1,8 @@
 /**
  * This node's current value of a variable. It is recomputed when an input changes, never when it is read.
  *
- * The inputs are this node's contribution, those of other nodes, the agreed value, and a cooldown timer. Each of them
- * calls `decide`, the only place where the value changes. `SharedVariable` adds the rest of the public interface.
+ * The inputs are this node's contribution, those of other nodes, the agreed value, the trials, and a cooldown timer.
+ * Each of them calls `decide`, the only place where the value changes. `SharedVariable` adds the rest.
  */
 
 import { refuseUnknown } from '../../base/checks/known-names.ts';
@@ -13,7 +13,7 @@ import { Cursor } from '../../base/runtime/cursor.ts';
 import { defaultMaxAheadMs, stampToMs } from '../../base/runtime/hlc.ts';
 import { SharedFold } from '../sharing/shared-fold.ts';
 import { causeAmong, judgeContribution, type Reading, readContributions, type Verdict } from './contributions.ts';
-import { type AgreedValue, type Decision, decide, explain } from './decision.ts';
+import { type AgreedValue, type Decision, decide, explain, type Memory } from './decision.ts';
 import type { Definition } from './definition.ts';
 import { type ContributionEntry, contributionKey, writeContribution } from './entries.ts';
 import type { Held } from './switching.ts';
@@ -35,7 +35,7 @@ export abstract class ShownValue<T> {
   readonly #alarm: Alarm;
   readonly #history: VariableChange<T>[] = [];
   readonly #cursors = new Set<ChangeCursor<VariableChange<T>>>();
-  value: T;
+  protected current: T;
   version = 0;
   /** The current choice, and when it was adopted. */
   #held: Held<T> | undefined;
@@ -46,7 +46,7 @@ export abstract class ShownValue<T> {
   constructor(definition: Definition<T>, tools: VariablesTools) {
     this.definition = definition;
     this.#tools = tools;
-    this.value = definition.default;
+    this.current = definition.default;
     this.decision = { value: definition.default, source: 'default', shown: undefined };
     this.#alarm = new Alarm(tools.clock, () => this.#onAlarm());
     this.#others = new SharedFold(tools, {
@@ -60,6 +60,7 @@ export abstract class ShownValue<T> {
 
   /** The latest agreed value that this node has received. */
   protected abstract readonly agreement: AgreedValue<T> | undefined;
+  protected abstract readonly learnt: Memory<T>['learnt'];
   /** True while a conflicting definition prevails. The value does not change during that time. */
   protected abstract readonly isContested: boolean;
   protected abstract onShown(): void;
@@ -138,6 +139,7 @@ export abstract class ShownValue<T> {
     if (this.isContested) return;
     this.decision = decide(this.definition, this.reading, {
       agreed: this.agreement,
+      learnt: this.learnt,
       held: this.#held,
       contributes: this.contributes,
       wallNowMs: clock.wallNow(),
@@ -214,13 +216,13 @@ export abstract class ShownValue<T> {
   #show(value: T, cause: NodeId | undefined): void {
     const isStrong = this.definition.sync === 'strong';
     const version = isStrong ? (this.agreement?.version ?? 0) : this.version + 1;
-    const previous = this.value;
+    const previous = this.current;
     const { kind } = this.definition;
     if (Object.is(value, previous) || kind.keyOf(value) === kind.keyOf(previous)) {
       if (isStrong) this.version = version;
       return;
     }
-    this.value = value;
+    this.current = value;
     this.version = version;
     const change = Object.freeze({ value, previous, version, at: this.#tools.clock.wallNow(), cause });
     this.#history.push(change);

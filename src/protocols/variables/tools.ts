@@ -6,6 +6,7 @@ import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import type { AffectedNotifierTools } from './affected/affected-notifier.ts';
 import type { MapAgreements } from './agreed/map-agreements.ts';
+import type { LearningTools } from './learning/learner.ts';
 
 export interface VariablesTools {
   /** The store `variables`. */
@@ -16,6 +17,8 @@ export interface VariablesTools {
   readonly audience: AffectedNotifierTools | undefined;
   /** If undefined, `coordinate` and writes to strong variables fail. */
   readonly agreements: MapAgreements | undefined;
+  /** If undefined, no variable can have `learn`. */
+  readonly learning?: LearningTools | undefined;
   /** Logs errors that have no caller to be thrown to. */
   readonly onError: (error: unknown, where: string) => void;
   /** Called when another node's differing definition prevails over a local one. */

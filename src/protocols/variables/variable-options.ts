@@ -81,6 +81,23 @@ export interface VariableOptions<T> {
   /** `'strong'`: one value, changed by compare-and-set through the validators. Default `'eventual'`. */
   readonly sync?: 'eventual' | 'strong' | undefined;
   readonly resolve?: BuiltInRule | CustomRule<T> | undefined;
+  /**
+   * Learns the value from trials, instead of combining one contribution of each live node. Agents get a value to try
+   * from `suggest`, and `report` its score. The variable's value is the best one so far. Default false.
+   *
+   * @remarks
+   * The latest 512 trials count, and a trial loses half its weight with every 128 later ones, so the value follows a
+   * change of the scores. An agent weighs at most twice as much as the median agent, or as much as ten trials. A range
+   * is searched in 40 steps, so narrow it for a finer result. Variables that get the same score are tuned together.
+   *
+   * The validators store the trials, so they survive deploys and a stop of all nodes, and are in backups. Without a
+   * quorum, each side of a partition goes on learning, and the trials merge afterwards. A crash can lose those of the
+   * last second, or of the last six in a mesh of one process. After a change of the bounds or choices, the trials of
+   * values that are still allowed count. `coordinate` deletes all trials, and starts again from its value.
+   *
+   * A replay could read another value, so in a run outside of a step the handle throws: use `flow.variable` there.
+   */
+  readonly learn?: boolean | undefined;
   /** The maximum weight of a contribution. Default 1, so that no node can give itself more weight than the others. */
   readonly maxWeight?: number | undefined;
   readonly description?: string | undefined;
@@ -123,7 +140,7 @@ export interface ChoiceOptions<T extends string> extends VariableOptions<T> {
 
 /** Options for structured values that are validated by a schema. */
 export interface CompositeOptions<S extends StandardSchemaV1>
-  extends Omit<VariableOptions<StandardSchemaV1.InferOutput<S>>, 'resolve'> {
+  extends Omit<VariableOptions<StandardSchemaV1.InferOutput<S>>, 'resolve' | 'learn'> {
   /**
    * Any Standard Schema that validates synchronously and leaves its own output unchanged. Contributions that fail it
    * are ignored. Nodes do not compare schemas. An encoded value may take up to 16 KiB (`PAYLOAD_TOO_LARGE`).

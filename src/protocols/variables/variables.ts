@@ -4,7 +4,7 @@
  * Each node may contribute a value, with a weight and a performance score. The variable's value is a pure function
  * (`resolve`) of the contributions of live nodes. Writes never wait or conflict, and nodes that have received the same
  * contributions have the same value. With `sync: 'strong'` there is a single value instead, changed by compare-and-set
- * through the validators.
+ * through the validators. With `learn`, the value is estimated from the trials of agents (`learning/`).
  *
  * The same code runs in one process and over the signed feeds of a cluster (`sharing/`).
  */
@@ -51,6 +51,25 @@ export interface SetOptions extends OrderingOptions {
   readonly ifVersion?: number | undefined;
 }
 
+/** What was tried, for a variable with `learn`. */
+export interface TrialOptions<T> {
+  /** The value that got the score. It need not come from `suggest`. */
+  readonly value: T;
+  /** The agent that has tried it. Default: in a step its agent or run, and otherwise this node. */
+  readonly by?: string | undefined;
+  /** An agent's trials with the same key count once. Default: in a step, a key that is the same in every attempt. */
+  readonly key?: string | undefined;
+}
+
+/** What the value of a variable with `learn` rests on. */
+export interface Learnt {
+  /** The score that the value is expected to get. */
+  readonly score: number;
+  readonly trials: number;
+  /** The number of agents that have made these trials. */
+  readonly agents: number;
+}
+
 /** The result of `set` and `coordinate`. */
 export interface VariableWrite<T> {
   /** The value that was stored, after any clamping or wrapping. */
@@ -94,6 +113,8 @@ export interface VariableExplanation<T> {
   readonly counted: readonly (Contribution<T> & { readonly share: number })[];
   /** Ignored entries with reasons: out of range, another version, definition or zone, or predating the agreement. */
   readonly ignored: readonly { readonly node: NodeId; readonly reason: string }[];
+  /** Set if the value was learnt from trials. The source is then `contributions`, and `counted` is empty. */
+  readonly learnt?: Learnt | undefined;
   /** A readable one-line summary. */
   readonly summary: string;
 }
@@ -118,7 +139,7 @@ export interface Variable<T> extends Disposable {
   /**
    * The current value, which is equal on all nodes that have the same contributions. Reading it is local and
    * synchronous. Structured values are frozen, so call `set` to change them. Do not modify byte arrays or dates inside
-   * them, which cannot be frozen.
+   * them, which cannot be frozen. With `learn`, reading it in a run outside of a step throws `NOT_PERMITTED`.
    */
   readonly value: T;
   /** Version of the last change seen here; 0 before the first. */
@@ -127,6 +148,20 @@ export interface Variable<T> extends Disposable {
   readonly agreed: { readonly value: T; readonly version: number } | undefined;
   /** A `DEFINITION_CONFLICT` error while a different definition prevails. This node's contribution is then ignored. */
   readonly conflict: Error | undefined;
+  /**
+   * Resolves with `value`, once this node has read what the validators keep of the variable. Right after a start,
+   * `value` may still be the default. If they do not answer within 2 s, only a strong variable rejects (`NO_QUORUM`).
+   */
+  get(): Promise<T>;
+  /**
+   * Resolves with a value that is worth a trial: each with the probability that it is the best (Thompson sampling).
+   * Without `learn`, or before the first trial, that is the current value.
+   *
+   * @example
+   * const value = await temperature.suggest();
+   * temperature.report(await scoreOf(value), { value });
+   */
+  suggest(): Promise<T>;
   /**
    * Sets this node's contribution, or the value of a strong variable.
    *
@@ -143,10 +178,10 @@ export interface Variable<T> extends Disposable {
   set(value: T, options?: SetOptions): Promise<VariableWrite<T>>;
   /**
    * Reports how well this node performed with its value, from 0 (worst) to 1 (best). If the node has no contribution,
-   * it contributes the current value.
-   * Throws `INVALID_ARGUMENT` (always, for a strong variable), `DEFINITION_CONFLICT`, `STOPPED`.
+   * it contributes the current value. A variable with `learn` needs `trial`, and adds the score to its trials.
+   * Throws `INVALID_ARGUMENT` (always, for a strong variable), `OUT_OF_RANGE`, `DEFINITION_CONFLICT`, `STOPPED`.
    */
-  report(performance: number): void;
+  report(performance: number, trial?: TrialOptions<T>): void;
   /** Removes this node's contribution. */
   withdraw(): void;
   /**
@@ -161,7 +196,7 @@ export interface Variable<T> extends Disposable {
   explain(): VariableExplanation<T>;
   /**
    * Sets one value for all nodes through the validators, as a compare-and-set if `ifVersion` is given.
-   * Earlier contributions no longer count; later ones do.
+   * Earlier contributions no longer count; later ones do. Earlier trials are deleted.
    * Resolves when all affected agents have acknowledged, or at the timeout with a list of those that have not.
    * The value is set in either case.
    *
@@ -183,6 +218,7 @@ export interface VariableStatus {
   readonly definedVersion: number;
   readonly value: Value;
   readonly version: number;
+  /** With `learn`, the number of trials. */
   readonly contributions: number;
   readonly ignored: number;
   /** The milliseconds between the oldest and the newest contribution that counts. */
@@ -223,12 +259,22 @@ export interface AnnouncedVariable {
   readonly obstacle: string | undefined;
 }
 
-/** A read-only view of a variable. This node publishes nothing for it and notifies no agents. */
+/** A view of a variable. This node does not define it or notify agents, and can contribute only trials. */
 export type ObservedVariable<T = Value> = Pick<
   Variable<T>,
-  'name' | 'kind' | 'value' | 'version' | 'agreed' | 'conflict' | 'watch' | 'contributions' | 'explain'
+  | 'name'
+  | 'kind'
+  | 'value'
+  | 'version'
+  | 'agreed'
+  | 'conflict'
+  | 'watch'
+  | 'contributions'
+  | 'explain'
+  | 'get'
+  | 'suggest'
 > &
-  Disposable;
+  Disposable & { report(score: number, trial: TrialOptions<T>): void };
 
 /**
  * Defines and finds variables. Defining a name again with the same options returns the same variable.

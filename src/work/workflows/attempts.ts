@@ -246,7 +246,7 @@ export class Attempts {
     );
     const work = async (): Promise<unknown> => run(context);
     const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
-    const step = { call: job.call, isRetried: (error: unknown) => isRetried(job, attempt, error) };
+    const step = { call: job.call, key, isRetried: (error: unknown) => isRetried(job, attempt, error) };
     let blocked: QuorateError | undefined;
     const running = underLease(
       () => inRun.run({ tenure: this.#tenure, step }, traced),

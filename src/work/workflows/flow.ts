@@ -12,6 +12,7 @@ import type { Undo } from './attempts.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
 import type { Execution } from './execution.ts';
 import { decoded, notApproved, replaysForever, stepFailed } from './failures.ts';
+import { flowVariable } from './flow-variable.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { Call } from './open-calls.ts';
 import { failOnAbort, racePromise, Waits, waitBehind } from './waits.ts';
@@ -110,7 +111,7 @@ export function flowOver(
     return results;
   });
 
-  return {
+  const flow: ReturnType<typeof flowOver> = {
     id,
     version,
     subject,
@@ -137,6 +138,7 @@ export function flowOver(
       })) as never;
     }),
     patched: (name: string): boolean => execution.patched(checked(patchArguments, { name }).name),
+    variable: (name) => flowVariable(flow, execution.tenure.run.store.services, name),
     map,
     all: handedOut(async (tasks, options) => {
       checked(allArguments, { tasks });
@@ -183,6 +185,7 @@ export function flowOver(
       return new Promise<never>(() => undefined);
     }),
   };
+  return flow;
 }
 
 /** Fails now if the note of the step could not be written later. That has one more level, and a few more bytes. */

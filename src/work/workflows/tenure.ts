@@ -11,7 +11,7 @@ import { WideAbort } from './wide-abort.ts';
 /** Where the calling code runs. Each attempt of a step has its own object. */
 export interface PlaceInRun {
   readonly tenure: Tenure;
-  readonly step?: { readonly call: number; isRetried(error: unknown): boolean };
+  readonly step?: { readonly call: number; readonly key: string; isRetried(error: unknown): boolean };
 }
 
 export const inRun = new AsyncLocalStorage<PlaceInRun>();

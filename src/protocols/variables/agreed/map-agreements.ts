@@ -9,7 +9,7 @@
  * All names share one watch, because each watch polls the validators periodically. It runs only while it is needed.
  */
 
-import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
+import { QuorateError, stopped } from '../../../base/errors.ts';
 import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import type { HybridClock } from '../../../base/runtime/hlc.ts';
 import type { Value } from '../../../base/value.ts';
@@ -17,10 +17,11 @@ import type { Atoms, MapChange, StrongMap } from '../../coordination/primitives/
 import type { OrderingOptions } from '../../store/options.ts';
 import { isRetryable } from '../../store/store.ts';
 import { type Agreed, type AgreementListener, fromEntry, type Proposal, toEntry } from './agreements.ts';
+import { keepWatching } from './lasting-watch.ts';
 
 export const agreementsMap = 'quorate/variables';
 
-/** The delay before a read, a watch or the check of a timestamp is retried, in milliseconds. */
+/** The delay before a read or the check of a timestamp is retried, in milliseconds. */
 const retryMs = 1_000;
 /** How many void entries one proposal tries to replace. Bounded, because a malicious member can keep writing them. */
 const maxPutAside = 3;
@@ -49,7 +50,6 @@ export class MapAgreements {
   readonly #followed = new Map<string, Followed>();
   /** Aborts the watch. Undefined while no watch is running. */
   #watch: AbortController | undefined;
-  #restart: Timer | undefined;
   #stopped = false;
 
   constructor(tools: MapAgreementsTools) {
@@ -87,6 +87,12 @@ export class MapAgreements {
     return () => this.#unfollow(name, followed);
   }
 
+  /** Gives the name's listener the current agreement, if it has not heard of it. Throws the errors of a read. */
+  async read(name: string, options?: OrderingOptions): Promise<void> {
+    const found = await this.#map.get(name, options);
+    if (found !== undefined) this.#hear(name, found.version, fromEntry(found.value, found.version));
+  }
+
   stop(): void {
     this.#stopped = true;
     for (const [name, followed] of [...this.#followed]) this.#unfollow(name, followed);
@@ -120,23 +126,14 @@ export class MapAgreements {
   }
 
   #startWatch(): void {
-    this.#restart?.cancel();
-    this.#restart = undefined;
-    const watch = new AbortController();
-    this.#watch = watch;
-    void this.#follow(watch);
-  }
-
-  async #follow(watch: AbortController): Promise<void> {
-    const { signal } = watch;
-    try {
-      for await (const change of this.#map.watch({ signal })) this.#onChange(change);
-    } catch (error) {
-      // The watch retries transient errors itself, so either the mesh is stopping or the error is unexpected.
-      if (!signal.aborted && !isQuorateError(error, 'STOPPED')) this.#tools.onError(error, 'agreements on variables');
-    }
-    if (signal.aborted || this.#stopped) return;
-    this.#restart = this.#tools.clock.after(retryMs, () => this.#startWatch());
+    const { clock, onError } = this.#tools;
+    this.#watch = new AbortController();
+    void keepWatching(this.#map, {
+      clock,
+      signal: this.#watch.signal,
+      onChange: (change) => this.#onChange(change),
+      onError: (error) => onError(error, 'agreements on variables'),
+    });
   }
 
   #onChange(change: MapChange<Value>): void {
@@ -147,9 +144,7 @@ export class MapAgreements {
   /** Reads the current entry of a name that was followed after the watch started. */
   async #read(name: string, followed: Followed): Promise<void> {
     try {
-      const found = await this.#map.get(name);
-      if (this.#followed.get(name) !== followed || found === undefined) return;
-      this.#hear(name, found.version, fromEntry(found.value, found.version));
+      await this.read(name);
     } catch (error) {
       if (this.#followed.get(name) !== followed) return;
       if (!isRetryable(error)) this.#tools.onError(error, `reading the agreed value of variable '${name}'`);
@@ -198,8 +193,6 @@ export class MapAgreements {
     if (this.#followed.size > 0) return;
     this.#watch?.abort();
     this.#watch = undefined;
-    this.#restart?.cancel();
-    this.#restart = undefined;
   }
 }
 
