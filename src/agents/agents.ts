@@ -131,6 +131,27 @@ export interface AgentKindOptions<State = Value, View = unknown>
    */
   readonly idleMs?: number;
   /**
+   * The ids of the only nodes that may host the kind. Needs `idleMs`. Default: every member may, unless the validators
+   * have a rule for the kind already.
+   *
+   * @remarks
+   * The validators keep the list. They refuse all other nodes the states, runs, alarms, streams and documents of the
+   * kind's agents, and their votes and bids. Other nodes get `NOT_PERMITTED` from `start`, `stop`, `move` and `delete`.
+   * - Every member can still read what the agents store, and call their methods. Only a named node can state a
+   *   `subject`, so check that in a method that not every member may call.
+   * - Clients must connect to a named node, with a token of a named node. A node that is named for any kind refuses the
+   *   tokens of nodes that are not named for it.
+   * - Only named nodes execute the child workflows of these agents, and open their documents.
+   * - The first node to name itself sets the rule, also for agents that exist. From then on, a named node replaces it
+   *   with its own list when it defines the kind, if that names the node too. So the last to start wins, in a deploy as
+   *   in a rollback. To replace all hosts, deploy a list with old and new ones first.
+   * - Leaving the option out keeps the rule, and `'any'` removes it. If the named nodes are lost, or a stranger has
+   *   set the rule, use `access.assignHosts`.
+   * - A node runs no agent of the kind until the validators have its list, which needs all of them to have 0.3.0. The
+   *   check `hosts` of health says why it waits, and whether its list differs from the rule.
+   */
+  readonly hosts?: readonly string[] | 'any';
+  /**
    * The state of an agent that has saved nothing: a plain object. Durable methods need it. Default: undefined.
    *
    * @remarks
@@ -259,6 +280,7 @@ export interface HostOptions
   extends Pick<
     AgentKindOptions,
     | 'replace'
+    | 'hosts'
     | 'placement'
     | 'requires'
     | 'capabilities'

@@ -17,6 +17,8 @@ import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import { metadataProblems } from '../protocols/registry/metadata.ts';
 import type { AgentKindOptions } from './agents.ts';
 import type { PlainContext } from './context.ts';
+import { hostsOption, ruledKindProblem } from './ownership/arguments.ts';
+import { ruledKind } from './ownership/commands.ts';
 import type { PlacementRules } from './placement/placement.ts';
 import { MetadataRule } from './search/metadata.ts';
 import { mergeOfStored } from './states/versions.ts';
@@ -47,6 +49,7 @@ export const placementRules = v.strictObject({
 
 const own = {
   idleMs: v.optional(numberFrom(1, 24 * 24 * hour)),
+  hosts: v.optional(hostsOption),
   initialState: v.optional(v.custom<object>(isPlainObject, 'must be a plain object, such as { count: 0 }')),
   stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
@@ -139,7 +142,7 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
     problems['stateVersion'] = 'needs migrate, which is (state) => state if older states still fit';
   if (given['migrate'] !== undefined && given['stateVersion'] === undefined)
     problems['migrate'] = 'needs stateVersion: 2 for the first change of the state';
-  for (const option of ['publish', 'metadata']) {
+  for (const option of ['publish', 'metadata', 'hosts']) {
     if (given[option] !== undefined && given['idleMs'] === undefined)
       problems[option] = 'needs idleMs, so that the validators keep the state';
   }
@@ -159,6 +162,8 @@ function problemsOfSleep(given: Readonly<Record<string, unknown>>): Problems {
     problems['restart'] =
       'cannot be given with idleMs: the next message wakes an agent, however it ended. Leave it out';
   }
+  if (given['hosts'] !== undefined && typeof name === 'string' && !ruledKind.test(name))
+    problems['name'] = ruledKindProblem;
   if (typeof name === 'string' && name.includes('/')) {
     problems['name'] = "cannot contain '/' with idleMs: the ids of its agents are KIND/KEY";
   }

@@ -91,10 +91,10 @@ import { ViewWatches } from './views/view-watches.ts';
 export interface MeshAgentsParts
   extends Omit<
       SupervisorParts,
-      'startChild' | 'durable' | 'client' | 'specs' | 'states' | 'kinds' | 'place' | 'hasRoom'
+      'startChild' | 'durable' | 'client' | 'specs' | 'states' | 'kinds' | 'place' | 'hasRoom' | 'rules'
     >,
     Pick<OrderedStatesParts, 'client' | 'status'>,
-    Pick<SleepParts, 'suspects'>,
+    Pick<SleepParts, 'suspects' | 'rules'>,
     Pick<SavedStatesParts, 'store' | 'peers'> {
   readonly registry: LocalRegistry;
   readonly rng: Rng;
@@ -226,6 +226,7 @@ export class MeshAgents implements Agents {
     const former = this.#kinds.get(kind);
     const runs = !this[deploys].isCollecting;
     if (runs) this.#supervisor.define(hosted);
+    const undeclare = runs ? this.#parts.rules.declare(kind, config.hosts) : undefined;
     if (former !== undefined) this.#sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${kind}'`));
     if (sleeping !== undefined && runs) this.#sleep.define(sleeping);
     const forget = this[deploys].define({ config, factory: factory as never });
@@ -237,6 +238,7 @@ export class MeshAgents implements Agents {
       [Symbol.asyncDispose]: async () => {
         forget();
         await Promise.all([this.#supervisor.undefine(hosted), this.#sleep.undefine(hosted)]);
+        undeclare?.();
       },
     };
   }
@@ -264,6 +266,7 @@ export class MeshAgents implements Agents {
     const sleeps = this.#sleep.kinds.has(kind) && wanted.parent === undefined;
     const { id = this.#newId(sleeps ? `${kind}/` : `${kind}-`), input } = options;
     checkStart(id, input);
+    this.#parts.rules.require(id);
     if (sleeps && kindOfId(id) === kind) {
       const { signal, timeoutMs } = options;
       await this.#sleep.wake(id, { input: copyPayload(input) }, options);
@@ -279,12 +282,14 @@ export class MeshAgents implements Agents {
 
   async stop(id: AgentId, options: WaitOptions = {}): Promise<boolean> {
     checkCall('stop', stopArguments, options, { id });
+    this.#parts.rules.require(id);
     return this.#sleep.has(id) ? this.#sleep.stop(id, options) : this.#supervised.stop(id, options);
   }
 
   async delete(id: AgentId, given: WaitOptions & DeleteAgentOptions = {}): Promise<boolean> {
     checkCall('delete', deleteArguments, given, { id });
     checkStart(id, undefined);
+    this.#parts.rules.require(id);
     const { keepDocuments, ...options } = given;
     const { resources, documents } = this.#parts.features;
     const had = await Promise.all(resources.filter(canWake).map((owned) => owned.delete(id, options)));
@@ -357,6 +362,7 @@ export class MeshAgents implements Agents {
     const { prefix: keys, signal, keepDocuments } = checkCall('deleteAll', deleteAllArguments, options, { kind });
     const { records, registry, features } = this.#parts;
     const prefix = `${kind}/${keys}`;
+    this.#parts.rules.require(prefix);
     const wait = signal === undefined ? {} : { signal };
     const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
       agent.kind === kind && agent.id.startsWith(prefix);
@@ -390,6 +396,7 @@ export class MeshAgents implements Agents {
 
   async move(id: AgentId, options: MoveOptions = {}): Promise<void> {
     checkCall('move', moveArguments, options);
+    this.#parts.rules.require(`${id}`);
     await (this.#sleep.has(id) ? this.#sleep.move(id, options.to, options) : this.#supervised.move(id, options));
   }
 

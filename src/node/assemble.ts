@@ -6,6 +6,9 @@
 import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
 import { checkCallers } from '../agents/definition/callers.ts';
 import { OrderedDocuments } from '../agents/documents/ordered-documents.ts';
+import { hostsFindings } from '../agents/ownership/findings.ts';
+import { KnownRules } from '../agents/ownership/known-rules.ts';
+import { screenBy } from '../agents/ownership/screens.ts';
 import type { SleepingKinds } from '../agents/sleep/kinds.ts';
 import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
 import { AgentRecords } from '../agents/states/agent-records.ts';
@@ -164,7 +167,15 @@ export async function assemble<Custom>(
     },
     onError: of('outbox').onError,
   });
+  const rules = new KnownRules({
+    clock: of('agents').clock,
+    entries: stores.entries,
+    client: () => coordination.store.client,
+    onError: of('agents').onError,
+  });
+  screenBy(rules, { entries: stores.entries, registry: agents });
   const updateLog = new OrderedDocuments({
+    rules,
     clock: of('documents').clock,
     entries: stores.entries,
     client: () => coordination.store.client,
@@ -193,6 +204,8 @@ export async function assemble<Custom>(
   messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.store.client, from);
   await documents.start();
   await platform.join();
+  rules.start(platform.former);
+  lifecycle.add('hosts of kinds', () => rules.stop());
   updateLog.onJoined();
   lifecycle.add('durable documents', () => documents.drain());
   await documents.review();
@@ -234,6 +247,7 @@ export async function assemble<Custom>(
       ? noAgents()
       : agentsOver(of('agents'), {
           hlc,
+          rules,
           messaging,
           membership,
           infrastructure,
@@ -254,7 +268,7 @@ export async function assemble<Custom>(
           status: () => coordination.coordination.status(),
         });
   const hosts = 'hosts' in supervised ? supervised.hosts : undefined;
-  const definitions = checkCallers({ hosts, registry: agents, membership, messaging, warn: warnOfAgents });
+  const definitions = checkCallers({ hosts, rules, registry: agents, membership, messaging, warn: warnOfAgents });
   if (options.replicate === 'zone') {
     messaging.sendQueues.waker = new RelayedWaker({
       clock: of('agents').clock,
@@ -310,6 +324,8 @@ export async function assemble<Custom>(
     stopping: stopping.signal,
     member: platform.member,
     definitions,
+    rules,
+    signAsNode: (bytes) => coordination.store.sign(bytes),
   });
   return {
     ...report,
@@ -325,7 +341,7 @@ export async function assemble<Custom>(
     agents: supervised,
     agentsStuck: () => supervised.stuck(),
     alarmsFailing: () => scheduleDriver.failingAlarms,
-    stuckWork: () => stuckWork.findings(),
+    stuckWork: () => [...stuckWork.findings(), ...hostsFindings(rules, stores.entries)],
     agentsHeld: () => platform.resumption?.warning,
     workflows,
     schedules: new MeshSchedules(coordination.store, warn),

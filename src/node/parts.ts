@@ -127,7 +127,7 @@ export interface MeshParts<Custom> {
   readonly agentsHeld: () => string | undefined;
   readonly agentsStuck: () => StuckAgents | undefined;
   readonly alarmsFailing: () => FailingCalls | undefined;
-  /** The findings about runs that cannot go on, and agents that cannot wake. */
+  /** The findings about runs that cannot go on, agents that cannot wake, and the hosts of kinds. */
   readonly stuckWork: () => readonly Finding[];
   readonly workflows: Workflows;
   readonly schedules: Schedules;

@@ -8,6 +8,7 @@ import { holdsAll, type Member, type Membership } from '../../protocols/membersh
 import { senderOf } from '../../protocols/messaging/caller.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
 import { kindOfId } from '../sleep/kinds.ts';
 import type { KindHosts } from '../supervision/kind-hosts.ts';
 import { sendCheck } from './send-check.ts';
@@ -19,6 +20,7 @@ interface Parts {
   readonly membership: Pick<Membership, 'get'>;
   readonly messaging: LocalMessaging;
   readonly warn: Warn;
+  readonly rules: Pick<KnownRules, 'allows'>;
 }
 
 /** What the definitions open to clients. */
@@ -37,13 +39,18 @@ const knowsDefinitions = (member: Member | undefined): boolean =>
 const kindNamedIn = (id: AgentId): string => kindOfId(id) || (id.endsWith('@*') ? id.slice(0, -2) : '');
 
 /** Installs the checks of messages, and returns what the check of grants needs. */
-export function checkCallers({ hosts, registry, membership, messaging, warn }: Parts): Definitions {
+export function checkCallers({ hosts, registry, membership, messaging, warn, rules }: Parts): Definitions {
   const definitionOf = (id: AgentId) => hosts?.definitionOf(registry.lookup(id)?.kind ?? kindNamedIn(id));
   const openMethods = (id: AgentId) => definitionOf(id)?.clients;
   messaging.checkSend = sendCheck((id) => definitionOf(id)?.isStrict === true, warn);
   // The node that serves a client checks its grant. If that node cannot know the definition, the host must refuse.
   messaging.dispatcher.refusalOfSubject = ({ agent, callerNode }, method) => {
     const sender: NodeId = senderOf(callerNode);
+    const kind = kindOfId(agent);
+    if (!rules.allows(sender, kind)) {
+      const text = `Only the hosts of the kind '${kind}' may call '${agent}' for a subject. Connect the client to one of them.`;
+      return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
+    }
     const isOpen = openMethods(agent)?.includes(method) ?? true;
     if (isOpen || sender === messaging.self || knowsDefinitions(membership.get(sender))) return undefined;
     const text = `'${method}' is not in the clients of its definition, and this call for a subject came through a node that cannot check that. Use a node with replicate: 'all' and release 0.3.0 or later.`;

@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
 import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { Appended, Standing, UpdateLog, UpdatesPage, Write } from '../../protocols/documents/update-log.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
@@ -11,7 +12,9 @@ import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { CommandClient } from '../../protocols/store/store.ts';
 import { isReleased, parseReply, unwrap } from '../../protocols/store/store.ts';
+import { kindAbove } from '../../work/host-rules.ts';
 import type { OwnedResources } from '../../work/owned-resources.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
 import { kindOfId } from '../sleep/kinds.ts';
 import { hasQuorum } from '../sleep/waker.ts';
 import { kindKey, specKey } from '../supervision/entries.ts';
@@ -24,6 +27,7 @@ export interface OrderedDocumentsParts {
   readonly client: () => CommandClient;
   readonly entries: Pick<SharedEntries, 'of' | 'self' | 'nodes'>;
   readonly clock: Clock;
+  readonly rules: Pick<KnownRules, 'allows' | 'require'>;
 }
 
 /** How long a node that has joined may take to see its validators. */
@@ -63,6 +67,14 @@ export class OrderedDocuments implements UpdateLog {
     return [kindKey(kindOfId(name)), ...idsAbove(name).map(specKey)].some(
       (key) => this.#parts.entries.of(key).size > 0,
     );
+  }
+
+  mayHold(node: NodeId, name: string): boolean {
+    return this.#parts.rules.allows(node, kindAbove(name));
+  }
+
+  requireHolder(name: string): void {
+    this.#parts.rules.require(name);
   }
 
   async look(all: readonly string[], options?: OrderingOptions): Promise<Standing[]> {

@@ -22,6 +22,9 @@ export const maxRulesOfNode = 200;
 /** Such a name stays as it is in the ids of runs and in the names of alarms. */
 export const ruledKind = /^[\w.@-]{1,64}$/;
 
+export const isSameList = (a: readonly string[], b: readonly string[]): boolean =>
+  a.length === b.length && a.every((one, at) => one === b[at]);
+
 /** Has an event when a rule has changed. */
 export const rulesTopic = 'hosts/changed';
 

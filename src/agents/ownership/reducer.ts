@@ -23,6 +23,7 @@ import {
   type HostsQuery,
   hostsCommands,
   hostsQueries,
+  isSameList,
   maxRules,
   maxRulesOfNode,
   refused,
@@ -90,27 +91,24 @@ function vote(command: HostsCommand, context: RowCommandContext): Answer {
   const { of, nodes } = command;
   const { rows, client, validators, time } = context;
   if (!validators.includes(client)) return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
-  if (isSame(hostsOfKind(rows, of) ?? [], nodes)) return done(true);
+  if (isSameList(hostsOfKind(rows, of) ?? [], nodes)) return done(true);
   const payer = { node: client, name: of };
   rows.put(votes, [of, client], [nodes, time + voteMs], payer);
   context.schedule({ at: time + voteMs, key: of, kind: 'retention' }, payer);
   const cast = [...rows.range(votes, [of])];
   const ayes = cast.filter(
-    ([[, by], [wanted, until]]) => validators.includes(by) && until > time && isSame(wanted, nodes),
+    ([[, by], [wanted, until]]) => validators.includes(by) && until > time && isSameList(wanted, nodes),
   );
   if (3 * ayes.length < 2 * validators.length) return done(false);
   for (const [row] of cast) rows.delete(votes, row);
   return enact(command, context) ?? done(true);
 }
 
-const isSame = (a: readonly NodeId[], b: readonly NodeId[]): boolean =>
-  a.length === b.length && a.every((node, at) => node === b[at]);
-
 /** Returns a refusal if there is no room for the rule. */
 function enact({ of, nodes }: HostsCommand, context: RowCommandContext): Answer | undefined {
   const { rows, client } = context;
   const [before = [], by = client] = rows.get(hostRules, [of]) ?? [];
-  if (isSame(before, nodes)) return undefined;
+  if (isSameList(before, nodes)) return undefined;
   if (before.length === 0 && [...rows.range(hostRules, [])].length >= maxRules) return tooMany('host-rules', maxRules);
   if (nodes.length === 0) rows.delete(hostRules, [of]);
   else rows.put(hostRules, [of], [nodes, by], { node: by, name: of });

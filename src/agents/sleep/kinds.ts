@@ -3,6 +3,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
 import { isKindKey, kindKey, kindOfKey } from '../supervision/entries.ts';
 import type { KindHost, KindHosts } from '../supervision/kind-hosts.ts';
 
@@ -15,29 +16,53 @@ export function kindOfId(id: AgentId): string {
 /** The most kinds that are remembered without a host. */
 const maxRemembered = 1_000;
 
+interface Parts {
+  readonly entries: SharedEntries;
+  readonly hosts: KindHosts;
+  readonly rules: Pick<KnownRules, 'inForce' | 'onChange'>;
+}
+
+interface Listeners {
+  onChange(): void;
+  /** A kind has turned out to sleep. */
+  onNew(): void;
+}
+
 export class SleepingKinds {
   readonly hosts: KindHosts;
   /** The kinds to which a host gives `idleMs`. One without hosts stays, so that calls wait while all of them restart. */
-  readonly #kinds = new Map<string, KindHost>();
+  readonly #kinds = new Map<string, Pick<KindHost, 'timeoutMs'>>();
   readonly #mayBeDurable = new Set<string>();
   readonly #entries: SharedEntries;
+  readonly #rules: Parts['rules'];
   readonly stop: () => void;
 
-  constructor(entries: SharedEntries, hosts: KindHosts, onChange: () => void) {
+  constructor({ entries, hosts, rules }: Parts, { onChange, onNew }: Listeners) {
     this.hosts = hosts;
     this.#entries = entries;
-    for (const kind of hosts.kinds()) this.#read(kind);
-    this.stop = entries.onAnyKey((key) => {
-      if (!isKindKey(key)) return;
-      this.#read(kindOfKey(key));
+    this.#rules = rules;
+    for (const kind of [...hosts.kinds(), ...rules.inForce.keys()]) this.#read(kind);
+    const read = (kinds: readonly string[]): void => {
+      const unknown = kinds.filter((kind) => !this.has(kind));
+      for (const kind of kinds) this.#read(kind);
+      if (unknown.some((kind) => this.has(kind))) onNew();
       onChange();
-    });
+    };
+    const subscriptions = [
+      entries.onAnyKey((key) => isKindKey(key) && read([kindOfKey(key)])),
+      rules.onChange(() => read([...rules.inForce.keys()])),
+    ];
+    this.stop = () => {
+      for (const unsubscribe of subscriptions) unsubscribe();
+    };
   }
 
   #read(kind: string): void {
     const hosts = this.hosts.of(kind);
     const host = hosts.find(({ sleeps }) => sleeps);
     if (host !== undefined) this.#kinds.set(kind, host);
+    // Only a kind that sleeps can have a rule, so calls wait for one of its hosts.
+    else if (hosts.length === 0 && this.#rules.inForce.has(kind)) this.#kinds.set(kind, this.#kinds.get(kind) ?? {});
     else if (hosts.length > 0 || this.#kinds.size > maxRemembered) this.#kinds.delete(kind);
     if (!this.has(kind)) this.#mayBeDurable.delete(kind);
     else if (

@@ -12,7 +12,9 @@ import { every, pause } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { MailboxProgress } from '../../protocols/messaging/agent-queues.ts';
+import { senderOf } from '../../protocols/messaging/caller.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { CallContext } from '../../protocols/messaging/messaging.ts';
 import type { AgentAddress, WakeAttempt } from '../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
@@ -20,6 +22,8 @@ import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { AgentStatus } from '../agents.ts';
 import type { PlainContext } from '../context.ts';
 import type { HostedKind, KindConfig } from '../kind-options.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
+import { StoredIds } from '../ownership/stored-ids.ts';
 import { refusalInWords } from '../placement/explain.ts';
 import { Indexer, type IndexerParts } from '../search/indexer.ts';
 import type { KindHosts } from '../supervision/kind-hosts.ts';
@@ -44,6 +48,7 @@ export interface SleepParts
   readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
   readonly hosts: KindHosts;
+  readonly rules: KnownRules;
   readonly resumption: Pick<Resumption, 'isCurrent' | 'obstacle'>;
 }
 
@@ -70,6 +75,7 @@ export class Sleep {
   readonly #host: Host;
   readonly #waker: MeshWaker;
   readonly #failures: WakeFailures;
+  readonly #storedIds: StoredIds;
   #stopChecking: (() => void) | undefined;
   #isDraining = false;
 
@@ -78,7 +84,7 @@ export class Sleep {
     const { self } = parts.entries;
     this.#self = self;
     const hosted = this.#hosted;
-    const kinds = new SleepingKinds(parts.entries, parts.hosts, () => this.#check());
+    const kinds = new SleepingKinds(parts, { onChange: () => this.#check(), onNew: () => parts.registry.review() });
     const placer = new WakePlacer({ ...parts, self, ownRules: (kind) => hosted.get(kind)?.config.rules });
     this.kinds = kinds;
     this.#placer = placer;
@@ -93,17 +99,31 @@ export class Sleep {
     this.#host = new Host({ ...parts, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
     this.#waker = new MeshWaker({ ...parts, kinds, placer, failures, admits: this.admits });
     parts.messaging.sendQueues.waker = this.#waker;
+    this.#storedIds = new StoredIds({
+      ...parts,
+      sleeps: (id) => kinds.mayWake(id),
+      isHost: (node, kind) => parts.hosts.has(node, kind),
+      hasQuorum: () => hasQuorum(parts.status()),
+    });
+    parts.registry.gates.push(this.#storedIds);
+    if ([...kinds.names()].length > 0) parts.registry.review();
     this.#serve();
   }
 
   #serve(): void {
-    const { registry, messaging } = this.#parts;
+    const { registry, messaging, rules } = this.#parts;
     messaging.setAgentLimits(hostId, { concurrency: maxRequests });
     registry.serve(hostId, {
-      wake: (request: unknown) => this.#host.wake(v.parse(wakeRequest, request)),
+      wake: (request: unknown, { callerNode }: CallContext) => {
+        const wanted = v.parse(wakeRequest, request);
+        // Any member may wake an agent, but its input is part of what it stores.
+        if (wanted.input !== undefined) rules.require(wanted.id, senderOf(callerNode));
+        return this.#host.wake(wanted);
+      },
       ...this.lastErrors.methods,
-      sleep: async (request: unknown) => {
+      sleep: async (request: unknown, { callerNode }: CallContext) => {
         const { id, next, isDeleted } = v.parse(sleepRequest, request);
+        rules.require(id, senderOf(callerNode));
         if (isDeleted) messaging.dispatcher.refuseWaiting(id, 'agent-deleted');
         const dropping = isDeleted ? this.#parts.durable.runnerOf(id)?.drop() : undefined;
         const ending = this.#host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
@@ -207,6 +227,7 @@ export class Sleep {
   close(): void {
     this.kinds.stop();
     this.#failures.stop();
+    this.#storedIds.stop();
     this.#stopChecking?.();
   }
 
@@ -234,10 +255,10 @@ export class Sleep {
   }
 
   #obstacle(id: AgentId): string | undefined {
-    const { resumption } = this.#parts;
+    const { resumption, rules } = this.#parts;
     if (!this.#orphans.has(kindOfId(id))) return 'it is shutting down';
     if (!resumption.isCurrent) return resumption.obstacle ?? 'it has not heard from the other nodes yet';
-    return this.#needsSpec(id) ? 'it leaves the agent to the supervisor' : undefined;
+    return rules.obstacle(kindOfId(id)) ?? (this.#needsSpec(id) ? 'it leaves the agent to the supervisor' : undefined);
   }
 
   #needsSpec(id: AgentId): boolean {
@@ -248,7 +269,8 @@ export class Sleep {
     if (this.#hosted.size === 0) return;
     const awake = new Set([...this.#hosted.keys()].filter((kind) => !this.kinds.sleeps(kind)));
     for (const id of this.#host.ids()) {
-      if (awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) void this.#host.end(id, { why: 'leaving' });
+      if (!this.#parts.rules.allows(this.#self, kindOfId(id))) void this.#host.end(id, { why: 'lost' });
+      else if (awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) void this.#host.end(id, { why: 'leaving' });
     }
   }
 

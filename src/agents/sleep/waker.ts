@@ -16,6 +16,7 @@ import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { recordLeaseMs } from '../../work/holds.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
 import { kindOfId, type SleepingKinds } from './kinds.ts';
 import { findMs, hostId, type WakeAnswer, type WakeRequest, wakeAnswer } from './requests.ts';
 import type { WakeFailures } from './wake-failures.ts';
@@ -38,6 +39,7 @@ export interface WakerParts {
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
   readonly status: () => Pick<OrderingStatus, 'present' | 'quorum'>;
   readonly kinds: SleepingKinds;
+  readonly rules: Pick<KnownRules, 'isBehind'>;
   readonly placer: WakePlacer;
   readonly supervised: Supervised;
   readonly failures: WakeFailures;
@@ -75,9 +77,10 @@ export class MeshWaker implements Waker {
   }
 
   addressOf(id: AgentId): AgentAddress | undefined {
-    const { registry, kinds, entries, admits } = this.#parts;
+    const { registry, kinds, entries, admits, rules } = this.#parts;
     const record = registry.lookup(id);
-    if (record === undefined) return undefined;
+    // Until this node has read the rules, a registration may be that of a node which may not host the agent.
+    if (record === undefined || rules.isBehind) return undefined;
     const { node, claimedAt: claim } = record;
     if (node === entries.self) return admits(id, claim) ? { node, claim } : undefined;
     return { node, claim: kinds.wakesAt(node, kindOfId(id)) ? claim : undefined };
@@ -114,6 +117,10 @@ export class MeshWaker implements Waker {
     const { kinds, supervised, failures, status } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
+    if (this.#parts.rules.isBehind) {
+      search.why = 'this node has not yet read which nodes may host it';
+      return undefined;
+    }
     if (supervised.has(id) || !kinds.sleeps(kind)) return this.#supervise(request, search);
     const found = await this.#askHosts(request, first, search);
     // Health reports a lost quorum itself.

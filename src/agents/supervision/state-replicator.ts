@@ -12,6 +12,7 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
 import { encodeInline } from '../states/inline.ts';
 import type { OrderedStates } from '../states/ordered-states.ts';
 import type { Records } from '../states/records.ts';
@@ -25,6 +26,7 @@ export interface StateReplicatorParts {
   readonly specs: SpecStore;
   readonly states: SavedStates;
   readonly records: Pick<Records, 'delete'>;
+  readonly rules: Pick<KnownRules, 'allows'>;
   readonly check: (id: AgentId) => void;
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -230,7 +232,7 @@ export class StateReplicator {
   /** Returns the saves that this node must bring to the replicated store. */
   #unordered(id: AgentId): readonly Spec[] {
     const [own, newest] = [this.#specs.own(id), this.#specs.newest(id)];
-    if (own === undefined || newest === undefined) return [];
+    if (own === undefined || newest === undefined || !this.#parts.rules.allows(this.#specs.self, own.kind)) return [];
     const { author, spec, siblings, isOwnNeeded } = newest;
     const isAuthor = author === this.#specs.self;
     if (!isAuthor && !isOwnNeeded) return [];

@@ -15,6 +15,7 @@ import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { HostedKind } from '../kind-options.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
 import { decide, type Step } from './decide.ts';
 import { Declarations } from './declared.ts';
 import { agentOfKey, isKindKey } from './entries.ts';
@@ -34,6 +35,7 @@ export interface SupervisorParts
     Pick<SchedulerParts, 'entries' | 'resumption' | 'isUnclear'>,
     Pick<RestartRecoveryParts, 'former'> {
   readonly hlc: HybridClock;
+  readonly rules: Pick<KnownRules, 'allows' | 'onChange'>;
   readonly registry: RunsParts['registry'] & Pick<LocalRegistry, 'follow'>;
   /** The kinds that this node hosts, by name. The supervisor fills the map. */
   readonly kinds: Map<string, HostedKind>;
@@ -111,6 +113,7 @@ export class Supervisor {
     this.#unsubscribe = [
       entries.onNodes(() => this.#scheduler.onNodes()),
       entries.onNodes(checkAgain),
+      parts.rules.onChange(() => this.checkAll()),
       every(clock, roundMs, () => this.#nextRound()),
       parts.states.orderedStates.onChange(() => this.checkAll()),
     ];
@@ -284,6 +287,9 @@ export class Supervisor {
   #check(agent: KnownAgent, newest: Current): Step {
     const { id, run } = agent;
     const { spec } = newest;
+    // A call may write a spec before this node knows of the kind. If the hosts ignore it, the call must wake the agent.
+    const isIgnored = newest.author === this.#self && !this.#parts.rules.allows(this.#self, spec.kind);
+    if (isIgnored && this.specs.end(id, 'done')) return 'none';
     const isHosted = this.#isHosted(id, newest);
     this.specs.agents.unsettle(id);
     this.replicator.look(id);

@@ -138,15 +138,15 @@ export interface Access {
    * @remarks
    * The token is a JWT, so its holder can read the grant. Every member can grant tokens. Each process signs with an
    * Ed25519 key that it keeps only in memory, and the validators store the public part. So tokens outlast the process,
-   * and a stolen disk cannot forge one.
+   * and a stolen disk cannot forge one. A node in the `hosts` of a kind accepts only the tokens of those hosts.
    *
    * @example
    * const token = await mesh.access.grant({ subject: 'ada', agents: ['chat/ada'] });
    */
   grant(grant: AccessGrant & { readonly expiresInMs?: number }): Promise<string>;
   /**
-   * Checks a token, for routes of your own. Rejects with `NOT_PERMITTED`, whose `data.reason` is `token`, `expired` or
-   * `revoked`, and with `NO_QUORUM` if this node has not been able to learn of revocations for 30 s. That includes a
+   * Checks a token, for routes of your own. Rejects with `NOT_PERMITTED`, whose `data.reason` is `token`, `expired`,
+   * `revoked` or `not-a-host`, and with `NO_QUORUM` if this node has not been able to learn of revocations for 30 s. That includes a
    * hybrid node without its link.
    */
   verify(token: string): Promise<Principal>;
@@ -180,6 +180,11 @@ export interface Access {
     readonly nodes: readonly string[];
     readonly missed: readonly string[];
   }>;
+  /**
+   * Votes to replace the `hosts` of a kind, or with `'any'` to remove them. Call it on two thirds of the validators
+   * within a day. It is for a kind whose named nodes are lost, or have no right to it.
+   */
+  assignHosts(kind: string, hosts: readonly string[] | 'any'): Promise<{ readonly state: 'voted' | 'decided' }>;
   /**
    * Makes this process accept the tokens of an identity provider too. A later call for the same issuer replaces it.
    * Call it in every process that serves clients.

@@ -72,6 +72,20 @@ export const access: readonly Operation[] = [
     text: ({ state }) => (state === 'voted' ? voted : excluded),
   }),
   operation({
+    name: 'access hosts',
+    access: 'local',
+    summary: 'vote to replace the hosts of a kind, if those that it names are lost',
+    input: {
+      kind: argument('<kind>', 'the kind of agents', text),
+      hosts: argument('<nodes>', "the whole ids of its new hosts, with commas between them, or 'any'", text),
+    },
+    run: (mesh, { kind, hosts }) => mesh.access.assignHosts(kind, hosts === 'any' ? hosts : hosts.split(',')),
+    text: ({ state }) =>
+      state === 'voted'
+        ? 'This validator has voted. Run the same command on the others within a day, until two thirds have.\n'
+        : "The rule is in force. Give the kind's definition the same hosts.\n",
+  }),
+  operation({
     name: 'access rotate-network-key',
     access: 'local',
     summary: 'vote to give all running members a new network key',

@@ -3,19 +3,20 @@ import { randomUUID } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import * as v from 'valibot';
 import type { Definitions } from '../../agents/definition/callers.ts';
+import type { KnownRules } from '../../agents/ownership/known-rules.ts';
 import type { Access, IdentityProvider, Principal } from '../../base/access/access.ts';
 import { allows, defaultLimits, grantEntries, subjectSchema } from '../../base/access/grant.ts';
 import { checkCall, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import { Ledger, type LedgerParts } from './ledger.ts';
-import { keyPrefix, Signer } from './signer.ts';
+import { type Entry, Ledger, type LedgerParts } from './ledger.ts';
+import { keyPrefix, makerOf, Signer, type SignerParts } from './signer.ts';
 import * as tokens from './tokens.ts';
 
-export interface AuthorityParts extends LedgerParts {
-  readonly self: string;
-  readonly mesh: string;
+export interface AuthorityParts extends LedgerParts, SignerParts {
+  readonly rules: KnownRules;
   readonly stopping: AbortSignal;
   readonly definitions?: Definitions | undefined;
 }
@@ -24,6 +25,8 @@ export interface AuthorityParts extends LedgerParts {
 interface Known extends tokens.Token {
   readonly tokenKey: string;
   readonly subjectKey: string;
+  /** The node that vouches for it, if that is proved. For a token of an identity provider, it is this node. */
+  readonly maker: NodeId | undefined;
 }
 
 const checkMs = 1_000;
@@ -47,7 +50,7 @@ const keyOfToken = (token: string): string => `token/${tokens.idOfToken(token)}`
 const cutOff = (): QuorateError =>
   new QuorateError('NO_QUORUM', 'This node cannot reach the validators, so it cannot check tokens. Try another node.');
 
-export class Authority implements Omit<Access, 'trust' | 'exclude' | 'rotateNetworkKey'> {
+export class Authority implements Omit<Access, 'trust' | 'assignHosts' | 'exclude' | 'rotateNetworkKey'> {
   readonly #parts: AuthorityParts;
   readonly #providers: ReadonlyMap<string, IdentityProvider>;
   readonly #ledger: Ledger;
@@ -62,7 +65,7 @@ export class Authority implements Omit<Access, 'trust' | 'exclude' | 'rotateNetw
     this.#providers = providers;
     this.#alarm = new Alarm(parts.clock, () => this.#checkOpen());
     this.#ledger = new Ledger(parts, () => this.#checkIn(gatherMs));
-    this.#signer = new Signer(this.#ledger, parts.self);
+    this.#signer = new Signer(this.#ledger, parts);
     parts.stopping.addEventListener('abort', () => this.#checkOpen());
   }
 
@@ -85,6 +88,7 @@ export class Authority implements Omit<Access, 'trust' | 'exclude' | 'rotateNetw
       const confirming = this.#ledger.confirm();
       await (this.#staleMs > maxStaleMs - checkMs ? confirming : within(this.#parts.clock, checkMs, confirming));
     }
+    await this.#parts.rules.caughtUp();
     const error = this.#endOf(known);
     if (error !== undefined) throw error;
     const { grant, expiresAt } = known;
@@ -139,19 +143,26 @@ export class Authority implements Omit<Access, 'trust' | 'exclude' | 'rotateNetw
     const issuer = typeof token === 'string' ? tokens.claimsIn(token)?.iss : undefined;
     const provider = this.#providers.get(issuer as string);
     if (provider === undefined && issuer !== tokens.ownIssuer) throw tokens.refusedToken('token');
+    // The maker must come from the very entry whose key has checked the token, since any member can replace that.
+    let key: Entry | undefined;
+    const publicKeyOf = async (kid: string): Promise<string | undefined> => {
+      key = await this.#key(kid);
+      return key?.x;
+    };
     const read = await (provider === undefined
-      ? tokens.readOwnToken(token, mesh, clock.wallNow(), (kid) => this.#publicKey(kid))
+      ? tokens.readOwnToken(token, mesh, clock.wallNow(), publicKeyOf)
       : tokens.readProvidersToken(token, provider, clock.wallNow()).catch((error: unknown) => {
           // The client is told no details.
           if (!isQuorateError(error, 'NOT_PERMITTED')) onError(error, `checking a token of '${issuer}'`);
           throw error;
         }));
-    const known = { ...read, tokenKey: keyOfToken(token), subjectKey: keyOfSubject(read.grant.subject) };
+    const maker = provider === undefined ? key && makerOf(key, mesh) : this.#parts.rules.self;
+    const known = { ...read, maker, tokenKey: keyOfToken(token), subjectKey: keyOfSubject(read.grant.subject) };
     if (provider === undefined) this.#verified.set(token, known);
     return known;
   }
 
-  async #publicKey(kid: string): Promise<string | undefined> {
+  async #key(kid: string): Promise<Entry | undefined> {
     const { clock } = this.#parts;
     const find = () => this.#ledger.copy.get(keyPrefix + kid);
     if ((find()?.until ?? 0) <= clock.wallNow()) {
@@ -159,7 +170,7 @@ export class Authority implements Omit<Access, 'trust' | 'exclude' | 'rotateNetw
       await this.#ledger.confirm();
       if (this.#ledger.confirmedAt < askedAt) throw cutOff();
     }
-    return find()?.x;
+    return find();
   }
 
   get #staleMs(): number {
@@ -167,7 +178,7 @@ export class Authority implements Omit<Access, 'trust' | 'exclude' | 'rotateNetw
   }
 
   /** Returns why a token is not valid now. */
-  #endOf({ expiresAt, after, kid, tokenKey, subjectKey }: Known): Error | undefined {
+  #endOf({ expiresAt, after, kid, tokenKey, subjectKey, maker }: Known): Error | undefined {
     const { copy } = this.#ledger;
     const now = this.#parts.clock.wallNow();
     if (this.#parts.stopping.aborted) return stopped();
@@ -175,7 +186,18 @@ export class Authority implements Omit<Access, 'trust' | 'exclude' | 'rotateNetw
     const hasLostKey = kid !== undefined && (copy.get(keyPrefix + kid)?.until ?? 0) <= now;
     if (hasLostKey || copy.has(tokenKey) || (copy.get(subjectKey)?.at ?? 0) > after)
       return tokens.refusedToken('revoked');
-    return this.#staleMs > maxStaleMs ? cutOff() : undefined;
+    return this.#staleMs > maxStaleMs || this.#parts.rules.isBehind ? cutOff() : this.#lackOfRights(maker);
+  }
+
+  /** This node acts for a client in its own name. So the maker of the token must have all rights that this node has. */
+  #lackOfRights(maker: NodeId | undefined): Error | undefined {
+    const { self, inForce } = this.#parts.rules;
+    for (const [kind, hosts] of inForce) {
+      if (!hosts.includes(self) || hosts.some((host) => host === maker)) continue;
+      const text = `This node is among the hosts of the kind '${kind}', so it accepts only the tokens that one of those has granted. Get a new token there, or use another node.`;
+      return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
+    }
+    return undefined;
   }
 
   #checkIn(ms: number): void {

@@ -19,6 +19,8 @@ const entrySchema = v.object({
   /** Of a key: its public part, the node that made it, and whether that may still sign with it. */
   x: v.optional(v.string()),
   node: v.optional(v.string()),
+  /** The signature of `node` on `x`. Without it, any member may have written that name. */
+  proof: v.optional(v.instance(Uint8Array)),
   isRetired: v.optional(v.boolean()),
 });
 export type Entry = v.InferOutput<typeof entrySchema>;

@@ -1,7 +1,8 @@
 /** `mesh.access`. The code for tokens is loaded when it is first used, since many nodes have no clients. */
 import * as v from 'valibot';
+import { assignArguments } from '../../agents/ownership/arguments.ts';
 import type { Access, IdentityProvider } from '../../base/access/access.ts';
-import { checkCall, custom, functionOf, invalid, text } from '../../base/checks/arguments.ts';
+import { checkCall, checked, custom, functionOf, invalid, text } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Authority, AuthorityParts } from './authority.ts';
 import { type MemberParts, Members } from './members.ts';
@@ -37,6 +38,11 @@ export function accessOver(parts: AuthorityParts & { readonly member?: MemberPar
   return {
     exclude: members?.exclude ?? noMembers,
     rotateNetworkKey: members?.rotateNetworkKey ?? noMembers,
+    async assignHosts(kind, hosts) {
+      const given = checked(assignArguments, { kind, hosts }, 'No hosts were assigned');
+      const isCarried = await parts.rules.vote(kind, given.hosts === 'any' ? [] : given.hosts);
+      return { state: isCarried ? 'decided' : 'voted' };
+    },
     async grant(grant, ...more: unknown[]) {
       if (typeof more[0] === 'object')
         throw invalid('grant takes one argument', { expiresInMs: 'belongs in the grant' });

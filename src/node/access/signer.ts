@@ -1,6 +1,8 @@
 /** The signing key of this process. Only its public part is stored, so no disk or backup can forge a token. */
 import { type CryptoKey, calculateJwkThumbprint, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { whenSettled } from '../../base/catching.ts';
+import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
+import { isSigned } from '../../protocols/store/certificates/verify.ts';
 import type { Entry, Ledger } from './ledger.ts';
 
 export const algorithm = 'Ed25519';
@@ -15,15 +17,31 @@ interface Key {
 
 const signs = (entry: Entry | undefined): entry is Entry => entry !== undefined && entry.isRetired !== true;
 
+export interface SignerParts {
+  readonly self: string;
+  readonly mesh: string;
+  /** Signs with the key of this node. */
+  readonly signAsNode: (bytes: Uint8Array) => Uint8Array;
+}
+
+const ownership = (mesh: string, x: string): Uint8Array =>
+  new TextEncoder().encode(`quorate/access/key/1\n${x}\n${mesh}`);
+
+/** Returns the node that has made a key, if its entry proves that. */
+export function makerOf({ x, node, proof }: Entry, mesh: string): NodeId | undefined {
+  if (x === undefined || !isNodeId(node) || proof === undefined) return undefined;
+  return isSigned({ signer: node, bytes: ownership(mesh, x), signature: proof }) ? node : undefined;
+}
+
 export class Signer {
   readonly #ledger: Ledger;
-  readonly #node: string;
+  readonly #parts: SignerParts;
   #key: Key | undefined;
   #publishing: Promise<void> | undefined;
 
-  constructor(ledger: Ledger, node: string) {
+  constructor(ledger: Ledger, parts: SignerParts) {
     this.#ledger = ledger;
-    this.#node = node;
+    this.#parts = parts;
   }
 
   async sign(claims: JWTPayload & { readonly exp: number }): Promise<string> {
@@ -51,7 +69,9 @@ export class Signer {
     const { publicKey, privateKey } = await generateKeyPair(algorithm);
     const jwk = await exportJWK(publicKey);
     const kid = await calculateJwkThumbprint(jwk);
-    await this.#ledger.update(keyPrefix + kid, () => ({ x: jwk.x, node: this.#node, until }));
+    const { self: node, mesh, signAsNode } = this.#parts;
+    const proof = new Uint8Array(signAsNode(ownership(mesh, `${jwk.x}`)));
+    await this.#ledger.update(keyPrefix + kid, () => ({ x: jwk.x, node, proof, until }));
     this.#key = { kid, privateKey };
   }
 }

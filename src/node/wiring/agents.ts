@@ -18,7 +18,7 @@ import type { MeshWorkflows } from '../../work/workflows/mesh-workflows.ts';
 import type { Assembly } from '../parts.ts';
 
 export interface AgentsParts
-  extends Pick<MeshAgentsParts, 'client' | 'records' | 'suspects' | 'status' | 'store' | 'peers'> {
+  extends Pick<MeshAgentsParts, 'client' | 'records' | 'suspects' | 'status' | 'store' | 'peers' | 'rules'> {
   readonly entries: SharedEntries;
   readonly hlc: HybridClock;
   readonly registry: LocalRegistry;

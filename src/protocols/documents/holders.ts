@@ -13,6 +13,10 @@ import { maxAnnouncedBytes } from './limits.ts';
 const { prefix } = entryKeys.document;
 export const storedStamp = 0;
 
+/** Returns the document whose holders have entries under this key. */
+export const documentOfKey = (key: string): string | undefined =>
+  key.startsWith(prefix) ? key.slice(prefix.length) : undefined;
+
 const isStamp = (value: Value): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 const bytesOf = (name: string): number => Buffer.byteLength(name) + 32;
 

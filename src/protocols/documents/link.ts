@@ -28,6 +28,7 @@ export interface LinkParts {
   readonly clock: Clock;
   readonly rng: Rng;
   readonly open: (peer: NodeId, signal: AbortSignal) => Promise<Channel>;
+  readonly mayHold: (peer: NodeId, name: string) => boolean;
   /** Takes a frame about a document that has no session on this link. */
   readonly onFrame: (link: Link, wire: DocumentChannel, frame: Frame) => void;
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
@@ -177,6 +178,9 @@ export class Link {
     if (frame.type === 'holders') {
       this.#questions.get(frame.name)?.resolve(frame.nodes);
       this.#questions.delete(frame.name);
+    } else if (frame.type !== 'leave' && !this.#parts.mayHold(this.peer, frame.name)) {
+      wire.send(encodeFrame(frame.name, { type: 'leave', reason: 'not held' }));
+      session?.end({ reason: 'lost' });
     } else if (session === undefined || frame.type === 'who') this.#parts.onFrame(this, wire, frame);
     else session.take(frame);
   }

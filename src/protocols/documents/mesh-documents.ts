@@ -74,11 +74,13 @@ export class MeshDocuments implements Documents {
   async open(name: string, options?: OpenDocumentOptions): Promise<SharedDocument> {
     const opening = checkOpen(name, options);
     opening.signal?.throwIfAborted();
+    this.#parts.updateLog.requireHolder(name);
     return this.#use((provider) => provider.open(opening));
   }
 
   async visit(name: string, options: VisitOptions): Promise<DocumentVisit> {
     checkName(name);
+    this.#parts.updateLog.requireHolder(name);
     return this.#use((provider) => provider.guests.visit(name, options));
   }
 

@@ -261,6 +261,7 @@ export class Provider {
       new Link(peer, {
         ...{ self: this.#holders.self, clock, rng, onMisbehaviour, onError },
         open: (to, signal) => openChannel(this.#parts, to, signal),
+        mayHold: (node, name) => this.#parts.updateLog.mayHold(node, name),
         onFrame: (from, wire, frame) => this.#take(from, wire, frame),
         onIdle: () => this.#links.delete(peer),
       });
@@ -291,7 +292,7 @@ export class Provider {
 
   /** Asks the connected peers for holders. An entry that was written a moment ago may not have arrived here yet. */
   async #search(name: string): Promise<readonly NodeId[]> {
-    const { member, clock, entries } = this.#parts;
+    const { member, clock, entries, updateLog } = this.#parts;
     // A peer that knows no generations would take a longer key for a violation.
     if (member === undefined || Buffer.byteLength(name) > maxNameBytes) return [];
     const { network } = member;
@@ -302,7 +303,7 @@ export class Provider {
     const named: NodeId[] = [];
     const asked = around(
       network.self,
-      network.peers().filter((peer) => !isKnown(peer)),
+      network.peers().filter((peer) => !isKnown(peer) && updateLog.mayHold(peer, name)),
     ).slice(0, maxAsked);
     const answers = asked.map(async (peer) => named.push(...(await this.#linkTo(peer).who(name))));
     await within(clock, askMs, Promise.all(answers));

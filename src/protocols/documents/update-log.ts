@@ -1,4 +1,5 @@
 /** What documents need from the validators: each document's updates, in their order. */
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { OrderingOptions } from '../store/options.ts';
 
 export interface Standing {
@@ -38,6 +39,10 @@ export interface UpdateLog {
   whenStarted(): Promise<void>;
   /** Whether the name belongs to an agent, as far as this node can tell by itself. */
   isOfAgent(name: string): boolean;
+  /** A document of an agent whose kind names its hosts is only on those. */
+  mayHold(node: NodeId, name: string): boolean;
+  /** Throws `NOT_PERMITTED` unless this node may hold the document. */
+  requireHolder(name: string): void;
   look(names: readonly string[], options?: OrderingOptions): Promise<Standing[]>;
   /** Asks that these documents belong to no agent. Resolves with false if the validators cannot note that yet. */
   exempt(names: readonly string[], options?: OrderingOptions): Promise<boolean>;

@@ -212,11 +212,26 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     if (!read.ok) return this.#refuse(none, read.reason);
     const record = this.#verified(read.record, proofs);
     if (record === undefined) return this.#refuse(none, 'claims a grant that its proof does not show');
+    if (!this.#admits(record)) return none;
     if (this.#on.hlc.observe(record.claimedAt)) return { record };
     if (this.#premature.size === 0) this.#on.onPremature?.(author, stampToMs(record.claimedAt));
     this.#premature.add(author, id, record.claimedAt);
     this.#last = { author, id, reason: 'claimed by a clock too far ahead' };
     return none;
+  }
+
+  #admits(record: AgentRecord): boolean {
+    const isShown = this.view.claimOf(record.node, record.id) !== undefined;
+    return this.gates.every((gate) => gate.admits(record, isShown));
+  }
+
+  override review(only?: Pick<AgentRecord, 'node' | 'id'>): void {
+    const isStale = (author: NodeId, id: AgentId): boolean => {
+      const shown = this.view.claimOf(author, id);
+      return author !== this.#on.self && (shown === undefined || !this.#admits(shown));
+    };
+    if (only === undefined) this.#living.review(isStale);
+    else if (isStale(only.node, only.id)) this.#living.read(only.node, [only.id]);
   }
 
   #refuse(none: Claim & { readonly author: NodeId; readonly id: AgentId }, reason: string): Claim {

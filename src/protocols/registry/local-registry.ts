@@ -33,7 +33,7 @@ import { select } from './select.ts';
 import { Strategies } from './strategies.ts';
 import { type AgentTool, type Replicas, toolsOf } from './tools.ts';
 import { WatchCursor } from './watch.ts';
-import { type Applied, asCustom, type IdClaim, type RecordSink, Writes } from './writes.ts';
+import { type Applied, asCustom, type IdClaim, type IdGate, type RecordSink, Writes } from './writes.ts';
 
 const registerNames: OptionNames<RegisterOptions> = { consistency: true, signal: true, timeoutMs: true };
 const queryNames: OptionNames<QueryOptions> = { limit: true, orderBy: true, scope: true };
@@ -75,6 +75,8 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   readonly handlers: LocalHandlers;
   /** Only the registry of a mesh has late entries. */
   late: LateEntries | undefined;
+  /** The layer of agents adds these. */
+  readonly gates: IdGate[] = [];
   readonly #own: OwnAgents<Custom>;
   readonly #writes: Writes<Custom>;
   readonly #strategies: Strategies;
@@ -113,6 +115,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
         update: (registration, changes) => this.#update(registration, changes),
         unregister: (registration) => this.#unregister(registration),
       },
+      gates: this.gates,
       assertRunning: () => this.#assertRunning(),
       releaseName: (id) => this.names().release(id),
       find: (id) => this.view.get(id),
@@ -173,7 +176,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     if (consistency !== 'eventual') {
       throw new QuorateError('INVALID_ARGUMENT', "consistency must be 'eventual' or 'strong'.", { consistency });
     }
-    const step = await this.#writes.register(id, handler, metadata);
+    const step = await this.#writes.registerOwn(id, handler, metadata);
     const applied = step();
     await applied.commit();
     return applied.registration as OwnRegistration<Custom>;
@@ -187,7 +190,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   ): Promise<Registration<Custom>> {
     let strong: StrongClaim | undefined;
     // Validate everything else before asking the validators.
-    const step = await this.#writes.register(id, handler, metadata, () => ({ strong }));
+    const step = await this.#writes.registerOwn(id, handler, metadata, () => ({ strong }));
     return this.#underGrant(id, options, async (granted) => {
       strong = granted;
       return step();
@@ -233,6 +236,9 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     await applied.commit();
     return applied.registration as OwnRegistration<Custom>;
   }
+
+  /** Asks the gates again about the records of other nodes, or about one. */
+  review(_only?: Pick<AgentRecord, 'node' | 'id'>): void {}
 
   /** Answers calls to an id at this node, without a record. */
   serve(id: AgentId, handler: AgentHandler): void {

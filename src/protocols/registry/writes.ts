@@ -34,6 +34,14 @@ export interface RecordSink {
   erase(id: AgentId): void;
 }
 
+/** Keeps ids for the agents that have a right to them. */
+export interface IdGate {
+  /** Throws or rejects if the application may not register this id here. */
+  check(id: AgentId): Promise<void> | undefined;
+  /** Returns whether the record of another node counts. `isShown` says whether its last one did. */
+  admits(record: AgentRecord, isShown: boolean): boolean;
+}
+
 export interface WritesOptions<Custom> {
   readonly self: NodeId;
   readonly zone: string;
@@ -42,6 +50,7 @@ export interface WritesOptions<Custom> {
   readonly sink: RecordSink;
   readonly own: OwnAgents<Custom>;
   readonly owner: RegistrationOwner<Custom>;
+  readonly gates: readonly IdGate[];
   readonly assertRunning: () => void;
   /** Releases a name that the validators granted. */
   readonly releaseName: (id: AgentId) => Promise<void>;
@@ -75,7 +84,7 @@ export class Writes<Custom> {
   async accept(operation: BatchOperation<Custom>): Promise<Step<Custom>> {
     switch (operation?.op) {
       case 'register':
-        return this.register(operation.id, operation.handler, operation.metadata);
+        return this.registerOwn(operation.id, operation.handler, operation.metadata);
       case 'update':
         return this.update(operation.id, operation.changes);
       case 'unregister':
@@ -83,6 +92,14 @@ export class Writes<Custom> {
       default:
         throw new QuorateError('INVALID_ARGUMENT', "An operation's `op` must be 'register', 'update' or 'unregister'.");
     }
+  }
+
+  /** Like `register`, for an agent of the application, whose id may be kept for another. */
+  registerOwn(...[id, ...rest]: Parameters<Writes<Custom>['register']>): Promise<Step<Custom>> {
+    const checks = typeof id === 'string' ? this.#options.gates.flatMap((gate) => gate.check(id) ?? []) : [];
+    return checks.length === 0
+      ? this.register(id, ...rest)
+      : Promise.all(checks).then(() => this.register(id, ...rest));
   }
 
   /** Validates a registration. `claim` is called when the returned step is applied. */

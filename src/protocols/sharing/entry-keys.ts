@@ -29,6 +29,7 @@ export const entryKeys = {
   kind: family('kind '),
   spec: family('agent '),
   unwakeable: single('unwakeable'),
+  hasHostRules: single('hosts'),
   filterVersion: single('filter'),
   deliveryNote: family('sent '),
   receipt: family('applied '),

@@ -7,7 +7,7 @@ import type { Value } from '../../base/value.ts';
 import type { Feeds, StoreName } from '../../crdt/feeds/feeds.ts';
 import { holdsAll, isGone, type Membership } from '../membership/membership.ts';
 import { isLive, LiveNodeFeeds } from './live-node-feeds.ts';
-import type { Liveness, SharedEntries } from './shared-entries.ts';
+import type { Liveness, Screen, SharedEntries } from './shared-entries.ts';
 import { ViewedEntries } from './shared-entries.ts';
 
 export interface FeedEntriesOptions {
@@ -29,6 +29,7 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
   readonly #living: LiveNodeFeeds;
   readonly #onHoldAll: FeedEntriesOptions['onHoldAll'];
   readonly #unsubscribe: () => void;
+  #admits: Screen | undefined;
 
   constructor({ store, feeds, membership, clock, onHoldAll, onError }: FeedEntriesOptions) {
     super(onError);
@@ -91,6 +92,11 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
     this.#onHoldAll?.(this.#store);
   }
 
+  override screen(admits: Screen): void {
+    this.#admits = admits;
+    this.#living.review((author, key, value) => admits(author, key, value) !== this.has(author, key));
+  }
+
   override knowsAll(node: NodeId): boolean {
     return holdsAll(this.#membership.get(node));
   }
@@ -121,6 +127,8 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
 
   #take(author: NodeId, keys: readonly string[]): void {
     const values = this.#feeds.entries(author, this.#store);
-    this.apply(keys.map((key) => ({ author, key, value: values.get(key) })));
+    const admitted = (key: string, value: Value): Value =>
+      this.#admits?.(author, key, value) === false ? undefined : value;
+    this.apply(keys.map((key) => ({ author, key, value: admitted(key, values.get(key)) })));
   }
 }

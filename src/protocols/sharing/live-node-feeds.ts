@@ -6,6 +6,7 @@
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
+import type { Value } from '../../base/value.ts';
 import { EntryPace, type PaceRates } from '../../crdt/feeds/entry-pace.ts';
 import type { FeedChange, Feeds, StoreName } from '../../crdt/feeds/feeds.ts';
 import type { Member, Membership } from '../membership/membership.ts';
@@ -69,6 +70,19 @@ export class LiveNodeFeeds {
     const isMoot = (key: string): boolean => !entries.has(key) && !remembers(author, key);
     const due = author === feeds.self ? keys : this.pace.admit(author, keys, isMoot);
     if (due.length > 0) take(author, due);
+  }
+
+  /** Reads those entries of all authors again that `isStale` selects. */
+  review(isStale: (author: NodeId, key: string, value: Value) => boolean): void {
+    const { feeds, store } = this.#parts;
+    for (const author of [...feeds.authors(store)]) {
+      const stale = [...feeds.entries(author, store)].filter(([key, value]) => isStale(author, key, value));
+      if (stale.length > 0)
+        this.read(
+          author,
+          stale.map(([key]) => key),
+        );
+    }
   }
 
   #onFeedChanges(changes: readonly FeedChange[]): void {

@@ -26,6 +26,8 @@ export type EntriesListener = (key: string) => void;
  */
 export type Liveness = 'live' | 'silent' | 'gone' | 'unknown';
 
+export type Screen = (author: NodeId, key: string, value: Value) => boolean;
+
 export interface SharedEntries {
   readonly self: NodeId;
   /**
@@ -56,6 +58,8 @@ export interface SharedEntries {
   onAnyKey(listener: EntriesListener): () => void;
   /** Starts replicating the entries of all nodes, if this node holds only those of its zone. They arrive shortly. */
   holdAll(): void;
+  /** Hides the entries that `admits` refuses, from now on. Call it again when its answers may have changed. */
+  screen(admits: Screen): void;
   /** Returns the live (alive or suspect) nodes, including this one. */
   nodes(): readonly NodeId[];
   /** Subscribes to changes of `nodes` or of a node's zone. */
@@ -103,6 +107,8 @@ export abstract class ViewedEntries extends EntriesView {
   dropHistory(): void {}
 
   holdAll(): void {}
+
+  screen(_admits: Screen): void {}
 
   knowsAll(_node: NodeId): boolean {
     return true;

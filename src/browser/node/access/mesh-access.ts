@@ -14,5 +14,6 @@ export const accessOver = (): Access => ({
   rotateSigningKey: refuse,
   exclude: refuse,
   rotateNetworkKey: refuse,
+  assignHosts: refuse,
   trust,
 });
