@@ -9,6 +9,9 @@ export interface Finding {
    * `damage` (found in the last day), `archive`, `writer` (whether this mesh is the archive's current one),
    * `lease`, and `upgrade`. Those of a hybrid node's zone begin with `zone`.
    *
+   * `equivocation` names a validator that has signed two contradicting statements. Each node checks the signatures
+   * itself, and stays ready. The finding ends when that validator is replaced, or all validators restart together.
+   *
    * The checks of work never affect readiness. Validators have `alarms` (an alarm fails) and `runs` (a run has been
    * stuck for 10 s, or without its code for a minute). All nodes have `wakes`: a sleeping agent was wanted, and its
    * factory or `migrate` has thrown, its state is too new for every host, or no host has taken it for a minute. That

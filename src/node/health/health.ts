@@ -20,6 +20,7 @@ import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';
 import type { MeshEvents } from '../parts.ts';
+import { ofEquivocation } from './equivocation.ts';
 import { ofOnlyCopy } from './only-copy.ts';
 import type { MeshStatus } from './status.ts';
 import { ofStorage, wantedDiskBytes } from './storage.ts';
@@ -54,7 +55,7 @@ const lookMs = 1_000;
 const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
 /** The checks whose findings are reported at once. */
-const neverTransient = /^(zone )?(stopping|storage|retention|documents|damage|disks|writer|runs|wakes)$/;
+const neverTransient = /^(zone )?(stopping|storage|retention|documents|damage|disks|writer|runs|wakes|equivocation)$/;
 /** The number of recent timers whose median lateness is checked. */
 const looks = 5;
 /** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
@@ -100,8 +101,8 @@ export function* symptoms(
   if (lost !== undefined) yield lost;
   if (group !== undefined) yield* ofValidator(group, open('validator'));
   if (group !== undefined) yield* ofOnlyCopy(group, facts.nameOf);
-  yield* ofStorage(coordination, facts.now, facts.nameOf);
-  for (const finding of coordination.zone ? ofStorage(coordination.zone, facts.now, facts.nameOf) : []) {
+  yield* ofState(coordination, facts);
+  for (const finding of coordination.zone ? ofState(coordination.zone, facts) : []) {
     yield { ...finding, check: `zone ${finding.check}`, found: `in this zone, ${finding.found}` };
   }
   if (facts.agentsHeld !== undefined) {
@@ -121,6 +122,13 @@ export function* symptoms(
     const decides = lost === undefined && coordination.quorum > 0;
     yield (decides ? warn : unready)('link', isolation, advice);
   }
+}
+
+/** Checks what one group of validators keeps. */
+function* ofState(group: OrderingStatus, { now, nameOf }: HealthFacts): Generator<Finding> {
+  yield* ofStorage(group, now, nameOf);
+  const equivocation = ofEquivocation(group, nameOf);
+  if (equivocation !== undefined) yield equivocation;
 }
 
 function ofAlarms({ count, final, key, error }: FailingCalls): Finding {

@@ -20,6 +20,7 @@ import { maxFaulty } from '../../protocols/pbft/quorum.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { verifyCertificate } from '../../protocols/store/certificates/verify.ts';
 import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
+import { Equivocators } from '../../protocols/store/group/equivocators.ts';
 import type { FoundingRole } from '../../protocols/store/group/founding-driver.ts';
 import { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
 import { GroupValidators } from '../../protocols/store/group/group-validators.ts';
@@ -46,7 +47,7 @@ import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { type Directory, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
-import { lastingSplitMs, reportGroupEvent, reportLastingSplit } from './group-events.ts';
+import { lastingSplitMs, reportEquivocation, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 import { GroupTenure } from './group-tenure.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
@@ -97,6 +98,7 @@ export class FollowedGroup<Custom> {
   readonly #reconfiguration: ReconfigurationParts;
   readonly #promotion: ReturnType<typeof promote>;
   readonly #archiveWatch: ArchiveWatch;
+  readonly #equivocators: Equivocators;
   readonly #tenure: GroupTenure;
   readonly #stopping = new AbortController();
   #onRoleChange: (() => void) | undefined;
@@ -113,8 +115,16 @@ export class FollowedGroup<Custom> {
     this.#parts = parts;
     this.#machines = stateMachines(assembly);
     this.#startedAt = Math.floor(clock.wallNow());
-    const ordering = this.#makeOrdering();
+    const { verifier = new SignatureVerifier() } = host;
+    const ordering = this.#makeOrdering(verifier);
     this.#ordering = ordering;
+    this.#equivocators = new Equivocators({
+      entries,
+      ordering,
+      verify: (claim) => verifier.verify(claim),
+      onProven: (conviction) => reportEquivocation(assembly, conviction, this.#nameOf),
+      onError,
+    });
     const checkReach = (): void => {
       this.#tenure.requireNotReplaced();
       if (isOptional) requireReach(ordering, membership, host.network);
@@ -186,6 +196,7 @@ export class FollowedGroup<Custom> {
   async #stop(): Promise<void> {
     this.#promotion?.stop();
     this.#archiveWatch.stop();
+    this.#equivocators.stop();
     this.#declaring?.abort();
     this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
     await this.#primitives.stop();
@@ -206,9 +217,9 @@ export class FollowedGroup<Custom> {
     return this.#assembly.options.roles.includes(validatorRole);
   }
 
-  #makeOrdering(): GroupOrdering {
+  #makeOrdering(verifier: SignatureVerifier): GroupOrdering {
     const { options, clock, onError } = this.#assembly;
-    const { identity, network, verifier = new SignatureVerifier(), defer, makeArchive } = this.#host;
+    const { identity, network, defer, makeArchive } = this.#host;
     const { name, files, entries, founding, onMisbehaviour, protocolSuffix = '' } = this.#parts;
     const [verify, machines] = [verifyWith(verifier), this.#machines];
     const freshReducers = () => createReducers(verify, machines);
@@ -273,6 +284,7 @@ export class FollowedGroup<Custom> {
       status: () => ({
         ...statusOf(ordering, needsValidators),
         ...this.#archiveWatch.status(),
+        ...this.#equivocators.status(),
         awaitsSeat: this.#isCandidate && awaitsPromotion(this.#reconfiguration),
         ...awaitedCandidates(this.#reconfiguration),
       }),
@@ -298,8 +310,10 @@ export class FollowedGroup<Custom> {
     if (this.#isValidator && event.kind === 'failed' && isFullDisk(event.error)) void this.#declare();
     if (['learned', 'validating', 'group', 'switched'].includes(event.kind)) {
       this.#archiveWatch.look();
+      this.#equivocators.look();
       this.#onRoleChange?.();
     }
+    if (event.kind === 'replica' && event.event.kind === 'evidence') this.#equivocators.witness(event.event.evidence);
     if (event.kind === 'validating') {
       const { onError } = this.#assembly;
       this.#reportFormerProcess().catch((error: unknown) =>

@@ -1,5 +1,6 @@
 /** Reports changes in the group of validators to the log and as mesh events. */
 import type { Logger } from '../../base/reporting/log.ts';
+import type { Evidence } from '../../protocols/pbft/effects.ts';
 import type { SplitBrain } from '../../protocols/store/group/announcements.ts';
 import type { GroupEvent } from '../../protocols/store/group/ordering-parts.ts';
 import type { SwitchReason } from '../../protocols/store/group/switching.ts';
@@ -42,11 +43,7 @@ export function reportGroupEvent<Custom>(
     });
     events.emit('validators', { epoch: event.group.epoch, validators: event.group.validators, f: event.group.f });
   } else if (event.kind === 'replica' && event.event.kind === 'evidence') {
-    const { offender, kind } = event.event.evidence;
-    logger.error(
-      `Validator ${nameOf(offender)} signed two contradicting ${kind} messages: it is malicious, or two processes use its key.`,
-    );
-    events.emit('equivocation', { node: offender, kind });
+    reportEquivocation(assembly, event.event.evidence, nameOf);
   } else if (event.kind === 'replica' && event.event.kind === 'diverged') {
     logger.error(
       'The state of this validator differs from that of a quorum, so it adopts theirs; look for non-determinism in its state machines.',
@@ -55,6 +52,17 @@ export function reportGroupEvent<Custom>(
       },
     );
   }
+}
+
+export function reportEquivocation<Custom>(
+  { options, events }: Assembly<Custom>,
+  { offender, kind }: Pick<Evidence, 'offender' | 'kind'>,
+  nameOf: NameOf,
+): void {
+  options.logger.error(
+    `Validator ${nameOf(offender)} signed two contradicting ${kind} messages: it is malicious, or two processes use its key. 'quorate doctor' says what to do.`,
+  );
+  events.emit('equivocation', { node: offender, kind });
 }
 
 function reportSplitBrain<Custom>(

@@ -11,7 +11,6 @@
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { encodeMessage, encodeStable, headDigest } from './encoding.ts';
-import { accuse } from './evidence.ts';
 import { type Group, isValidator, quorumOf } from './group.ts';
 import { collectGarbage } from './log.ts';
 import { type Checkpoint, type CheckpointProof, checkpointBytes, type Digest, type Message } from './messages.ts';
@@ -123,11 +122,7 @@ export function onCheckpoint(turn: Turn, vote: Checkpoint): void {
   if (vote.epoch !== state.group.epoch || !inWindow(state, vote.seq)) return;
   if (vote.seq % parametersOf(state).checkpointInterval !== 0) return;
   const votesHere = votesFor(state, vote.seq);
-  const known = votesHere.get(vote.replica);
-  if (known !== undefined) {
-    if (known.digest !== vote.digest) accuse(turn, known, vote);
-    return;
-  }
+  if (votesHere.has(vote.replica)) return;
   votesHere.set(vote.replica, vote);
   checkStable(turn, vote.seq);
 }

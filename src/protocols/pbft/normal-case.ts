@@ -14,7 +14,6 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { noteProposalDelay, noteRound, noteWithheld } from './adaptive-timeout.ts';
 import { encodeCertificate, encodeMessage } from './encoding.ts';
-import { accuse } from './evidence.ts';
 import { preparesNeededBy, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
 import { dropUnneededBatches, type Slot, slotAt } from './log.ts';
 import {
@@ -116,11 +115,7 @@ export function onPrePrepare(turn: Turn, message: PrePrepare): void {
   if (message.epoch !== state.group.epoch || message.view !== state.view || !state.active) return;
   if (!inWindow(state, message.seq) || !votes(state)) return;
   const slot = slotAt(state.log, message.seq);
-  if (slot.proposal?.view === message.view) {
-    if (slot.proposal.digest !== message.digest)
-      accuse(turn, { ...slot.proposal, type: 'prePrepare', batch: undefined }, message);
-    return;
-  }
+  if (slot.proposal?.view === message.view) return;
   const { batch } = message;
   if (batch === undefined || isPrimary(state)) return;
   if (slot.committed !== undefined && slot.committed !== message.digest) return;
@@ -229,10 +224,7 @@ export function onPrepare(turn: Turn, message: Prepare): void {
   if (message.epoch !== state.group.epoch || !inWindow(state, message.seq)) return;
   const slot = slotAt(state.log, message.seq);
   const known = slot.prepares.get(message.replica);
-  if (known !== undefined && known.view >= message.view) {
-    if (known.view === message.view && known.digest !== message.digest) accuse(turn, known, message);
-    return;
-  }
+  if (known !== undefined && known.view >= message.view) return;
   slot.prepares.set(message.replica, message);
   const { proposal, untimely } = slot;
   if (untimely?.view === message.view && untimely.digest === message.digest) onPrePrepare(turn, untimely);

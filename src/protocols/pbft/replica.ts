@@ -17,6 +17,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { onCheckpoint, resumeCheckpoints } from './checkpoints.ts';
 import type { Effect, Input, Now } from './effects.ts';
+import { witness } from './evidence.ts';
 import { executeReady, onFetchBatch, onRequest } from './execution.ts';
 import { isValidator, primaryOf } from './group.ts';
 import {
@@ -79,6 +80,7 @@ function onStart(turn: Turn): void {
 
 function onMessage(turn: Turn, { from, message }: Accepted): void {
   noteHeard(turn, from);
+  witness(turn, message);
   switch (message.type) {
     case 'request':
       onRequest(turn, from, message);

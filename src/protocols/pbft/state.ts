@@ -197,7 +197,7 @@ export interface ReplicaState extends Timekeeping {
   wakeAt: number;
   /** When something was last executed, or a view began. */
   progressAt: number;
-  /** The subjects of reported offences, so that each is reported once. */
+  /** The reported offences of this epoch, so that each is reported once. */
   readonly accused: Set<string>;
 }
 

@@ -22,7 +22,6 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { isTooSlow } from './adaptive-timeout.ts';
 import { encodeMessage, newViewBody, viewChangeBody } from './encoding.ts';
-import { accuse } from './evidence.ts';
 import { isValidator, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
 import { slotAt } from './log.ts';
 import {
@@ -216,23 +215,10 @@ export function onViewChange(turn: Turn, change: ViewChange): void {
   const { state } = turn;
   if (change.epoch !== state.group.epoch || change.replica === state.self) return;
   const known = state.viewChanges.get(change.replica);
-  if (known?.view === change.view && Buffer.compare(known.body, change.body) !== 0) accuse(turn, known, change);
   if (known !== undefined && known.view >= change.view) return;
   if (change.view < state.view || (change.view === state.view && state.active)) return;
   state.viewChanges.set(change.replica, change);
-  accuseForeignProposals(turn, change);
   afterViewChange(turn);
-}
-
-/** Reports a primary whose signature in a certificate covers a different digest than it proposed to this replica. */
-function accuseForeignProposals(turn: Turn, change: ViewChange): void {
-  const { state } = turn;
-  for (const { view, seq, digest, signature } of change.prepared) {
-    const own = state.log.slots.get(seq)?.proposal;
-    if (own === undefined || own.view !== view || own.digest === digest) continue;
-    const other = { epoch: change.epoch, view, seq, digest, replica: own.replica, signature };
-    accuse(turn, { ...own, type: 'prePrepare', batch: undefined }, { ...other, type: 'prePrepare', batch: undefined });
-  }
 }
 
 function afterViewChange(turn: Turn, asked = 0): void {

@@ -17,12 +17,14 @@ const single = (key: string): EntryKey => key as EntryKey;
 const family = (prefix: string): KeyFamily => Object.assign((name: string) => single(prefix + name), { prefix });
 
 export const entryKeys = {
-  // The group of a zone has these five keys within the family `zone`.
+  // The group of a zone has these keys within the family `zone`.
   validators: single('validators'),
   offer: single('offer'),
   awaited: single('awaited'),
   follow: single('follow'),
   archive: single('archive'),
+  equivocators: single('equivocators'),
+  evidence: family('evidence/'),
   zone: family('zone/'),
 
   supervisor: single('supervisor'),

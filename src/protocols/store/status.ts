@@ -31,6 +31,8 @@ export interface OrderingStatus {
    * and the group that this node follows orders no more commands.
    */
   readonly rival: RivalGroup | undefined;
+  /** The validators that have contradicted themselves. Absent if there are none. */
+  readonly equivocators?: readonly Equivocator[] | undefined;
   /** What this node waits for, while it knows no validators and may found the mesh. */
   readonly founding?: FoundingStatus | undefined;
   /** True if this node needs validators and knows none. It needs them if it has asked for them, or may become one. */
@@ -99,6 +101,17 @@ export interface AwaitedCandidate {
    */
   readonly reason: 'gaining' | 'outpaced' | 'stuck' | 'silent' | 'old' | 'failed' | 'alone';
   readonly failure?: string | undefined;
+}
+
+/** A validator that has made two statements where it may make only one. */
+export interface Equivocator {
+  readonly id: NodeId;
+  readonly statement: 'prePrepare' | 'prepare' | 'checkpoint' | 'viewChange';
+  /**
+   * True if this node has verified its signature on both. With f = 0, proposals are unsigned, and only the validator
+   * that got both knows of them.
+   */
+  readonly isProven: boolean;
 }
 
 export interface RivalGroup {

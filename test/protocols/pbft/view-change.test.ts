@@ -287,7 +287,7 @@ describe('a view change is checked by everybody', () => {
     }
   });
 
-  it('turns a certificate for another batch into evidence against the primary that signed both', () => {
+  it('turns a certificate for another batch into evidence against all that signed both', () => {
     const { table, change } = tableWithChange();
     const groupId = table.states[0]?.context.groupId as Uint8Array;
     const batch = makeBatch(1_700_000_001_000, []);
@@ -300,8 +300,8 @@ describe('a view change is checked by everybody', () => {
     const signature = table.keys.signer(nodeNumber(3))(bodyBytes(groupId, 'viewChange', body));
     const told = table.hand(2, 3, { ...content, body, signature });
     expect(told).toContain('event evidence');
-    const shown = table.events.at(-1)?.event;
-    expect(shown?.kind === 'evidence' && shown.evidence.offender).toBe(nodeNumber(0));
+    const offenders = table.events.flatMap(({ event }) => (event.kind === 'evidence' ? [event.evidence.offender] : []));
+    expect(offenders).toEqual([0, 2, 3].map(nodeNumber));
   });
 });
 
