@@ -154,7 +154,7 @@ export interface Variable<T> extends Disposable {
    */
   get(): Promise<T>;
   /**
-   * Resolves with a value that is worth a trial: each with the probability that it is the best (Thompson sampling).
+   * Resolves with a value that is worth a trial: the likelier it is the best, the more often (Thompson sampling).
    * Without `learn`, or before the first trial, that is the current value.
    *
    * @example

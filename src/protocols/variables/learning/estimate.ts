@@ -16,7 +16,7 @@ export interface Estimate {
   readonly score: number;
   readonly trials: number;
   readonly agents: number;
-  /** Returns the index of a candidate, with the probability that it is the best. `random` is uniform in [0, 1). */
+  /** Returns the index of a candidate that may be the best, or that is unknown. `random` is uniform in [0, 1). */
   draw(random: () => number): number;
 }
 
@@ -24,6 +24,8 @@ export interface Estimate {
 const halfLife = 128;
 /** An agent weighs at most twice as much as the median agent, or as much as this many fresh trials if that is more. */
 const leastCap = 10;
+/** Scores are assumed to vary this much more than those seen so far. With 1, one search in eight stays on a lower peak. */
+const optimism = 4;
 /** The variance of scores that are all equal. It only has to be positive. */
 const leastVariance = 1e-12;
 
@@ -55,20 +57,26 @@ export function estimate(space: SearchSpace<unknown>, trials: readonly Trial[]):
   const repeats = overall.weight * (1 - tried.length / observations.length);
   const noise = (sum(tried.map(({ variance, weight }) => variance * weight)) + spread / 4) / (repeats + 1);
 
+  const prior = optimism * spread;
   const size = space.candidates.length;
   const belief: Belief = { mean: new Float64Array(size).fill(between.mean), covariance: new Float64Array(size * size) };
   for (let cell = 0; cell < size * size; cell++)
-    belief.covariance[cell] = spread * space.correlation(Math.floor(cell / size), cell % size);
+    belief.covariance[cell] = prior * space.correlation(Math.floor(cell / size), cell % size);
   for (const { index, mean, weight } of tried) condition(belief, index, mean, noise / weight);
 
   const lowerBound = (index: number): number => (belief.mean[index] as number) - deviationAt(belief, index);
   const best = tried.map(({ index }) => index).reduce((a, b) => (lowerBound(b) > lowerBound(a) ? b : a));
+  // The spread of a few tried values can be far too small, so sampling alone might never try the others.
+  const unknown = [...belief.mean.keys()].filter((index) => deviationAt(belief, index) ** 2 > 0.999 * prior);
   return {
     best,
     score: Math.min(1, Math.max(0, belief.mean[best] as number)),
     trials: observations.length,
     agents: new Set(observations.map(({ by }) => by)).size,
-    draw: (random) => draw(belief, spread * 1e-6, random),
+    draw: (random) =>
+      unknown.length > 0 && random() < 0.5
+        ? (unknown[Math.floor(random() * unknown.length)] as number)
+        : sampleBest(belief, prior * 1e-6, random),
   };
 }
 
@@ -116,7 +124,7 @@ function condition({ mean, covariance }: Belief, index: number, score: number, n
 }
 
 /** Samples the scores of all candidates, each given those before it, and returns the index of the highest. */
-function draw({ mean, covariance }: Belief, jitter: number, random: () => number): number {
+function sampleBest({ mean, covariance }: Belief, jitter: number, random: () => number): number {
   const sample: Belief = { mean: mean.slice(), covariance: covariance.slice() };
   for (const index of mean.keys()) {
     // The Box-Muller transform.
