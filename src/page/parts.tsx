@@ -150,11 +150,11 @@ export function Variables() {
       <Few of={mesh.variables} most={10}>
         {(some) => (
           <ul class="values">
-            {some.map(({ name, value, unit, contributions, problem }) => (
+            {some.map(({ name, value, unit, rule, contributions, problem }) => (
               <li key={name}>
                 <a href={linkTo('variable', name)}>
                   <b>{name}</b>
-                  <small>{problem ?? `from ${plural(contributions, 'node')}`}</small>
+                  <small>{problem ?? `from ${plural(contributions, rule === 'learning' ? 'trial' : 'node')}`}</small>
                   <Line points={historyOf(`variable ${name}`)} label={`${name} over time`} />
                   <output>
                     {typeof value === 'number' ? figure(value) : value} {unit !== undefined && <small>{unit}</small>}

@@ -1,11 +1,11 @@
 /** The detail sheet for one item. While it is open, it polls the node for data that the overview does not include. */
 import { useEffect, useRef } from 'preact/hooks';
 import { KeyedSheet, KindSheet } from './keyed.tsx';
-import { Ago, Command, Facts, figure, Line, ms, NodeName, plural, State, Title, useMesh } from './pieces.tsx';
+import { Ago, Command, Facts, figure, ms, NodeName, plural, State, Title, useMesh } from './pieces.tsx';
+import { type Change, Plot, textOf } from './plot.tsx';
 import { useAnswer } from './polling.ts';
 import { RunSheet } from './run.tsx';
 import { ScheduleSheet } from './schedules.tsx';
-import { historyOf } from './state.ts';
 import { QueueSheet } from './work.tsx';
 
 const sheets = {
@@ -168,6 +168,8 @@ function RegisteredSheet({ id }: Of) {
 }
 
 interface Explained {
+  readonly history: readonly Change[];
+  readonly now: number;
   readonly explanation: {
     readonly summary: string;
     readonly counted: readonly { readonly node: string; readonly value: unknown; readonly share: number }[];
@@ -181,22 +183,20 @@ function VariableSheet({ id }: Of) {
   const { answer, problem } = useAnswer<Explained>('variables explain', { name: id });
   if (variable === undefined) return <Title sort="variable">{`${id} is gone`}</Title>;
   const { value, unit, rule } = variable;
-  const text = (given: unknown): string =>
-    typeof given === 'number' ? figure(given) : typeof given === 'string' ? given : JSON.stringify(given);
   return (
     <>
       <Title sort="variable">{id}</Title>
       <p class="figure">
-        {text(value)} {unit}
+        {textOf(value)} {unit}
       </p>
-      <Line points={historyOf(`variable ${id}`)} label={`${id} in the last minutes`} />
+      {answer && <Plot name={id} history={answer.history} now={answer.now} />}
       <p>{answer?.explanation.summary ?? problem}</p>
       <ul class="shares">
         {answer?.explanation.counted.map(({ node, value: given, share }) => (
           <li key={node}>
             <NodeName id={node} />
             <meter min={0} max={1} value={share} aria-label="its share" />
-            <output>{text(given)}</output>
+            <output>{textOf(given)}</output>
           </li>
         ))}
         {answer?.explanation.ignored.map(({ node, reason }) => (

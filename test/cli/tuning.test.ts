@@ -110,6 +110,17 @@ describe('quorate variables', () => {
     expect(await run('variables', 'watch', 'none')).toMatchObject({ code: exitCodes.noMatch });
   });
 
+  it('suggests a value, takes trials, and deletes them', async () => {
+    using _bias = mesh.variables.float('bias', { min: -1, max: 1, default: 0, learn: true });
+    expect(await run('variables', 'suggest', 'bias')).toMatchObject({ out: '0\n' });
+    expect(await run('variables', 'report', 'bias', '-0.5', '0.9')).toMatchObject({ out: '-0.5\n' });
+    expect((await run('variables', 'explain', 'bias')).out).toContain('learnt from 1 trial of 1 agent');
+    expect((await run('variables')).out).toMatch(/^bias +float +-0\.5 +learning +cluster +1 +this node$/m);
+    await run('variables', 'coordinate', 'bias', '0.2');
+    expect((await run('variables')).out).toMatch(/^bias +float +0\.2 +learning +cluster +0 +this node$/m);
+    expect(await run('variables', 'report', 'temperature', '1', '0.9')).toMatchObject({ code: exitCodes.usage });
+  });
+
   it('watches until it is interrupted', async () => {
     const ctrlC = new AbortController();
     let changed: Promise<unknown> | undefined;

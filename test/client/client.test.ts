@@ -97,6 +97,23 @@ it('adds, answers and cancels tasks', async () => {
   expect(await queue.result(key)).toBe('yes');
 });
 
+it('adds trials to a variable as its subject, under a grant that allows nothing else', async () => {
+  const { mesh, url } = await served();
+  const model = mesh.variables.choice('model', { choices: ['1', '2'], default: '1', learn: true });
+  const as = async (subject: string, ...can: ('read' | 'report')[]) =>
+    connect(url, { token: await grant(mesh, { subject, variables: [{ name: 'model', can }] }) });
+  using ada = await as('ada', 'read', 'report');
+  using bob = await as('bob', 'report');
+  using cy = await as('cy', 'read');
+  expect(await ada.variable('model').suggest()).toBe('1');
+  for (const client of [ada, ada, bob]) await client.variable('model').report(0.9, { value: '2', key: 'job' });
+  await failure(cy.variable('model').report(0, { value: '2' }), 'NOT_PERMITTED');
+  await failure(ada.variable('model').set('1'), 'NOT_PERMITTED');
+  await failure(ada.variable('model').report(0.9, { value: '3' }), 'OUT_OF_RANGE');
+  await failure(ada.variable('model').report(9, { value: '2' }), 'INVALID_ARGUMENT');
+  expect([await cy.variable('model').get(), model.explain().learnt]).toMatchObject(['2', { trials: 2, agents: 2 }]);
+});
+
 it('uses maps, variables and streams', async () => {
   const { mesh, url, token } = await served();
   using client = connect(url, { token });

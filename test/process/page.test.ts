@@ -68,6 +68,10 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
     await page.keyboard.press('Tab');
     await page.keyboard.press('Enter');
     await page.getByRole('dialog').getByText('0.9').first().waitFor();
+    // The change came before the sheet was opened.
+    const plot = page.getByRole('dialog').getByRole('figure');
+    await plot.getByRole('img', { name: 'temperature over time' }).waitFor();
+    expect(await plot.getByRole('listitem').allTextContents()).toEqual(['0.9', '0.8', '0.7']);
     await page.keyboard.press('Escape');
     await page.getByRole('dialog').waitFor({ state: 'detached' });
     await page.keyboard.press('/');

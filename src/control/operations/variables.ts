@@ -34,6 +34,8 @@ const agreementWaitMs = 2_000;
 const lookAgainMs = 20;
 /** The number of agreed values that are read concurrently. One node may announce 1,000 variables. */
 const atOnce = 100;
+/** The default of `historySize`. So many of the largest values still fit into a reply. */
+const maxPlotted = 100;
 
 const name = argument('<name>', 'the name of the variable', text);
 
@@ -85,7 +87,12 @@ export const variables: readonly Operation[] = [
     isReading: true,
     summary: 'explain the value: the share of each contribution, and which ones are ignored',
     input: { name },
-    run: (mesh, { name: wanted }, { signal }) => get(mesh, wanted, signal),
+    async run(mesh, { name: wanted }, { signal }) {
+      const answer = await get(mesh, wanted, signal);
+      // The dashboard plots the history.
+      using variable = mesh.variables.observe(wanted);
+      return { ...answer, history: variable.history(maxPlotted), now: Date.now() };
+    },
     text: describeExplanation,
     json: ({ variable, explanation }) => [{ name: variable.name, ...explanation }],
   }),

@@ -164,12 +164,12 @@ export class VariableReader implements Disposable {
       try {
         const variable = this.#observed.get(name) ?? variables.observe(name);
         this.#observed.set(name, variable);
-        const { counted, ignored } = variable.explain();
+        const { counted, ignored, learnt } = variable.explain();
         const { value, conflict } = variable;
         return {
           ...about,
           value: typeof value === 'number' ? value : short(typeof value === 'string' ? value : toJson(value)),
-          contributions: counted.length,
+          contributions: learnt?.trials ?? counted.length,
           ignored: ignored.length,
           problem: conflict && short(conflict.message),
         };

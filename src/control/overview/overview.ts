@@ -259,6 +259,7 @@ export interface VariableRow {
   readonly value: number | string | undefined;
   readonly unit: string | undefined;
   readonly rule: string;
+  /** For a variable that learns, the number of trials. */
   readonly contributions: number;
   readonly ignored: number;
   /** Why the variable has no value, or why this node's definition is ignored. */

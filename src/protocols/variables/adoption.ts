@@ -177,6 +177,7 @@ function observedOf(variable: Variable<Value>, onDispose: () => void): ObservedV
     // Without a trial, the score would become this node's contribution.
     report: (score, trial) => variable.report(score, { ...trial }),
     watch: (options) => variable.watch(options),
+    history: (count) => variable.history(count),
     contributions: () => variable.contributions(),
     explain: () => variable.explain(),
     [Symbol.dispose]() {

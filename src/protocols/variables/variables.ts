@@ -269,6 +269,7 @@ export type ObservedVariable<T = Value> = Pick<
   | 'agreed'
   | 'conflict'
   | 'watch'
+  | 'history'
   | 'contributions'
   | 'explain'
   | 'get'
