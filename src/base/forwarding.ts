@@ -44,6 +44,8 @@ export interface ParkedCalls {
   readonly checked: number;
   /** False if there are more calls than the hosts had time for. */
   readonly isWhole: boolean;
+  /** The hosts that have not answered, and whose code was therefore not tried. */
+  readonly silent: readonly string[];
   /** For each call that no host's code can continue: why, and what to do. */
   readonly problems: readonly string[];
 }
@@ -54,6 +56,9 @@ export function deploysOf({ agents }: { readonly agents: object }): DeployContro
   const text = "A node with replicate: 'zone' cannot check open runs. Use a node that knows the whole mesh.";
   throw new QuorateError('NOT_PERMITTED', text);
 }
+
+/** `mesh.coordination` lists its latest votes and auctions under this key. */
+export const latest: unique symbol = Symbol.for('quorate.latest');
 
 /** A handler throws it if its process is gone. The caller gets the error for a lost host. */
 export class HostLost extends Error {

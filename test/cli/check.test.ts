@@ -2,10 +2,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { backupDataDir, type ControlServer, serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
 import { createMesh, defineAgent, type Mesh, type WorkflowRun } from '../../src/index.ts';
+import { LocalMessaging } from '../../src/protocols/messaging/local.ts';
+import { notDelivered } from '../../src/protocols/messaging/outcome.ts';
 import { checkDeploy } from '../../src/testing.ts';
 import { accountOf, effects, orderOf } from './deploys/shop.ts';
 import { run } from './ran.ts';
@@ -106,4 +108,12 @@ it('doctor names a sleeping call that the deployed code cannot continue', async 
   expect(await doctor()).toContain(`Run '${refund.id}' cannot continue`);
   mesh.agents.host(accountOf('patched'), { replace: true });
   expect(await doctor()).not.toContain('cannot continue');
+});
+
+it('doctor warns if a host does not answer, or has had no time for any sleeping call', async () => {
+  using asking = vi.spyOn(LocalMessaging.prototype, 'callAt');
+  asking.mockRejectedValue(notDelivered('host', 'unreachable'));
+  expect((await run('doctor')).out).toContain('Waiting calls were not tried on the code of');
+  asking.mockResolvedValue({ runs: 0, isWhole: false, problems: [] });
+  expect((await run('doctor')).out).toContain('no time to try any waiting call');
 });

@@ -123,7 +123,7 @@ export class Deploys implements DeployControl {
     const answers = new Map<NodeId, Parked>();
     const ask = async (node: NodeId): Promise<void> => {
       const asking = messaging.callAt(node, serviceId, undefined, { signal, timeoutMs: 3 * parkedMs });
-      const answer = await asking.catch(ignoring(isQuorateError)); // Other findings name a host that does not answer.
+      const answer = await asking.catch(ignoring(isQuorateError));
       if (v.is(parkedSchema, answer)) answers.set(node, answer);
     };
     await Promise.all([...hosts].map(ask));
@@ -138,6 +138,7 @@ export class Deploys implements DeployControl {
     return {
       checked: Math.max(0, ...all.map(({ runs }) => runs)),
       isWhole: all.every(({ isWhole }) => isWhole),
+      silent: [...hosts].filter((node) => !answers.has(node)),
       problems: [...found.values()].filter(isEverywhere).map(({ message }) => message),
     };
   }

@@ -40,14 +40,18 @@ export const doctor = operation({
 /** A call that waits while its agent sleeps meets the deployed code only when it wakes. This finds the trouble before. */
 async function checkDeployedCode(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
   if (!(deploys in mesh.agents)) return []; // A node that holds only its zone does not know the hosts.
-  const { checked, isWhole, problems } = await deploysOf(mesh).parkedCalls(signal);
+  const { checked, isWhole, silent, problems } = await deploysOf(mesh).parkedCalls(signal);
   const [first] = problems;
   const all = "'quorate check FILE' tries all open calls against a module.";
   if (first !== undefined) {
-    const count = `${isWhole ? '' : 'At least '}${plural(problems.length, 'waiting call')}`;
+    const count = `${isWhole && silent.length === 0 ? '' : 'At least '}${plural(problems.length, 'waiting call')}`;
     return [warn('deploy', `${count} would get stuck on the deployed code. ${first}`, all)];
   }
-  if (checked === 0) return [];
+  if (silent.length > 0) {
+    const names = silent.map((node) => mesh.membership.nameOf(node)).join(', ');
+    return [warn('deploy', `Waiting calls were not tried on the code of ${names}: no answer came`, all)];
+  }
+  if (checked === 0) return isWhole ? [] : [warn('deploy', 'The hosts had no time to try any waiting call', all)];
   return [ok('deploy', `The deployed code fits ${isWhole ? '' : 'the newest '}${plural(checked, 'waiting call')}`)];
 }
 
