@@ -12,6 +12,8 @@ let folder: string;
 const path = (name: string): string => join(folder, name);
 const refused = (why: string) => ({ code: 'INVALID_ARGUMENT', message: expect.stringContaining(why) });
 
+const temperature = { min: 0, max: 2, default: 1.8, learn: true };
+
 /** A node that decides alone, and keeps a list running. */
 async function start(dataDir: string): Promise<Mesh> {
   const validators = [await ensureNodeKey(dataDir)];
@@ -34,6 +36,8 @@ beforeAll(async () => {
   await mesh.call('x', 'before');
   const counter = mesh.coordination.counter('hits');
   await counter.add(7);
+  mesh.variables.float('temperature', temperature).report(0.9, { value: 0.6 });
+  for await (const _stored of mesh.coordination.map('quorate/trials').watch()) break;
   // While it works.
   let isDone = false;
   const work = (async () => {
@@ -53,6 +57,7 @@ it('brings back the only validator with what was agreed on, and agents with thei
   expect(mesh.id).toBe(id);
   expect(id).toBe(await ensureNodeKey(path('node')));
   expect(await mesh.coordination.counter('hits').get()).toBeGreaterThanOrEqual(7);
+  expect(await mesh.variables.float('temperature', temperature).get()).toBe(0.6);
   await mesh.agents.start('list', { id: 'x' });
   expect(await mesh.call('x', 'again')).toEqual(['before', 'again']);
 });

@@ -221,10 +221,12 @@ export class TrialLog {
     if (!this.#needsSave) return;
     const entry = { s: this.#since, t: writeTrials(this.trials) };
     const options = { timeoutMs: validatorsWaitMs };
-    const swap = await this.#tools.map.compareAndSet(this.#name, this.#stored.version, entry, options);
+    const { version } = this.#stored;
+    const swap = await this.#tools.map.compareAndSet(this.#name, version, entry, options);
     this.#hasReportedFailure = false;
-    if (swap.version === 0) this.onDeleted(Number.POSITIVE_INFINITY);
-    else this.onStored(swap.version, swap.ok ? entry : swap.value);
+    // The entry was deleted, or this node follows another group now, whose versions are lower.
+    if (swap.version < version) this.onDeleted(Number.POSITIVE_INFINITY);
+    this.onStored(swap.version, swap.ok ? entry : swap.value);
   }
 
   #onFailure(error: unknown): void {
