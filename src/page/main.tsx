@@ -1,6 +1,7 @@
 /** The dashboard page, which shows the state of a node's mesh. */
 import { render } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { Decisions } from './decisions.tsx';
 import type { LinkState } from './link.ts';
 import { Nodes } from './nodes.tsx';
 import { Now } from './now.tsx';
@@ -91,6 +92,7 @@ function App() {
               <Now isLost={link === 'lost'} />
               <Nodes />
               <Held />
+              <Decisions />
               <Work />
               <Schedules />
               <Agents />

@@ -1,5 +1,6 @@
 /** The detail sheet for one item. While it is open, it polls the node for data that the overview does not include. */
 import { useEffect, useRef } from 'preact/hooks';
+import { AuctionSheet, VoteSheet } from './decisions.tsx';
 import { KeyedSheet, KindSheet } from './keyed.tsx';
 import { Ago, Command, Facts, figure, ms, NodeName, plural, State, Title, useMesh } from './pieces.tsx';
 import { type Change, Plot, textOf } from './plot.tsx';
@@ -16,6 +17,8 @@ const sheets = {
   run: RunSheet,
   queue: QueueSheet,
   schedule: ScheduleSheet,
+  vote: VoteSheet,
+  auction: AuctionSheet,
 } as const;
 export type Selection = { readonly sort: keyof typeof sheets; readonly id: string };
 

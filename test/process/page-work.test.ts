@@ -61,6 +61,29 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     expect(await mesh.agents.kinds()).toMatchObject([{ awake: 0 }]);
   });
 
+  it('shows who has voted and bid, as text, and no sealed amount', async () => {
+    const markup = '<img src=x onerror=alert(1)>';
+    const { coordination, registry } = mesh;
+    const agents = ['ada', 'bob', markup];
+    for (const agent of agents) await registry.register(agent, () => null);
+    const deciding = coordination.propose({ id: 'plan', participants: agents, proposal: markup, deadlineMs: 60_000 });
+    await page.getByText('open: 0 for, 0 against, 3 missing').waitFor();
+    await coordination.vote('plan', { as: 'ada', accept: true });
+    await coordination.vote('plan', { as: 'bob', accept: false, reason: markup });
+    const terms = { resource: 'a GPU', bidders: agents, mechanism: 'sealedBidSecondPrice', bidMs: 60_000 } as const;
+    await (await coordination.auction(terms)).bid(98_765, { as: 'ada' });
+    await page.getByRole('link', { name: 'a GPU' }).click();
+    await sheet().getByText('has a sealed bid').waitFor();
+    expect(await page.content()).not.toContain('98765');
+    await open('vote=plan');
+    await sheet().getByText('open: 1 for, 1 against, 1 missing').waitFor();
+    expect(await sheet().innerText()).toMatch(/ada accepts.*bob rejects\s+<img.*<img.* has not voted/s);
+    expect(await page.locator('img').count()).toBe(0);
+    expect(await sheet().evaluate((one) => one.scrollWidth - one.clientWidth)).toBe(0);
+    await coordination.vote('plan', { as: markup, accept: true });
+    await deciding;
+  });
+
   it('does not give a click to a question that has come under the pointer', async () => {
     const agent = mesh.workflows.define('agent', async (flow) => {
       await flow.approve('tool', 'read a file');

@@ -26,6 +26,7 @@ export interface Overview {
   readonly runs: readonly RunRow[];
   /** The first hundred by name, and stalled ones. */
   readonly schedules: readonly ScheduleRow[];
+  readonly decisions: Decisions;
   readonly variables: readonly VariableRow[];
   readonly breakers: readonly BreakerRow[];
   readonly limits: readonly LimitRow[];
@@ -250,6 +251,39 @@ export interface TickRow {
   /** The id of the run, or the key of the task. */
   readonly id: string | undefined;
   readonly error: string | undefined;
+}
+
+/** The votes and auctions that are open, or have just ended. */
+export interface Decisions {
+  readonly rows: readonly DecisionRow[];
+  /** Whether more are open than these. */
+  readonly hasMore: boolean;
+}
+
+export interface DecisionRow {
+  readonly sort: 'vote' | 'auction';
+  readonly id: string;
+  /** The beginning of the proposal, or of the resource. */
+  readonly subject: string;
+  /** The rule or the mechanism, in words. */
+  readonly rule: string;
+  readonly isOpen: boolean;
+  readonly tone: PartyRow['tone'];
+  /** The outcome or the phase, and how many have taken part. */
+  readonly standing: string;
+  readonly openedAt: number;
+  /** The deadline while it is open, and then when it ended. */
+  readonly endsAt: number;
+  readonly parties: readonly PartyRow[];
+}
+
+/** A voter or bidder, also one that is invited and missing. */
+export interface PartyRow {
+  readonly agent: string;
+  readonly tone: 'good' | 'doubtful' | 'bad' | 'quiet';
+  /** Its vote or bid, in words. */
+  readonly said: string;
+  readonly reason?: string | undefined;
 }
 
 export interface VariableRow {

@@ -15,6 +15,7 @@ import { toJson } from '../json.ts';
 import { nothingHeld, readAgreement, readHeld } from './agreed-state.ts';
 import { CallLog } from './call-log.ts';
 import { concernOf, concernsOf, workUnread } from './concerns.ts';
+import { noDecisions, readDecisions } from './decisions.ts';
 import {
   agentsOf,
   breakersOf,
@@ -175,18 +176,20 @@ class OverviewPoller {
   }
 
   async #ask(signal: AbortSignal): Promise<void> {
-    const [agreement, held] = await Promise.all([
+    const [agreement, held, decisions] = await Promise.all([
       readAgreement(this.#mesh, signal),
       readHeld(this.#mesh, signal).catch((error: unknown) => messageOf(error)),
+      readDecisions(this.#mesh, signal).catch((error: unknown) => messageOf(error)),
     ]);
     if (signal.aborted) return;
-    const problem = typeof held === 'string' ? held : undefined;
+    const problem = [held, decisions].find((read) => typeof read === 'string');
     this.#unread = problem;
     if (typeof held !== 'string') this.#held = { ...held, holds: this.#dated(held.holds) };
     this.#set('agreement', { ...agreement, problem: agreement.problem ?? problem });
     this.#set('queues', this.#held.queues);
     this.#set('runs', this.#held.runs);
     this.#set('schedules', this.#held.schedules);
+    this.#set('decisions', typeof decisions === 'string' ? (this.#value('decisions') ?? noDecisions) : decisions);
     this.#set('kinds', this.#held.kinds);
     this.#set('holds', [...this.#held.holds]);
     this.#judge();

@@ -7,11 +7,13 @@
  * (`NO_QUORUM`) from one that may have run (`UNKNOWN_OUTCOME`).
  */
 
+import type { latest } from '../../base/forwarding.ts';
 import type { Validators } from '../store/group/validators.ts';
-import type { InScope, OrderingOptions } from '../store/options.ts';
+import type { InScope, OrderingOptions, ReadOptions } from '../store/options.ts';
 import type { StorageUsage } from '../store/quota/usage.ts';
 import type { OrderingStatus } from '../store/status.ts';
 import type { BarrierCounters } from './primitives/barrier/barrier.ts';
+import type { Latest } from './primitives/latest.ts';
 import type * as list from './primitives/list.ts';
 
 /** The intersection of the methods of all listed primitives. */
@@ -54,6 +56,8 @@ export interface Coordination extends PrimitiveMethods {
   storage(options?: OrderingOptions & InScope): Promise<StorageUsage>;
   /** Returns this node's local view of coordination, without contacting other nodes. */
   status(): CoordinationStatus;
+  /** For the dashboard: what each group of validators has. @internal */
+  [latest]?(options: ReadOptions): Promise<Latest[]>;
 }
 
 export interface CoordinationStatus extends OrderingStatus {

@@ -1,5 +1,6 @@
 /** Assembles the listed primitives: their reducers for a machine, and their clients for a node. */
 
+import { latest } from '../../base/forwarding.ts';
 import type { Reducers } from '../store/declare.ts';
 import type { Validators } from '../store/group/validators.ts';
 import { StorageWatch, type StorageWatchParts } from '../store/quota/storage-watch.ts';
@@ -7,6 +8,7 @@ import type { Store } from '../store/store.ts';
 import type { Coordination, PrimitiveMethods } from './coordination.ts';
 import { OrderedBarriers } from './primitives/barrier/ordered-barriers.ts';
 import type { ZoneParts } from './primitives/barrier/zone-relay.ts';
+import { readLatest } from './primitives/latest.ts';
 import * as list from './primitives/list.ts';
 import { NameClaims } from './primitives/names/name-claims.ts';
 import type { ClientParts, Groups, Primitive, ReducerParts } from './primitives/primitive.ts';
@@ -57,6 +59,7 @@ export function coordinationOver(store: Store, ofGroup: OfGroup): CoordinationPa
     coordination: {
       ...joined(clients.map(({ methods }) => methods)),
       validators,
+      [latest]: async (options) => [await readLatest(store, options)],
       storage: (options) => storage.usage(options),
       status: () => ({ ...status(), ...storage.known, barriers: { ...shared(OrderedBarriers).counters } }),
     },

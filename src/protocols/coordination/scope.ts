@@ -7,6 +7,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
+import { latest } from '../../base/forwarding.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
 import type { ExclusiveNames } from '../registry/exclusive-names.ts';
 import { newId } from '../store/store.ts';
@@ -36,6 +37,7 @@ export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: 
   return {
     ...ofCluster,
     ...scopedMethods({ prefix, newId: () => newId({ rng }), all, ownerOf }),
+    [latest]: async (options) => (await Promise.all(all.map((one) => one[latest]?.(options) ?? []))).flat(),
     storage: (options) => (options?.scope === 'zone' ? ofZone : ofCluster).storage(options),
   };
 }
