@@ -170,10 +170,11 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.orphans'), of: name, after: v.optional(name) }),
   v.strictObject({ kind: v.literal('states.kinds'), after: v.optional(name) }),
   v.strictObject({ kind: v.literal('states.backlog'), of: name }),
-  /** Finds the agents of a kind that have a term in a span of each clause, and one of the `ids`. */
+  /** Finds the agents of a kind that have the prefix, a term in a span of each clause, and one of the `ids`. */
   v.strictObject({
     kind: v.literal('states.find'),
     of: name,
+    prefix,
     clauses,
     ids: v.optional(v.pipe(v.array(name), v.maxLength(maxFoundIds))),
     after: v.optional(name),

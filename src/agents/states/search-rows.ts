@@ -35,16 +35,17 @@ export function pageOfKinds(rows: RowReader, after: string | undefined) {
 
 /** Returns the next candidates in the order of their ids. If it stops early, `next` is the last id that it has passed. */
 export function pageOfCandidates(rows: RowReader, query: Extract<Query, { kind: 'states.find' }>) {
-  const { of, clauses, ids, after, limit } = query;
+  const { of, prefix, clauses, ids, after, limit } = query;
   const join = new Join(rows, of);
   const seeks = [...clauses.flatMap((spans) => join.anyOf(spans) ?? []), ...(ids === undefined ? [] : [among(ids)])];
   if (seeks.length === 0) seeks.push(join.everyAgent());
   const agents: (readonly [id: string, zone: string, metadata: string, holder: string | undefined])[] = [];
   let room = pageLength;
-  for (let from = after === undefined ? '' : `${after}\0`; ; ) {
+  const isMeant = (id: string): boolean => id.startsWith(`${of}/`) && id.startsWith(prefix);
+  for (let from = [`${of}/`, prefix, after === undefined ? '' : `${after}\0`].sort()[2] as string; ; ) {
     const heads = seeks.map((seek) => seek(from)).sort();
     const [lowest, highest] = [heads[0], heads.at(-1)]; // An undefined head is sorted last.
-    if (lowest === undefined || highest === undefined) return { agents };
+    if (lowest === undefined || highest === undefined || !isMeant(highest)) return { agents };
     from = lowest === highest ? `${highest}\0` : highest;
     if (lowest === highest && join.hasAgent(lowest)) {
       const [zone, metadata] = listedOf(rows, of, lowest);
@@ -68,16 +69,11 @@ class Join {
 
   hasAgent(id: string): boolean {
     this.reads += 1;
-    const isMeant = savesOf(this.#rows, id).some((save) => save.kind === this.#kind && exists(save));
-    return isMeant && id.startsWith(`${this.#kind}/`);
+    return savesOf(this.#rows, id).some((save) => save.kind === this.#kind && exists(save));
   }
 
   everyAgent(): Seek {
-    const prefix = `${this.#kind}/`;
-    return this.#remembering((from) => {
-      const id = firstIdFrom(this.#rows, from < prefix ? prefix : from);
-      return id?.startsWith(prefix) ? id : undefined;
-    });
+    return this.#remembering((from) => firstIdFrom(this.#rows, from));
   }
 
   /** Returns undefined if a range has too many postings to sort. Leaving a clause out only adds candidates. */

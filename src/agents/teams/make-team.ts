@@ -3,6 +3,7 @@
  *
  * Intuition: a team is itself an agent. It runs on the node that created it, under a grant of the validators, so that
  * its name is unique. The agents started for it are its children: the mesh keeps them running, and ends them with it.
+ * Durable members need no keeping, because each question wakes them.
  */
 import * as v from 'valibot';
 import { checked, checkOptions, functionOf, numberFrom, oneOf, text, wholeFrom } from '../../base/checks/arguments.ts';
@@ -18,13 +19,17 @@ import type { Answers, CallContext, Messaging } from '../../protocols/messaging/
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { AgentContext, Agents } from '../agents.ts';
+import type { AgentSearch } from '../search/agent-search.ts';
+import type { SleepingKinds } from '../sleep/kinds.ts';
 import type { AskAllOptions, Team, TeamOptions, TeamRole } from './team.ts';
 
 export interface TeamTools {
   readonly self: NodeId;
-  readonly agents: Pick<Agents, 'define' | 'list' | 'stop'>;
+  readonly agents: Pick<Agents, 'define' | 'list' | 'start' | 'stop'>;
+  readonly search: Pick<AgentSearch, 'wakeable'>;
+  readonly kinds: Pick<SleepingKinds, 'hosts' | 'mayWake'>;
   readonly startHere: Agents['start'];
-  readonly registry: Pick<Registry, 'lookup' | 'resolve'>;
+  readonly registry: Pick<Registry, 'lookup' | 'query' | 'resolve'>;
   readonly messaging: Pick<Messaging, 'callAll'>;
   readonly infrastructure: Pick<Infrastructure, 'circuitBreaker' | 'rateLimiter'>;
 }
@@ -111,12 +116,26 @@ export async function makeTeam<Reply>(
   return { id, ask, askAll, members: () => members.all(), [Symbol.asyncDispose]: dissolve };
 }
 
+/** What the validators know for a role: its members that no longer exist, and sleeping agents that could join it. */
+interface Asleep {
+  readonly deleted: readonly AgentId[];
+  readonly spare: readonly AgentId[];
+}
+
+/** Returns whether a child has failed because it has durable methods, which need an id `KIND/KEY`. */
+const needsRecord = (error: unknown, kind: string): boolean =>
+  isQuorateError(error, 'AGENT_FAILED') &&
+  isQuorateError(error.cause, 'INVALID_ARGUMENT') &&
+  error.cause.data['kind'] === kind;
+
 /** Which agents have which role. */
 class Members implements Disposable {
   readonly #store: TeamTools;
   readonly #config: TeamConfig;
   readonly #byRole = new Map<string, readonly AgentId[]>();
   readonly #started = new Set<AgentId>();
+  /** The kinds of `agents.define` that have turned out to have durable methods. */
+  readonly #durable = new Set<string>();
   readonly #breakers = new Map<AgentId, Disposable>();
   #hasEnded = false;
   // Set by `assemble`.
@@ -136,24 +155,43 @@ class Members implements Disposable {
   async all(): Promise<Readonly<Record<string, readonly AgentId[]>>> {
     if (this.#hasEnded) throw new QuorateError('STOPPED', `The team '${this.#config.name}' has ended. Make a new one.`);
     const roles = Object.keys(this.#config.roles);
-    const filled = await Promise.all(roles.map((name) => this.#fill(name)));
+    const asleep = await Promise.all(roles.map((name) => this.#asleepFor(name)));
+    const filled = await Promise.all(roles.map((name, index) => this.#fill(name, asleep[index] as Asleep)));
     return Object.fromEntries(roles.map((name, index) => [name, filled[index] ?? []]));
   }
 
-  async #fill(name: string): Promise<readonly AgentId[]> {
+  /** Asks the validators only if members have left the registry, or if it has too few agents for the role. */
+  async #asleepFor(name: string): Promise<Asleep> {
+    const { count, find } = this.#config.roles[name] as Required<TeamRole>;
+    const { registry, search, kinds } = this.#store;
+    if (find === undefined) return { deleted: [], spare: [] };
+    const ids = this.#byRole.get(name) ?? [];
+    const absent = ids.filter((id) => !this.#started.has(id) && registry.lookup(id) === undefined);
+    const id = absent.filter((one) => kinds.mayWake(one));
+    const stored = (id.length > 0 && (await search.wakeable({ id }, { count, exclude: [] }))) || [];
+    const deleted = absent.filter((one) => !stored.includes(one));
+    if (ids.length - deleted.length >= count) return { deleted, spare: [] };
+    // Other roles may take some of the same agents.
+    const places = Object.values(this.#config.roles).reduce((sum, role) => sum + role.count, 0);
+    if (registry.query(find).filter(({ health }) => health !== 'unhealthy').length >= places) return { deleted, spare: [] };
+    return { deleted, spare: (await search.wakeable(find, { count: places, exclude: this.#taken() })) ?? [] };
+  }
+
+  async #fill(name: string, { deleted, spare }: Asleep): Promise<readonly AgentId[]> {
     const { count, find, kind } = this.#config.roles[name] as Required<TeamRole>;
-    const { registry, agents } = this.#store;
+    const { registry, agents, kinds } = this.#store;
     // The mesh restarts the agents that the team started, so they remain members unless they failed or were stopped.
     const ended = new Set(
       agents.list().flatMap(({ id, state }) => (state === 'ended' || state === 'failed' ? [id] : [])),
     );
-    const ids = (this.#byRole.get(name) ?? []).filter(
-      (id) => registry.lookup(id) !== undefined || (this.#started.has(id) && !ended.has(id)),
-    );
+    const isKept = (id: AgentId): boolean =>
+      this.#started.has(id) ? !ended.has(id) : kinds.mayWake(id) && !deleted.includes(id);
+    const ids = (this.#byRole.get(name) ?? []).filter((id) => registry.lookup(id) !== undefined || isKept(id));
     while (find !== undefined && ids.length < count) {
-      const found = registry.resolve(find, { exclude: [...ids, ...this.#taken()] });
+      const exclude = [...ids, ...this.#taken()];
+      const found = registry.resolve(find, { exclude })?.id ?? spare.find((id) => !exclude.includes(id));
       if (found === undefined) break;
-      ids.push(found.id);
+      ids.push(found);
     }
     if (kind === undefined && ids.length < count) {
       const message = `The team '${this.#config.name}' has ${ids.length} of ${count} agents for the role '${name}', and no other matches. Start some, or give the role a kind.`;
@@ -161,22 +199,38 @@ class Members implements Disposable {
     }
     // Before anything is awaited, so that no other role takes them.
     this.#byRole.set(name, ids);
-    const missing: AgentId[] = [];
-    for (let number = 1; ids.length + missing.length < count; number++) {
-      const id = `${this.#config.name}/${name}-${number}`;
-      if (!ids.includes(id) && !ended.has(id)) missing.push(id);
-    }
-    await Promise.all(missing.map((id) => this.#startOne(kind, id)));
-    const all = [...ids, ...missing];
+    const all = [...ids, ...(await this.#startFor(name, count - ids.length, ended))];
     this.#byRole.set(name, all);
     for (const id of all) this.#protect(id);
     this.#unprotectFormer();
     return all;
   }
 
-  async #startOne(kind: string, id: AgentId): Promise<void> {
-    await this.#start(kind, { id });
-    this.#started.add(id);
+  /** Starts agents of the role's kind, and returns their ids. */
+  async #startFor(name: string, count: number, ended: ReadonlySet<AgentId>): Promise<readonly AgentId[]> {
+    const { kind } = this.#config.roles[name] as Required<TeamRole>;
+    const { agents, kinds } = this.#store;
+    const isDurable = count > 0 && (this.#durable.has(kind) || kinds.hosts.definitionOf(kind) !== undefined);
+    const taken = this.#taken();
+    const ids: AgentId[] = [];
+    for (let number = 1; ids.length < count; number++) {
+      const id = `${isDurable ? `${kind}/` : ''}${this.#config.name}/${name}-${number}`;
+      if (!taken.includes(id) && (isDurable || !ended.has(id))) ids.push(id);
+    }
+    const startOne = async (id: AgentId): Promise<void> => {
+      await (isDurable ? agents.start(kind, { id }) : this.#start(kind, { id }));
+      this.#started.add(id);
+    };
+    try {
+      await Promise.all(ids.map(startOne));
+      return ids;
+    } catch (error) {
+      // Only an instance shows whether a kind of `agents.define` is durable. Any other stays a child, as in 0.2.0.
+      if (isDurable || !kinds.mayWake(`${kind}/*`) || !needsRecord(error, kind)) throw error;
+      this.#durable.add(kind);
+      await Promise.all(ids.map((id) => agents.stop(id)));
+      return this.#startFor(name, count, ended);
+    }
   }
 
   /** Returns the agents that already have a role. An agent has at most one. */

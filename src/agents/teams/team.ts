@@ -10,9 +10,12 @@ import type { Answers } from '../../protocols/messaging/messaging.ts';
 export interface TeamRole {
   /** How many agents have the role. Default 1. */
   readonly count?: number;
-  /** Selects agents that are already running, the nearest healthy ones first. */
+  /** Selects agents that exist: the nearest healthy ones first, and then sleeping ones. */
   readonly find?: Criteria;
-  /** Starts agents of this kind to fill the places that `find` leaves open. */
+  /**
+   * Starts agents of this kind to fill the places that `find` leaves open. Those of a durable kind are
+   * `KIND/TEAM/ROLE-1` and so on. They sleep between questions, and keep their states for the next team of this name.
+   */
   readonly kind?: string;
 }
 

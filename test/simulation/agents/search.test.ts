@@ -1,6 +1,6 @@
 /** Agents are found by criteria, awake or asleep, and through deploys. */
 import { expect, it } from 'vitest';
-import { type Criteria, defineAgent, type Mesh } from '../../../src/index.ts';
+import { type CallOptions, type Criteria, defineAgent, durable, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 interface State {
@@ -117,4 +117,71 @@ it('fails an action whose metadata cannot be made, and still wakes an agent that
   await get('old').set({ language: 'py' });
   await sleep();
   expect(await keys({ 'custom.first': ['P', 'T'] })).toEqual(['ada', 'old']);
+});
+
+it('wakes one agent for a call by criteria, unless an awake one matches', async () => {
+  await using scene = await office(byLanguage);
+  const { sim, caller, get, sleep, woken } = scene;
+  await Promise.all([get('ada').set({ credits: 1 }), get('bob').set({ language: 'py' }), get('cy').set({ credits: 1 })]);
+  await sleep();
+  const ask = (criteria: Criteria, options?: CallOptions) => caller.call(criteria, null, { method: 'ask', ...options });
+  await expect(ask({ custom: { language: 'go' } })).rejects.toMatchObject({ code: 'NO_MATCH' });
+  await expect(ask({ kind: 'reviewer' }, { resolve: { scope: 'zone' } })).rejects.toMatchObject({ code: 'NO_MATCH' });
+  expect(await ask({ custom: { language: 'ts' } }, { resolve: { exclude: ['reviewer/ada'] } })).toBe('reviewer/cy');
+  expect([await ask({ capabilities: 'review' }), woken]).toEqual(['reviewer/cy', ['reviewer/cy']]);
+  await sleep();
+
+  // The host cannot reach the validator.
+  sim.partition([caller]);
+  const withoutQuorum = (criteria: Criteria) => scene.eu.call(criteria, null, { method: 'ask', timeoutMs: 2_000 });
+  await expect(withoutQuorum({ capabilities: 'law' })).rejects.toThrow('No callable agent matches');
+  await expect(withoutQuorum({ capabilities: 'review' })).rejects.toThrow('the sleeping ones could not be searched');
+});
+
+it('fills a team with sleeping agents and new ones, and replaces only one that is deleted', async () => {
+  await using scene = await office(byLanguage);
+  const { caller, get, sleep, woken, logged } = scene;
+  await Promise.all(['ada', 'bob', 'cy'].map((key) => get(key).set({ language: 'py' })));
+  await sleep();
+  const find = { custom: { language: 'py' } };
+  const roles = { chair: { find }, judge: { find }, clerk: { kind: 'reviewer', count: 2 } };
+  await using team = await caller.agents.team('panel', { roles });
+  const clerk = ['reviewer/panel/clerk-1', 'reviewer/panel/clerk-2'];
+  const members = { chair: ['reviewer/ada'], judge: ['reviewer/bob'], clerk };
+  expect([await team.members(), woken.toSorted()]).toEqual([members, clerk]);
+  await sleep();
+  const answers = await Array.fromAsync(await team.askAll(null), (answer) => answer.ok && answer.value);
+  expect(answers.sort()).toEqual(Object.values(members).flat());
+  await sleep();
+  await caller.agents.delete('reviewer/ada');
+  expect([await team.members(), logged]).toEqual([{ ...members, chair: ['reviewer/cy'] }, []]);
+});
+
+it('keeps the members of a kind of agents.define as children, unless it has durable methods', async () => {
+  await using scene = await office(undefined);
+  const options = { idleMs: 1_000, initialState: {} };
+  scene.eu.agents.define('plain', () => ({ ask: () => 1 }), options);
+  scene.eu.agents.define('steady', () => ({ ask: durable(() => 1) }), options);
+  await scene.sim.advance(1_000);
+  await using team = await scene.caller.agents.team('t', { roles: { a: { kind: 'plain' }, b: { kind: 'steady' } } });
+  expect(await team.members()).toEqual({ a: ['t/a-1'], b: ['steady/t/b-1'] });
+});
+
+it('gives a replay the agents that flow.find has found, and never cuts them unasked', async () => {
+  await using scene = await office(byLanguage);
+  const { sim, caller, get, sleep } = scene;
+  await Promise.all(['ada', 'bob'].map((key) => get(key).set({ credits: 1 })));
+  await sleep();
+  const workflow = caller.workflows.define('pick', async (flow, criteria: Criteria) => {
+    const found = [await flow.find(criteria, { first: 1 }), await flow.find(criteria).catch(({ code }) => [{ id: code }])];
+    await flow.sleep(600_000);
+    return found.map((agents) => agents.map(({ id }) => id));
+  });
+  const run = await workflow.start({ custom: { language: 'ts' } });
+  await sim.advance(1_000);
+  await get('ada').set({ language: 'py' });
+  expect(await run.result()).toEqual([['reviewer/ada'], ['reviewer/ada', 'reviewer/bob']]);
+
+  for (let at = 0; at <= 1_000; at++) await caller.registry.register(`many-${at}`, () => 1, { kind: 'many' });
+  expect(await (await workflow.start({ kind: 'many' })).result()).toEqual([['many-0'], ['LIMIT_EXCEEDED']]);
 });

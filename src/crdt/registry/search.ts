@@ -3,6 +3,13 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 
+/**
+ * Agents in a page of `agents.find`, and in the result of `flow.find`. A higher `limit` is refused with
+ * `INVALID_ARGUMENT`.
+ * @limit Agents
+ */
+export const maxFound = 1_000;
+
 /** An agent that matches the criteria of a search. */
 export interface FoundAgent {
   readonly id: AgentId;
@@ -20,6 +27,8 @@ export interface FoundAgent {
 export interface FindOptions {
   /** The most agents in the page, up to 1,000. Default 100. */
   readonly limit?: number | undefined;
+  /** Only the agents whose ids begin with this. Default: all. */
+  readonly prefix?: string | undefined;
   /** Continues behind this id, such as the `next` of the page before. */
   readonly after?: AgentId | undefined;
   readonly signal?: AbortSignal | undefined;

@@ -1,0 +1,72 @@
+/** Finds agents by criteria, awake or asleep, and wakes none. */
+
+import * as v from 'valibot';
+import { argument, criteria, option, text, timeout, wholeFrom } from '../field.ts';
+import { toJson } from '../json.ts';
+import { operation } from '../operation.ts';
+import * as replies from '../replies.ts';
+import { quote } from '../shell/join-line.ts';
+import { paint, table } from '../text.ts';
+
+const maybeText = v.optional(replies.text);
+const page = v.object({
+  agents: replies.list(
+    v.object({
+      id: replies.text,
+      kind: maybeText,
+      node: v.optional(v.pipe(replies.text, v.description('Absent while the agent sleeps.'))),
+      zone: replies.text,
+      capabilities: replies.list(replies.text),
+      version: maybeText,
+      custom: v.record(replies.text, v.any()),
+    }),
+  ),
+  next: v.optional(v.pipe(replies.text, v.description('Set if more agents may match: pass it as `after`.'))),
+  indexing: v.pipe(replies.list(replies.text), v.description('The kinds whose new metadata is still being indexed.')),
+});
+
+export const matching = operation({
+  name: 'agents matching',
+  help: `
+The metadata of an agent is below 'custom'.
+
+  quorate agents matching capabilities=review custom.language=ts`,
+  // Filtering a page would not do, because `next` may name an agent of another subject. No grant of one id meets both.
+  access: {
+    needs: ({ prefix = '' }) => [
+      { verb: 'read', resource: 'agents', name: prefix },
+      { verb: 'read', resource: 'agents', name: `${prefix}*` },
+    ],
+    help: '`read` on all `agents` that begin with `prefix`',
+  },
+  reply: page,
+  isReading: true,
+  summary: 'find agents by criteria, also sleeping ones, without waking them',
+  input: {
+    where: argument('[terms...]', 'criteria: capabilities=review custom.language=ts, or one JSON object', criteria),
+    prefix: option('--prefix <text>', 'only ids that start with this', text),
+    after: option('--after <id>', 'only ids after this one, for the next page', text),
+    limit: option('--limit <n>', 'maximum number of agents (default 100, at most 1000)', wholeFrom(1)),
+    timeoutMs: timeout(),
+  },
+  run: ({ agents }, { where, ...options }, { signal }) => agents.find(where, { ...options, signal }),
+  text({ agents, next, indexing }, { nameOf }) {
+    const rows = agents.map(({ id, capabilities, zone, node, custom }) => [
+      paint.bold(id),
+      capabilities.join(','),
+      zone,
+      node === undefined ? paint.dim('asleep') : nameOf(node),
+      Object.entries(custom)
+        .map(([name, value]) => `${name}=${toJson(value)}`)
+        .join(' '),
+    ]);
+    const notes = [
+      rows.length === 0 && next === undefined && 'No agent matches.',
+      next !== undefined && `More agents may match. For the next page, add: --after ${quote(next)}`,
+      ...indexing.map((kind) => `The metadata of '${kind}' is still being indexed, so its agents may be missing.`),
+    ];
+    const listed = rows.length === 0 ? '' : table(['AGENT', 'CAPABILITIES', 'ZONE', 'NODE', 'CUSTOM'], rows);
+    return listed + notes.flatMap((note) => (note ? [`${paint.dim(note)}\n`] : [])).join('');
+  },
+  outcome: ({ agents, next }) => (agents.length === 0 && next === undefined ? 'noMatch' : undefined),
+});
