@@ -8,6 +8,7 @@ import type { Thrown } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
 import type { AgentMetadata } from '../crdt/registry/record.ts';
+import type { FindOptions, FoundAgents } from '../crdt/registry/search.ts';
 import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { AgentStreams } from '../work/streams/streams.ts';
@@ -15,7 +16,6 @@ import type { AgentAlarms } from './alarms/alarms.ts';
 import type { DurableRef } from './durable/durable.ts';
 import type { AgentLists } from './lists/lists.ts';
 import type { Placement, PlacementRules, Rebalancing } from './placement/placement.ts';
-import type { FindOptions, FoundAgents } from './search/search.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
 
 /** The argument of an agent's factory. Its functions can be destructured. */
@@ -113,8 +113,9 @@ export interface AgentKindOptions<State = Value, View = unknown>
    *
    * @remarks
    * - It cannot be combined with `count`, `perZone`, `onEveryNode` or `restart`.
-   * - The registry lists only agents that are awake, and `agents.find` lists all. A call by criteria wakes an agent
-   *   only if no awake one matches.
+   * - The registry lists only agents that are awake, and `agents.find` lists all. A call by criteria wakes the first
+   *   match if no awake agent matches, unless it has a `scope`, `sameZone` or a strategy of your own. That agent may
+   *   wake in another zone. `callAll` and `castAll` wake only agents that are named by id.
    * - An agent sleeps early if its node drains or stops, or its kind is disposed of. The longest idle also make room
    *   from 90 % of `registry.maxAgentsPerNode` on, or when `requires` cannot be met.
    * - As it falls asleep, its `signal` aborts and its `[Symbol.asyncDispose]` runs, which may still save. An agent that

@@ -8,6 +8,7 @@ import type { Rng } from '../base/runtime/clock.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
+import type { FindOptions, FoundAgents } from '../crdt/registry/search.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
 import type { KindRules } from '../protocols/messaging/limits.ts';
@@ -66,7 +67,6 @@ import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { byId } from './placement/residents.ts';
 import { AgentSearch } from './search/agent-search.ts';
-import type { FindOptions, FoundAgents } from './search/search.ts';
 import { kindOfId, type SleepingKinds } from './sleep/kinds.ts';
 import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
@@ -198,6 +198,7 @@ export class MeshAgents implements Agents {
       keeps: (id) => supervised.keeps(id),
       replicasOf: (kind) => supervised.replicasOf(kind),
       awaited: (criteria, exclude) => supervised.awaited(criteria, exclude),
+      wakeable: (criteria, wanted) => this.#search.wakeable(criteria, wanted),
       whenBack: (id, wait) => supervised.whenBack(id, wait),
       wake: (id) => supervised.wake(id),
     };
@@ -424,7 +425,11 @@ export class MeshAgents implements Agents {
     const { self } = this.#parts.entries;
     // The team is pinned from the start, so that it ends with this node even if the node dies before it runs.
     const startHere: TeamTools['startHere'] = (kind, asked) => this.#start(kind, asked, { host: self, isPinned: true });
-    return makeTeam({ ...this.#parts, self, startHere, agents: this }, name, options);
+    return makeTeam(
+      { ...this.#parts, self, startHere, agents: this, search: this.#search, kinds: this.#sleep.kinds },
+      name,
+      options,
+    );
   }
 
   plan(kind: string, count = 1): readonly Placement[] {

@@ -74,7 +74,8 @@ export function withoutInternals(operation: Operation): Operation {
 /** Adds to the criteria of an operation that the agent is not internal. */
 function narrowed({ registry }: Mesh, { name, input: fields }: Operation, input: Input<Fields>): Input<Fields> {
   const field = ['where', 'criteria'].find((one) => one in fields);
-  if (field === undefined || (input[field] === undefined && name !== 'agents list')) return input;
+  if (field === undefined || (input[field] === undefined && !['agents list', 'agents search'].includes(name)))
+    return input;
   const notIn = registry.query({ id: { gte: 'quorate/', lt: 'quorate0' } }).map(({ id }) => id);
   if (notIn.length === 0) return input;
   const criteria = input[field] ?? {};

@@ -27,6 +27,7 @@ import { proposals } from './operations/proposals.ts';
 import { rateLimits } from './operations/rate-limits.ts';
 import { schedules } from './operations/schedules.ts';
 import { scoped } from './operations/scope.ts';
+import { search } from './operations/search.ts';
 import { serving } from './operations/serving.ts';
 import { status } from './operations/status.ts';
 import { storage } from './operations/storage.ts';
@@ -50,6 +51,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...forGranted(operationNamed),
     agents,
     agentsList,
+    search,
     ...keyedAgents,
     ...supervision,
     call,

@@ -52,7 +52,7 @@ export function currentLine(line: readonly string[]): {
   if (first === 'lock' && second === 'inspect' && end === line.length) words[1] = 'show';
   if (end >= line.length - 1 && onlyList(words.slice(2))) {
     if (first === 'tasks' && newerTaskCommands.includes(second)) words.splice(1, 0, 'list');
-    if (words[0] === 'agents' && second === 'delete') words[1] = 'id=delete';
+    if (words[0] === 'agents' && ['delete', 'search'].includes(second)) words[1] = `id=${second}`;
   }
   if (first === 'up') words = withCommas(words);
   for (const [command, old, now] of flags) {

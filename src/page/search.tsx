@@ -1,7 +1,7 @@
-/** Searches all named items of the overview, and the keys of agents that sleep. */
+/** Searches all named items of the overview, and agents that sleep: by key, by capability, or by criteria. */
 
 import { printable } from '../base/reporting/printable.ts';
-import type { KeyedRow } from '../control/overview/details.ts';
+import type { FoundPage, KeyedRow } from '../control/overview/details.ts';
 import type { Overview } from '../control/overview/overview.ts';
 import { kindInWords, type Tone, toneOf, toneOfSchedule } from '../control/overview/words.ts';
 import { keysPerPage } from './keyed.tsx';
@@ -15,6 +15,13 @@ interface Found {
   readonly tone: Tone;
   readonly href?: string;
 }
+
+const rowOf = ({ id, capabilities, node, custom }: FoundPage['agents'][number]): Found => {
+  const state = node === undefined ? 'asleep' : 'awake';
+  const fields = Object.entries(custom).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
+  const about = [...capabilities, state, ...fields].join(', ');
+  return { sort: 'agent', name: id, about, tone: toneOf(state), href: linkTo('agent', id) };
+};
 
 /** Shows the search results. The arrow keys move between them, and `onLeave` returns the focus to the search field. */
 export function Results({ of, onLeave }: { readonly of: string; readonly onLeave: () => void }) {
@@ -42,7 +49,16 @@ export function Results({ of, onLeave }: { readonly of: string; readonly onLeave
         href: linkTo('agent', id),
       }),
     );
-  const found = [...keyed, ...known.filter(({ href }) => !keyed.some((one) => one.href === href))];
+  // Text with an operator is criteria, as on the command line. Any other text may be a capability.
+  const isTyped = /[=<>~{]/.test(prefix);
+  const where = isTyped ? prefix : { capabilities: prefix };
+  const searched = useAnswer<FoundPage>('agents search', { where, limit: keysPerPage }, prefix);
+  const page = searched.problem === undefined ? searched.answer : undefined;
+  const matching = (page?.agents ?? []).filter(
+    ({ capabilities }) => isTyped || capabilities.includes(printable(prefix)),
+  );
+  const agents = [...matching.map(rowOf), ...keyed.filter(({ name }) => !matching.some(({ id }) => id === name))];
+  const found = [...agents, ...known.filter(({ href }) => !agents.some((one) => one.href === href))];
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     if (step === undefined && event.key !== 'Escape') return;
@@ -55,10 +71,19 @@ export function Results({ of, onLeave }: { readonly of: string; readonly onLeave
   return (
     <section id="results" aria-label="Search results" onKeyDown={onKeyDown}>
       <p class="lead" role="status">
-        {found.length === 0 ? `Nothing here is called “${of}”.` : `${found.length} found`}
+        {found.length === 0
+          ? isTyped
+            ? 'No agent matches.'
+            : `Nothing here is called “${of}”.`
+          : `${found.length} found`}
+        {page?.next !== undefined && '. More agents may match: narrow the criteria, or use “quorate agents search”.'}
         {keyed.length === keysPerPage && '. More keys may begin like this.'}
       </p>
       <Problem text={problem && `Agents that sleep were not searched. ${problem}`} />
+      <Problem text={problem === undefined ? searched.problem : undefined} />
+      {page?.indexing.map((kind) => (
+        <Problem key={kind} text={`The metadata of “${kind}” is still being indexed, so its agents may be missing.`} />
+      ))}
       <Few of={found} most={50}>
         {(some) => (
           <ul class="rows">

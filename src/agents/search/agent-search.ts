@@ -2,8 +2,8 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
-import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { checkCall, text, wholeFrom } from '../../base/checks/arguments.ts';
+import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId } from '../../base/value.ts';
 import { type Criteria, compileCriteria, type Test } from '../../crdt/registry/criteria.ts';
@@ -77,7 +77,8 @@ export class AgentSearch {
     const { limit, prefix, after = '', ...wait } = checkCall('find', findArguments, options);
     const copy = defensiveCopy(criteria); // The caller may change them meanwhile.
     const tests = compileCriteria(copy);
-    const mayHavePrefix = ({ kind }: Searched): boolean => `${kind}/`.startsWith(prefix) || prefix.startsWith(`${kind}/`);
+    const mayHavePrefix = ({ kind }: Searched): boolean =>
+      `${kind}/`.startsWith(prefix) || prefix.startsWith(`${kind}/`);
     const kinds = (await this.#kindsFor(tests, wait)).filter(mayHavePrefix);
     // One more than the limit tells whether there is a next page.
     const { matches, through } = await this.#stored(kinds, tests, { limit: limit + 1, prefix, after, wait });
@@ -142,11 +143,7 @@ export class AgentSearch {
     return searched.sort((a, b) => (`${a.kind}/` < `${b.kind}/` ? -1 : 1));
   }
 
-  async #stored(
-    kinds: readonly Searched[],
-    tests: readonly Test[],
-    range: Range,
-  ): Promise<Stored> {
+  async #stored(kinds: readonly Searched[], tests: readonly Test[], range: Range): Promise<Stored> {
     const { after, limit: wanted } = range;
     const matches: Candidate[] = [];
     let reads = 0;
@@ -172,7 +169,15 @@ export class AgentSearch {
     const { client, registry } = this.#parts;
     const left = plan.ids?.filter((id) => id > after && id.startsWith(prefix) && agentIdProblem(id) === undefined);
     const ids = left?.slice(0, maxFoundIds);
-    const query = { kind: 'states.find', of: kind, prefix, clauses: plan.clauses, ids, after: after || undefined, limit };
+    const query = {
+      kind: 'states.find',
+      of: kind,
+      prefix,
+      clauses: plan.clauses,
+      ids,
+      after: after || undefined,
+      limit,
+    };
     const { agents, next } = parseReply(candidatesSchema, unwrap(await client.query(query, wait)));
     const candidates = agents.map(([id, zone, metadata, node]): Candidate => {
       const awake = registry.lookup(id);

@@ -35,7 +35,7 @@ export type MoveOptions = NonNullable<Parameters<Agents['move']>[1]>;
 const defaultTimeoutMs = 60_000;
 const momentMs = 1_000;
 
-export class SupervisedAgents implements Omit<AgentManager, 'rulesOf'> {
+export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeable'> {
   readonly #parts: SupervisedAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;

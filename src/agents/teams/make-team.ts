@@ -173,7 +173,8 @@ class Members implements Disposable {
     if (ids.length - deleted.length >= count) return { deleted, spare: [] };
     // Other roles may take some of the same agents.
     const places = Object.values(this.#config.roles).reduce((sum, role) => sum + role.count, 0);
-    if (registry.query(find).filter(({ health }) => health !== 'unhealthy').length >= places) return { deleted, spare: [] };
+    if (registry.query(find).filter(({ health }) => health !== 'unhealthy').length >= places)
+      return { deleted, spare: [] };
     return { deleted, spare: (await search.wakeable(find, { count: places, exclude: this.#taken() })) ?? [] };
   }
 

@@ -10,6 +10,18 @@ export interface Excerpt {
   readonly whole?: { readonly size: string; readonly command: string } | undefined;
 }
 
+/** A page of `agents search`. An agent without a node sleeps. */
+export interface FoundPage {
+  readonly agents: readonly {
+    readonly id: string;
+    readonly node?: string | undefined;
+    readonly capabilities: readonly string[];
+    readonly custom: Readonly<Record<string, Value>>;
+  }[];
+  readonly next?: string | undefined;
+  readonly indexing: readonly string[];
+}
+
 export interface RunPage {
   readonly workflow: string;
   readonly state: string;

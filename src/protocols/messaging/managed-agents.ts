@@ -22,6 +22,16 @@ export interface AgentManager {
    * Returns a managed agent that is down but matches the criteria. Only its id, kind and capabilities can be matched.
    */
   awaited(criteria: Criteria, exclude: readonly AgentId[]): AgentId | undefined;
+  /** Resolves with up to `count` sleeping agents that match. Returns undefined if it is certain that none does. */
+  wakeable(
+    criteria: Criteria,
+    wanted: {
+      readonly count: number;
+      readonly exclude: readonly AgentId[];
+      readonly signal: AbortSignal | undefined;
+      readonly timeoutMs: number;
+    },
+  ): Promise<AgentId[]> | undefined;
   /**
    * Resolves when the agent can be called, or has ended. Rejects with `TIMED_OUT`, `AGENT_FAILED`, or the reason of
    * `signal`.

@@ -3,7 +3,7 @@
  * chooses an agent by criteria, applies this node's call policy, and makes the retries and fallbacks.
  */
 
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { type Clock, delay } from '../../base/runtime/clock.ts';
@@ -75,6 +75,10 @@ const maxPassedOver = 64;
 /** Bounds of the backoff before the same agent is tried again. */
 const firstPauseMs = 20;
 const longestPauseMs = 1_000;
+
+/** Whether the caller takes an agent on any node. Nobody knows yet where a sleeping one will wake. */
+const isAnywhere = ({ scope = 'cluster', strategy }: ResolveOptions = {}): boolean =>
+  scope === 'cluster' && strategy !== 'sameZone' && typeof strategy !== 'function';
 
 /** The state that the attempts of one message share. */
 class Progress {
@@ -226,16 +230,31 @@ export class Router {
     return record;
   }
 
-  /** Returns the best matching agent that has not failed. Throws `NO_MATCH`. */
-  #choose(criteria: Criteria, options: CastOptions | undefined, failed: readonly AgentId[]): AgentId {
+  /** Returns the best matching agent that has not failed, among those that need no waking. */
+  #choose(criteria: Criteria, options: CastOptions | undefined, failed: readonly AgentId[]): AgentId | undefined {
     const exclude = [...(options?.resolve?.exclude ?? []), ...failed];
     const record = this.#registry.resolve(criteria, { ...options?.resolve, exclude });
-    const chosen = record?.id ?? this.managed.manager?.awaited(criteria, exclude);
-    if (chosen !== undefined) return chosen;
+    return record?.id ?? this.managed.manager?.awaited(criteria, exclude);
+  }
+
+  /** Resolves with a sleeping agent that matches and has not failed. Rejects with `NO_MATCH`. */
+  async #chooseAsleep(request: Request, criteria: Criteria, failed: readonly AgentId[]): Promise<AgentId> {
+    const { resolve, signal } = request.options ?? {};
+    const exclude = [...(resolve?.exclude ?? []), ...failed];
+    const data = { criteria, excluded: exclude };
+    const leftMs = Math.min(request.deadlineFor('') - this.#clock.now(), this.#host.limits.defaultTimeoutMs);
+    const wanted = { count: 1, exclude, signal, timeoutMs: Math.max(1, leftMs) };
+    const finding = isAnywhere(resolve) ? this.managed.manager?.wakeable(criteria, wanted) : undefined;
+    const found = await finding?.catch((cause: unknown) => {
+      if (isQuorateError(cause, 'STOPPED')) throw cause;
+      const text = `No awake agent matches these criteria, and the sleeping ones could not be searched. ${messageOf(cause)}`;
+      throw new QuorateError('NO_MATCH', text, data, { cause });
+    });
+    if (found?.[0] !== undefined) return found[0];
     throw new QuorateError(
       'NO_MATCH',
       'No callable agent matches these criteria. See registry.query for what is registered, or wait with registry.watch.',
-      { criteria, excluded: exclude },
+      data,
     );
   }
 
@@ -275,7 +294,7 @@ export class Router {
     const deadlineAt = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
     if (this.policy === undefined && options.onAnswered === undefined) {
       const agent = typeof target === 'string' ? target : this.#choose(target, options, []);
-      if (this.#registry.lookup(agent) !== undefined && !this.sendQueues.takes(agent)) {
+      if (agent !== undefined && this.#registry.lookup(agent) !== undefined && !this.sendQueues.takes(agent)) {
         const outgoing = new Outgoing(this.#self, agent, message, beganAt, deadlineAt, options, scope);
         this.#checkOpen(outgoing);
         return this.#sendStream<Item>(outgoing, options);
@@ -426,6 +445,7 @@ export class Router {
     for (let attempt = 0; ; ) {
       try {
         agent ??= this.#choose(target as Criteria, options, failed);
+        agent ??= await this.#chooseAsleep(request, target as Criteria, failed);
       } catch (error) {
         throw lastError ?? error;
       }

@@ -30,9 +30,9 @@ class Counting extends StatesReducer {
   override query(query: Parameters<StatesReducer['query']>[0], rows: RowReader) {
     this.rows = rows;
     const counted = <T>(row: T): T => {
- this.reads += 1;
- return row;
- };
+      this.reads += 1;
+      return row;
+    };
     return super.query(query, {
       get: (...given) => counted(rows.get(...given)),
       has: (...given) => counted(rows.has(...given)),
@@ -47,7 +47,9 @@ function scene(format?: number) {
   const shared = new SharedOrder([reducer], undefined, undefined, { format });
   const { client } = shared.node();
 
-  const recordsIn = new Map(['default', 'eu', 'us'].map((zone) => [zone, new AgentRecords({ ...shared.node(), zone })]));
+  const recordsIn = new Map(
+    ['default', 'eu', 'us'].map((zone) => [zone, new AgentRecords({ ...shared.node(), zone })]),
+  );
   const search = new AgentSearch({
     client,
     registry: { lookup: () => undefined, query: () => [] },
@@ -150,7 +152,9 @@ it("finds what the registry's matcher finds among all records, after any saves a
       }
       for (const [criteria, limit, prefix] of asked) {
         const tests = compileCriteria(criteria);
-        const matching = [...records].filter(([id, one]) => id.startsWith(prefix) && tests.every((test) => test.holds(one)));
+        const matching = [...records].filter(
+          ([id, one]) => id.startsWith(prefix) && tests.every((test) => test.holds(one)),
+        );
         expect(await subject.all(criteria, { limit, prefix })).toEqual(matching.map(([id]) => id).sort());
       }
       for (const id of records.keys()) await subject.delete(id);
@@ -167,7 +171,11 @@ it('reads as many rows for ten matches among 2,500 agents as among 250, and boun
   const fill = async (from: number, to: number) => {
     for (let at = from; at < to; at++) {
       const isRare = at < 250 && at % 25 === 0;
-      await subject.save('judge', idOf(at).slice(6), { language: 'ts', tags: [isRare ? 'rare' : 'common'], credits: at });
+      await subject.save('judge', idOf(at).slice(6), {
+        language: 'ts',
+        tags: [isRare ? 'rare' : 'common'],
+        credits: at,
+      });
     }
   };
   const costs = async () => {

@@ -68,6 +68,33 @@ it('lists the agents of a kind, also those that sleep', async () => {
   for (const wrong of ['--prefix b', 'zone=a --all chat']) expect(await quorate(`agents ${wrong}`)).toMatch(/^2 /);
 });
 
+it('searches awake and sleeping agents by criteria, and for a client only below a prefix that it may read', async () => {
+  const judges = mesh.agents.define('judge', ({ save }) => ({ learn: (language: string) => save({ language }) }), {
+    idleMs: 600_000,
+    capabilities: ['law'],
+    initialState: { language: 'ts' },
+    metadata: ({ language }) => ({ language }),
+  });
+  for (const key of ['ada', 'adam', 'bob']) await judges.get(key).learn(key === 'adam' ? 'py' : 'ts');
+  await mesh.agents.stop('judge/ada');
+  const line = 'agents search capabilities=law custom.language=ts';
+  expect(await quorate(line)).toMatch(
+    /^0 AGENT.*\njudge\/ada +law +default +asleep +language="ts"\njudge\/bob .* here .*\n$/,
+  );
+  expect(await quorate(`${line} --limit 1`)).toMatch(/\njudge\/ada .*\nMore .* --after judge\/ada\n$/);
+  expect(await quorate(`${line} --prefix judge/c`)).toBe('4 No agent matches.\n');
+  expect(await quorate('agents search')).toMatch(/^4 .*no agent 'search'/);
+
+  const api = await apiOf(mesh);
+  const typed = await api.send(`agents/search`, { method: 'POST', body: '{"where":"kind=judge  custom.language=py"}' });
+  expect(await typed.json()).toMatchObject({ agents: [{ id: 'judge/adam' }] });
+  const token = await mesh.access.grant({ subject: 'ada', agents: ['judge/ada', { prefix: 'judge/b' }] });
+  const ask = (prefix?: string) => api.ask('agents/search', { prefix }, { authorization: `Bearer ${token}` });
+  expect((await ask('judge/b')).body).toMatchObject({ agents: [{ id: 'judge/bob' }] });
+  for (const prefix of [undefined, 'judge/', 'judge/ada']) expect((await ask(prefix)).status).toBe(403);
+  await mesh.agents.deleteAll('judge');
+});
+
 it.each(['get', 'delete', 'pause', 'resume', 'groups', 'limit'])("'tasks %s' alone lists that queue", async (name) => {
   await mesh.coordination.tasks(name).add([{ key: 'the-key', input: 1 }]);
   for (const flags of ['', ' --state ready --json --timeout=9000']) {

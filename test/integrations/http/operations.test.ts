@@ -26,6 +26,7 @@ it('lists, calls and streams agents', async () => {
     if (text.endsWith('!')) throw new Error('too loud');
   });
   expect(await api.ok('agents/list', { where: { id: 'upper' } })).toMatchObject([{ id: 'upper', ...metadata }]);
+  expect(await api.ok('agents/search', { where: { id: 'upper' } })).toMatchObject({ agents: [{ id: 'upper' }] });
   expect(await api.ok('agents/call', { agent: 'upper', message: 'a' })).toEqual({ result: 'A' });
   expect(await api.ok('agents/call', { where: { id: 'upper' }, message: '-' })).toEqual({ result: '-' });
   expect(await api.ok('agents/stream', { agent: 'words', message: 'a b' })).toEqual([

@@ -25,12 +25,25 @@ const page = v.object({
   indexing: v.pipe(replies.list(replies.text), v.description('The kinds whose new metadata is still being indexed.')),
 });
 
-export const matching = operation({
-  name: 'agents matching',
+/** One text may hold all terms, as in the dashboard's search field. */
+const criteriaOrText: typeof criteria = {
+  ...criteria,
+  schema: v.pipe(
+    v.unknown(),
+    v.transform((given) => {
+      if (typeof given !== 'string') return given;
+      return criteria.parse(...(/^\s*[[{]/.test(given) ? [given] : given.trim().split(/\s+/)));
+    }),
+    criteria.schema,
+  ),
+};
+
+export const search = operation({
+  name: 'agents search',
   help: `
 The metadata of an agent is below 'custom'.
 
-  quorate agents matching capabilities=review custom.language=ts`,
+  quorate agents search capabilities=review custom.language=ts`,
   // Filtering a page would not do, because `next` may name an agent of another subject. No grant of one id meets both.
   access: {
     needs: ({ prefix = '' }) => [
@@ -43,7 +56,11 @@ The metadata of an agent is below 'custom'.
   isReading: true,
   summary: 'find agents by criteria, also sleeping ones, without waking them',
   input: {
-    where: argument('[terms...]', 'criteria: capabilities=review custom.language=ts, or one JSON object', criteria),
+    where: argument(
+      '[terms...]',
+      'criteria: capabilities=review custom.language=ts, or one JSON object',
+      criteriaOrText,
+    ),
     prefix: option('--prefix <text>', 'only ids that start with this', text),
     after: option('--after <id>', 'only ids after this one, for the next page', text),
     limit: option('--limit <n>', 'maximum number of agents (default 100, at most 1000)', wholeFrom(1)),

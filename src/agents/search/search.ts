@@ -1,0 +1,1 @@
+export type { FindOptions, FoundAgent, FoundAgents } from '../../crdt/registry/search.ts';
