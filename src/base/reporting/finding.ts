@@ -16,7 +16,8 @@ export interface Finding {
    * stuck for 10 s, or without its code for a minute). All nodes have `wakes`: a sleeping agent was wanted, and its
    * factory or `migrate` has thrown, its state is too new for every host, or no host has taken it for a minute. That
    * ends when the agent wakes or is deleted, or the hosts of its kind change. Unless its state is too new, it also ends
-   * ten minutes after the last attempt.
+   * ten minutes after the last attempt. `hosts` is about the kinds that name their hosts: this node may not run one that
+   * it defines, its list differs from the validators', or none of the named nodes runs.
    */
   readonly check: string;
   readonly level: 'ok' | 'warn' | 'fail';
