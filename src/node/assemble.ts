@@ -275,6 +275,7 @@ export async function assemble<Custom>(
       membership,
       registry: agents,
       messaging,
+      rules,
     });
   }
   const outboxParts: OutboxParts = {

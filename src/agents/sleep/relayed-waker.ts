@@ -12,6 +12,7 @@ import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { AgentAddress, WakeAttempt, Waker } from '../../protocols/messaging/send-queues.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
 import { kindOfId } from './kinds.ts';
 import { findAnswer, findMs, hostId, isClaimOfWake, kindAnswer } from './requests.ts';
 
@@ -20,6 +21,7 @@ export interface RelayedWakerParts {
   readonly membership: Pick<Membership, 'members'>;
   readonly registry: Pick<Registry, 'lookup' | 'find' | 'count'>;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
+  readonly rules: Pick<KnownRules, 'allows'>;
 }
 
 const askMs = 5_000;
@@ -64,12 +66,13 @@ export class RelayedWaker implements Waker {
   }
 
   async find(id: AgentId, search: WakeAttempt): Promise<AgentAddress | undefined> {
-    const { clock, registry } = this.#parts;
+    const { clock, registry, rules } = this.#parts;
     for (let turn = 0; search.isWanted(); turn++) {
       try {
         const { spot, why } = v.parse(findAnswer, await this.#ask('find', { id, refused: search.refused }, turn));
         search.why = why;
-        if (spot !== undefined) {
+        // The node that answers may be any member. The next turn asks another.
+        if (spot !== undefined && rules.allows(spot.node, kindOfId(id))) {
           // A reply waits for the registry of its node, and a stream needs the record.
           if (registry.count({ node: spot.node }) === 0) await registry.find(id);
           return { node: spot.node, claim: spot.claim };
