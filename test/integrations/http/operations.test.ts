@@ -128,6 +128,10 @@ it('reads and sets variables with plain JSON', async () => {
   expect(await api.ok('variables/list')).toHaveLength(2);
   expect((await api.ask('variables/set', { name: 'size', value: '3' })).body.code).toBe('OUT_OF_RANGE');
   expect(await api.ok('variables/withdraw', { name: 'heat' })).toMatchObject({ withdrawn: true });
+
+  using _cache = mesh.variables.boolean('cache', { learn: true });
+  expect(await api.ok('variables/suggest', { name: 'cache' })).toEqual({ name: 'cache', value: false });
+  expect(await api.ok('variables/report', { name: 'cache', value: true, score: 1 })).toMatchObject({ value: true });
 });
 
 it('takes from a rate limit, and pauses it', async () => {
