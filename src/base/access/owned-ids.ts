@@ -17,6 +17,10 @@ export const agentInIds = (agent: AgentId): string =>
 /** The method `NAME.start` stores a durable call, and answers with the id of its run. */
 export const startSuffix = '.start';
 
+/** Returns the method that a message runs: `NAME.start` runs `NAME`. Only an agent `KIND/KEY` has durable methods. */
+export const calledMethod = ({ agent, method }: { readonly agent: AgentId; readonly method: string }): string =>
+  method.endsWith(startSuffix) && agent.includes('/') ? method.slice(0, -startSuffix.length) : method;
+
 /** Returns a key that counts only if the method is durable. The caller may not know that. `key` is hexadecimal. */
 export const offeredKey = (key: string): string => `\t${key}`;
 

@@ -1,5 +1,6 @@
 /** The agents that a breaker or a limit protects: one agent by id, or all agents that match criteria. */
 import * as v from 'valibot';
+import { calledMethod } from '../../base/access/owned-ids.ts';
 import { custom, text } from '../../base/checks/arguments.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -7,7 +8,6 @@ import type { Criteria } from '../../crdt/registry/criteria.ts';
 import { compileCriteria } from '../../crdt/registry/criteria.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
 import type { AttemptInfo } from '../messaging/call-policy.ts';
-import { calledMethod } from '../messaging/durable-calls.ts';
 import type { InfrastructureTools } from './tools.ts';
 
 export const agents = custom<AgentId | Criteria>((given) => {

@@ -5,11 +5,11 @@
  * the message. Once a fallback has run, or may have run, its result is final, even if it is a failure.
  */
 
+import { calledMethod } from '../../base/access/owned-ids.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CallPolicy } from './call-policy.ts';
-import { calledMethod } from './durable-calls.ts';
 import type { Outgoing } from './outgoing.ts';
 import { readTicket } from './receipts.ts';
 

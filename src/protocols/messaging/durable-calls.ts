@@ -21,10 +21,6 @@ export const isBindingKey = (key: string | undefined): boolean => key !== undefi
 export const isOnlyStart = ({ method, subject, idempotencyKey: key }: Invocation): boolean =>
   (subject !== undefined || (key !== undefined && !isBindingKey(key))) && method.endsWith(startSuffix);
 
-/** Returns the method that a message runs: `NAME.start` runs `NAME`. Only an agent `KIND/KEY` has durable methods. */
-export const calledMethod = ({ agent, method }: { readonly agent: AgentId; readonly method: string }): string =>
-  method.endsWith(startSuffix) && agent.includes('/') ? method.slice(0, -startSuffix.length) : method;
-
 export interface DurableCall {
   readonly agent: AgentId;
   readonly method: string;

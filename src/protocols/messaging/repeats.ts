@@ -3,12 +3,9 @@
  * must reach the agent that took the first attempt, because another one would run the call again.
  */
 
-import { runIdOf } from '../../base/access/owned-ids.ts';
+import { calledMethod, runIdOf } from '../../base/access/owned-ids.ts';
 import { keepNewest } from '../../base/collections/newest.ts';
 import type { AgentId } from '../../base/value.ts';
-import type { CallOptions } from './call-options.ts';
-import { calledMethod } from './durable-calls.ts';
-import { readTicket } from './receipts.ts';
 
 /** What a caller can find out about durable calls. */
 export interface StoredCalls {
@@ -39,8 +36,12 @@ export class Repeats {
     this.#calls = calls;
   }
 
-  callOf(agent: AgentId, { method: sent = '', idempotencyKey: key }: CallOptions = {}): KeyedCall | undefined {
-    if (key === undefined || !this.#calls.mayBeDurable(agent) || readTicket(key) !== undefined) return undefined;
+  callOf(
+    agent: AgentId,
+    options: { readonly method?: string; readonly idempotencyKey?: string } = {},
+  ): KeyedCall | undefined {
+    const { method: sent = '', idempotencyKey: key } = options;
+    if (key === undefined || !this.#calls.mayBeDurable(agent)) return undefined;
     const method = calledMethod({ agent, method: sent });
     return { agent, id: runIdOf(agent, method, key), method, key, isStart: method !== sent };
   }

@@ -1,6 +1,6 @@
 /** One breaker: its options, and the state of each agent it protects. */
 
-import { isRunOf } from '../../../base/access/owned-ids.ts';
+import { calledMethod, isRunOf } from '../../../base/access/owned-ids.ts';
 import { invalid } from '../../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../../base/checks/known-names.ts';
 import { current } from '../../../base/deprecated.ts';
@@ -8,7 +8,6 @@ import { isDeclined, isQuorateError, isRateLimited, QuorateError } from '../../.
 import { Emitter, ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { AttemptEnd, AttemptInfo } from '../../messaging/call-policy.ts';
-import { calledMethod } from '../../messaging/durable-calls.ts';
 import type { NotDeliveredReason, RejectedReason, UnknownReason } from '../../messaging/outcome.ts';
 import { rejected } from '../../messaging/outcome.ts';
 import { coversMethod, type ProtectedAgents, protectedAgents } from '../protected-agents.ts';

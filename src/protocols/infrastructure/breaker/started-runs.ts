@@ -1,9 +1,9 @@
 /** Follows the durable calls that were answered before they had run, so that a breaker learns how they end. */
 
+import { calledMethod } from '../../../base/access/owned-ids.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AttemptEnd, AttemptInfo } from '../../messaging/call-policy.ts';
-import { calledMethod } from '../../messaging/durable-calls.ts';
 import { handlerFailed, unknownOutcome } from '../../messaging/outcome.ts';
 import type { InfrastructureTools } from '../tools.ts';
 

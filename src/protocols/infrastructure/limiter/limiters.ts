@@ -1,5 +1,6 @@
 /** Holds a node's rate limiters and applies them to protected calls. */
 
+import { calledMethod } from '../../../base/access/owned-ids.ts';
 import { reportUnless } from '../../../base/catching.ts';
 import { knownZone, warnOfZone } from '../../../base/checks/time-zones.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
@@ -7,7 +8,6 @@ import type { Warn } from '../../../base/reporting/warn-once.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { TotalState } from '../../coordination/primitives/quotas/quotas.ts';
 import type { AttemptInfo } from '../../messaging/call-policy.ts';
-import { calledMethod } from '../../messaging/durable-calls.ts';
 import { rejected } from '../../messaging/outcome.ts';
 import { Instances } from '../../sharing/instances.ts';
 import { coversMethod, knownOf } from '../protected-agents.ts';
