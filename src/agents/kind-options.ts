@@ -95,6 +95,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
   const { timeoutMs } = metadataOf(config) as { readonly timeoutMs?: number };
   const sleeps = config.idleMs !== undefined;
   const definition = (options as DefinitionOptions)[ofDefinition];
+  const metadataRule = new MetadataRule(name, config.metadata, copyPayload(config.initialState), config.stateVersion);
   return {
     ...config,
     /** The kind comes from `defineAgent`. */
@@ -113,7 +114,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     sleep: sleeps
       ? {
           sleeps,
-          indexes: true,
+          edition: metadataRule.edition,
           ...(timeoutMs !== undefined && { timeoutMs }),
           ...(config.initialState && { mayBeDurable: true }),
           ...definition,
@@ -123,7 +124,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     publishes: config.publish && newMark(),
     /** The registry metadata of each agent. */
     metadata: { capabilities: [], ...metadataOf(config), kind: name },
-    metadataRule: new MetadataRule(name, config.metadata, copyPayload(config.initialState), config.stateVersion),
+    metadataRule,
     rules: (requires === undefined ? placement : { ...placement, requires }) as PlacementRules,
   };
 }

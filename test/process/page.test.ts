@@ -57,6 +57,34 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
     await page.getByText(about.description).waitFor();
   });
 
+  it('finds sleeping agents by a capability and by criteria', async () => {
+    await using judges = mesh.agents.define(
+      'judge',
+      ({ save }) =>
+        (language: string) =>
+          save({ language }),
+      {
+        idleMs: 600_000,
+        capabilities: ['law'],
+        initialState: { language: 'ts' },
+        metadata: ({ language }) => ({ language }),
+      },
+    );
+    for (const key of ['py', 'ts']) {
+      await mesh.call(judges.get(key).id, key);
+      await mesh.agents.stop(`judge/${key}`);
+    }
+    const field = page.getByRole('searchbox');
+    await field.fill('law');
+    await page.getByText('2 found').waitFor();
+    await field.fill('capabilities=law custom.language=py');
+    await page.getByText('1 found').waitFor();
+    await page.getByText('law, asleep, language="py"').waitFor();
+    await field.fill('language=py');
+    await page.getByText('a field of your own is custom.language').waitFor();
+    await mesh.agents.deleteAll('judge');
+  });
+
   it('finds things by keyboard, fits a phone, and shows why a variable has its value', async () => {
     const options = { min: 0, max: 2, default: 0.7 };
     await mesh.variables.float('temperature', options).set(0.9);

@@ -15,7 +15,7 @@ import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { type CommandClient, orderingOptions, parseReply, unwrap } from '../../protocols/store/store.ts';
 import { candidatesSchema, kindsSchema, maxCandidates, maxFoundIds } from '../states/commands.ts';
 import { decodeMetadata, defaultZone } from '../states/terms.ts';
-import type { KindHosts } from '../supervision/kind-hosts.ts';
+import { indexerAmong, type KindHosts } from '../supervision/kind-hosts.ts';
 import { decodeDescription } from './metadata.ts';
 import { type Plan, planOf } from './plan.ts';
 
@@ -44,7 +44,7 @@ interface Searched {
   readonly kind: string;
   readonly blank: Candidate;
   readonly plan: Plan;
-  readonly isSweeping: boolean;
+  readonly isIndexing: boolean;
 }
 
 export interface Wanted extends OrderingOptions {
@@ -91,7 +91,7 @@ export class AgentSearch {
     return {
       agents: ids.slice(0, limit).map((id) => foundOf(byId.get(id) as Candidate)),
       next: ids.length > limit ? ids[limit - 1] : through,
-      indexing: kinds.flatMap(({ kind, isSweeping }) => (isSweeping && readsMetadata ? [kind] : [])),
+      indexing: kinds.flatMap(({ kind, isIndexing }) => (isIndexing && readsMetadata ? [kind] : [])),
     };
   }
 
@@ -129,15 +129,18 @@ export class AgentSearch {
     const { client, kinds: sleeping } = this.#parts;
     const searched: Searched[] = [];
     for await (const { kinds } of client.pages({ kind: 'states.kinds' }, kindsSchema, ({ next }) => next, wait)) {
-      for (const [kind, isSweeping, description] of kinds) {
-        const [host] = sleeping.hosts.of(kind);
+      for (const [kind, edition, isSweeping, description] of kinds) {
+        const hosts = sleeping.hosts.of(kind);
+        const [host] = hosts;
         // The description stands for a kind while none of its hosts runs.
         if (!sleeping.has(kind) && (host !== undefined || description === undefined)) continue;
         // A host of 0.2.0 stores no description.
         const fields = description ? decodeDescription(description) : { capabilities: host?.capabilities ?? [] };
         const blank = { id: '', ...completeFields({ ...fields, kind }, defaultZone) };
         const plan = planOf(tests, blank);
-        if (plan !== undefined) searched.push({ kind, blank, plan, isSweeping });
+        // The newest host may not have begun its sweep yet.
+        const isIndexing = isSweeping || (indexerAmong(hosts)?.edition ?? edition) !== edition;
+        if (plan !== undefined) searched.push({ kind, blank, plan, isIndexing });
       }
     }
     return searched.sort((a, b) => (`${a.kind}/` < `${b.kind}/` ? -1 : 1));

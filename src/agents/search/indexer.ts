@@ -7,7 +7,6 @@
  */
 
 import { ignoring, isOneOf } from '../../base/catching.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
@@ -21,11 +20,11 @@ import {
 } from '../../protocols/store/store.ts';
 import type { KindConfig } from '../kind-options.ts';
 import type { AgentRecords } from '../states/agent-records.ts';
-import { backlogSchema, maxRelisted, staleTopic } from '../states/commands.ts';
+import { backlogIds, backlogSchema, maxRelisted, staleTopic } from '../states/commands.ts';
 import { openState } from '../states/defaults.ts';
 import { isNewerState } from '../states/versions.ts';
 import { kindKey } from '../supervision/entries.ts';
-import type { KindHosts } from '../supervision/kind-hosts.ts';
+import { indexerAmong, type KindHosts } from '../supervision/kind-hosts.ts';
 import { encodeDescription } from './metadata.ts';
 
 export interface IndexerParts {
@@ -81,19 +80,14 @@ export class Indexer {
     });
   }
 
-  get #leader(): NodeId | undefined {
-    const hosts = this.#parts.hosts.of(this.#config.name).filter(({ indexes, isLeaving }) => indexes && !isLeaving);
-    return hosts.sort((a, b) => (b.offeredAt ?? 0) - (a.offeredAt ?? 0) || (a.node < b.node ? -1 : 1))[0]?.node;
-  }
-
   async #catchUp(signal: AbortSignal): Promise<void> {
-    const { client, entries } = this.#parts;
+    const { client, entries, hosts } = this.#parts;
     const { name: of, metadataRule } = this.#config;
     const { edition } = metadataRule;
     const description = this.#description;
     const send = async (command: Sent): Promise<void> =>
       void unwrap(await client.repeat({ ...command, of, edition }, { signal }));
-    for (let hasDescribed = false; this.#leader === entries.self; ) {
+    for (let hasDescribed = false; indexerAmong(hosts.of(of))?.node === entries.self; ) {
       const stored = parseReply(backlogSchema, unwrap(await client.query({ kind: 'states.backlog', of }, { signal })));
       if (stored.edition !== edition || !isSameBytes(stored.description, description)) {
         // Two hosts that both take themselves for the last must not overwrite each other without a pause.
@@ -108,7 +102,7 @@ export class Indexer {
         await send({ kind: 'states.relist', agents });
       }
       if (step !== undefined) await send({ kind: 'states.relist', agents: [], step });
-      else if (ids.length < maxRelisted) return ids.length === 0 ? undefined : this.#gather();
+      else if (ids.length < backlogIds) return ids.length === 0 ? undefined : this.#gather();
     }
   }
 

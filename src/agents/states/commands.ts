@@ -38,6 +38,8 @@ export const staleTopic = (kind: string): string => `states/stale/${kind}`;
 
 /** The most agents in one `states.relist`. Their metadata fits into a command, and their postings into its work. */
 export const maxRelisted = 8;
+/** The most ids in an answer to `states.backlog`. */
+export const backlogIds = 100;
 /** The most spans, ids and candidates of one `states.find`. */
 export const maxSpans = 64;
 export const maxFoundIds = 32;
@@ -222,8 +224,11 @@ export const takenSchema = v.object({
 export const recordSchema = v.tuple([v.string(), v.string(), whole(), whole(), v.optional(knownNode)]);
 export const recordsSchema = v.object({ records: v.array(recordSchema), next });
 export const orphansSchema = v.object({ orphans: v.array(v.tuple([v.string(), whole()])), next });
-/** Each kind is [name, whether a sweep is under way, description]. */
-export const kindsSchema = v.object({ kinds: v.array(v.tuple([v.string(), v.boolean(), v.optional(bytes())])), next });
+/** Each kind is [name, edition, whether a sweep is under way, description]. */
+export const kindsSchema = v.object({
+  kinds: v.array(v.tuple([v.string(), whole(), v.boolean(), v.optional(bytes())])),
+  next,
+});
 /** Each agent is [id, zone, metadata, holder]. */
 export const candidatesSchema = v.object({
   agents: v.array(v.tuple([v.string(), v.string(), v.string(), v.optional(knownNode)])),

@@ -1,12 +1,10 @@
 /** The commands by which a host describes its kind, and brings the listings of its agents up to date (`listing-rows.ts`). */
 
 import { type Answer, done, type RowCommandContext, type RowReader } from '../../protocols/store/declare.ts';
-import type { CommandOf } from './commands.ts';
+import { backlogIds, type CommandOf } from './commands.ts';
 import { descriptions, editions, listedOf, putListed, stale } from './listing-rows.ts';
 import { countOf, exists, pageOfSaves, published, type StoredSave, savesOf } from './saves.ts';
 import { versionOf } from './version-vector.ts';
-
-const pageIds = 100;
 
 const isOf =
   (kind: string) =>
@@ -34,9 +32,9 @@ export function backlogOf(rows: RowReader, kind: string) {
   const stored = { description: rows.get(descriptions, [kind]), edition };
   if (cursor === undefined) {
     const ids = rows.range(stale, [kind]).map(([[, id]]) => id);
-    return { ...stored, ids: [...ids.take(pageIds)] };
+    return { ...stored, ids: [...ids.take(backlogIds)] };
   }
-  const { found, next } = pageOfSaves(rows, `${kind}/`, cursor === '' ? undefined : cursor, pageIds);
+  const { found, next } = pageOfSaves(rows, `${kind}/`, cursor === '' ? undefined : cursor, backlogIds);
   const ids = [...found].flatMap(([id, saves]) => (saves.some(isOf(kind)) ? [id] : []));
   return { ...stored, ids, step: { from: cursor, to: next } };
 }

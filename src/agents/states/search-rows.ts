@@ -22,12 +22,14 @@ type Seek = (from: string) => string | undefined;
 
 /** Returns a page of the kinds that have agents, in the order of their names. */
 export function pageOfKinds(rows: RowReader, after: string | undefined) {
-  const kinds: (readonly [kind: string, isSweeping: boolean, description: Uint8Array | undefined])[] = [];
+  const kinds: (readonly [kind: string, edition: number, isSweeping: boolean, description: Uint8Array | undefined])[] =
+    [];
   let room = pageLength;
   for (const kind of kindsFrom(rows, after)) {
     if (room <= 0) return { kinds, next: kinds.at(-1)?.[0] };
     const description = rows.get(descriptions, [kind]);
-    kinds.push([kind, rows.get(editions, [kind])?.[1] !== undefined, description]);
+    const [edition, cursor] = rows.get(editions, [kind]) ?? [0];
+    kinds.push([kind, edition, cursor !== undefined, description]);
     room -= 100 + kind.length + (description?.length ?? 0);
   }
   return { kinds };

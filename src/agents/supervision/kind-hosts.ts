@@ -23,8 +23,8 @@ export interface KindHost {
   readonly capabilities: readonly string[];
   /** It has defined the kind with `idleMs`. */
   readonly sleeps?: boolean;
-  /** It can keep the index of the kind's sleeping agents. A host of 0.2.0 cannot. */
-  readonly indexes?: boolean;
+  /** Names the code of its `metadata`, if the kind sleeps. A host of 0.2.0 has none, and cannot keep the index. */
+  readonly edition?: number;
   /** When it defined the kind, or began to leave, by its own clock. Milliseconds since 1970. */
   readonly offeredAt?: number;
   /** The default timeout of a call, if the kind sleeps and has one. */
@@ -41,6 +41,12 @@ type Definition = Required<Pick<KindHost, 'clients' | 'isStrict'>>;
 
 /** The most definitions that are remembered without a host. */
 const maxRemembered = 1_000;
+
+/** Returns the host that keeps the index of a kind: the one that has defined it last. */
+export const indexerAmong = (hosts: readonly KindHost[]): KindHost | undefined =>
+  hosts
+    .filter(({ edition, isLeaving }) => edition !== undefined && !isLeaving)
+    .sort((a, b) => (b.offeredAt ?? 0) - (a.offeredAt ?? 0) || (a.node < b.node ? -1 : 1))[0];
 
 export class KindHosts {
   readonly #entries: SharedEntries;
@@ -149,7 +155,7 @@ const kindSchema = v.object({
   rules: placementRules,
   capabilities: v.optional(v.array(v.string()), []),
   sleeps: v.optional(v.boolean()),
-  indexes: v.optional(v.boolean()),
+  edition: v.optional(v.number()),
   offeredAt: v.optional(v.number()),
   publishes: v.optional(v.number()),
   clients: v.optional(v.array(v.string())),

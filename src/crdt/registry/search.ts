@@ -16,7 +16,7 @@ export interface FoundAgent {
   readonly kind: string | undefined;
   /** The node on which it is awake. Undefined while it sleeps. */
   readonly node: NodeId | undefined;
-  /** For a sleeping agent, the zone in which it saved last. */
+  /** For a sleeping agent, the zone in which it saved last, or `default` if release 0.2.0 or an earlier one did that. */
   readonly zone: string;
   readonly capabilities: readonly string[];
   readonly version: string | undefined;

@@ -87,7 +87,9 @@ it('indexes stored agents after a deploy and a rollback, without waking them', a
   await Promise.all(many.map((key, credits) => get(key).set({ credits })));
   await sleep();
 
-  await deploy(us, byCredits, ['review', 'audit']);
+  const deploying = deploy(us, byCredits, ['review', 'audit']);
+  expect(await us.agents.find({ 'custom.credits': 119 })).toMatchObject({ agents: [], indexing: ['reviewer'] });
+  await deploying;
   expect(await keys({ capabilities: 'audit', 'custom.credits': { gte: 118 } })).toEqual(['1118', '1119']);
   expect(woken).toEqual([]);
   // The host with the old code still saves agents.
