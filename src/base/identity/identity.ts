@@ -2,6 +2,7 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { QuorateError } from '../errors.ts';
 import { type NodeId, nodeIdFromPublicKey } from './node-id.ts';
+import { sharedSecret } from './shared-secret.ts';
 
 /** PKCS #8 header of an Ed25519 private key (RFC 8410). */
 const pkcs8Header = Uint8Array.of(
@@ -31,6 +32,8 @@ export interface Identity {
   readonly seed: Uint8Array;
   /** Returns the 64-byte Ed25519 signature of `bytes`. Takes about 30 µs. */
   sign(bytes: Uint8Array): Uint8Array;
+  /** Returns a secret that only this node and `other` can compute, or undefined if that id has no usable key. */
+  secretWith(other: NodeId): Uint8Array | undefined;
 }
 
 /** Creates an identity from a 32-byte seed, or a random one. Throws `KEY_INVALID` for a seed of another length. */
@@ -42,11 +45,13 @@ export function createIdentity(seed?: Uint8Array): Identity {
   }
   const privateKey = seed === undefined ? generateKeyPairSync('ed25519').privateKey : privateKeyFromSeed(seed);
   const publicKey = rawKey(createPublicKey(privateKey), 'spki');
+  const ownSeed = rawKey(privateKey, 'pkcs8');
   return {
     id: nodeIdFromPublicKey(publicKey),
     publicKey,
-    seed: rawKey(privateKey, 'pkcs8'),
+    seed: ownSeed,
     sign: (bytes) => new Uint8Array(sign(null, bytes, privateKey)),
+    secretWith: (other) => sharedSecret(ownSeed, other),
   };
 }
 

@@ -45,6 +45,7 @@ export function storeFor<Custom>(
     nameOf,
     telemetry,
     sign: (bytes) => identity.sign(bytes),
+    secretWith: identity.secretWith,
     onError,
     onThrown: stacksTo(options.logger),
   };

@@ -97,5 +97,7 @@ export interface Store extends Runtime {
   readonly nameOf: (node: string) => string;
   readonly telemetry?: Telemetry | undefined;
   sign(bytes: Uint8Array): Uint8Array;
+  /** As in `Identity`. */
+  secretWith(other: NodeId): Uint8Array | undefined;
   readonly onThrown?: OnThrown | undefined;
 }

@@ -106,6 +106,7 @@ export function toolsOver(ordering: Ordering, identity: Identity, clock: Clock, 
     locate: () => undefined,
     nameOf: String,
     sign: (bytes) => identity.sign(bytes),
+    secretWith: identity.secretWith,
     onError: rethrow,
   };
 }

@@ -1,7 +1,8 @@
-import { ed25519 } from '@noble/curves/ed25519.js';
+import { ed25519, x25519 } from '@noble/curves/ed25519.js';
+import { attempt } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Identity } from '../../../base/identity/identity.ts';
-import { nodeIdFromPublicKey } from '../../../base/identity/node-id.ts';
+import { type NodeId, nodeIdFromPublicKey, publicKeyFromNodeId } from '../../../base/identity/node-id.ts';
 
 export type { Identity };
 
@@ -9,5 +10,19 @@ export function createIdentity(seed: Uint8Array = ed25519.utils.randomSecretKey(
   if (seed.length !== 32)
     throw new QuorateError('KEY_INVALID', `An Ed25519 seed has 32 bytes; this one has ${seed.length}.`);
   const publicKey = ed25519.getPublicKey(seed);
-  return { id: nodeIdFromPublicKey(publicKey), publicKey, seed, sign: (bytes) => ed25519.sign(bytes, seed) };
+  return {
+    id: nodeIdFromPublicKey(publicKey),
+    publicKey,
+    seed,
+    sign: (bytes) => ed25519.sign(bytes, seed),
+    secretWith: (other) => sharedSecret(seed, other),
+  };
+}
+
+function sharedSecret(seed: Uint8Array, other: NodeId): Uint8Array | undefined {
+  const point = publicKeyFromNodeId(other);
+  const { toMontgomery, toMontgomerySecret } = ed25519.utils;
+  // The library refuses what is no point, and a point of low order.
+  const isRefusal = (error: unknown): boolean => error instanceof Error;
+  return point && attempt(() => x25519.getSharedSecret(toMontgomerySecret(seed), toMontgomery(point)), isRefusal);
 }
