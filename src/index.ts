@@ -57,6 +57,7 @@ export type {
   AgentApi,
   DefineAgentOptions,
   Frozen,
+  InvitedContext,
   LocalContext,
   QueryContext,
 } from './agents/definition/definition.ts';
@@ -150,6 +151,7 @@ export type {
   SemaphoreOptions,
 } from './protocols/coordination/primitives/grants/grants.ts';
 export { TokenGuard } from './protocols/coordination/primitives/grants/token-guard.ts';
+export type { Invitee } from './protocols/coordination/primitives/invitee.ts';
 export type {
   Ballot,
   Decision,
@@ -315,7 +317,14 @@ export type {
   StreamWriter,
 } from './work/streams/streams.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
-export type { FlowVariable, MeshFlow } from './work/workflows/mesh-flow.ts';
+export type {
+  FlowVariable,
+  MeshFlow,
+  RunArriveOptions,
+  RunAuctionResult,
+  RunLock,
+  RunLockOptions,
+} from './work/workflows/mesh-flow.ts';
 export type { StepsOptions, WorkflowStep } from './work/workflows/step.ts';
 export type {
   HistoryOptions,

@@ -45,6 +45,8 @@ export interface Draft {
   /** The code has returned, so further changes would be lost. */
   hasReturned?: boolean;
   isOver?: boolean;
+  /** The draft only shows an earlier state, and is never stored. */
+  isReadOnly?: boolean;
 }
 
 /** Stores a draft together with the command that ends its run, or neither. */
@@ -195,8 +197,20 @@ export class Memory {
       });
   }
 
+  /** The committed state, as it is stored. */
+  get stored(): Value {
+    return this.#stored(this.#state);
+  }
+
+  /** Has a draft show a state that `stored` has returned, under this code or an earlier one. */
+  showOnly(draft: Draft, stored: Value): void {
+    draft.isReadOnly = true;
+    draft.state = freezeAll(this.#checked(openState(this.#config, stored).state), this.isStrict);
+  }
+
   /** Returns undefined if the draft has no changes. Throws `UNSUPPORTED_VALUE`, `PAYLOAD_TOO_LARGE` and `INVALID_METADATA`. */
   prepare(draft: Draft): Commit | undefined {
+    if (draft.isReadOnly) return undefined;
     draft.hasReturned = true;
     draft.copies?.forEach(freezeOne);
     const before = this.#sealed as Uint8Array;
@@ -275,6 +289,7 @@ export class Memory {
   #assertWritable(): void {
     if (this.#sealed === undefined) return;
     const draft = drafts.getStore();
+    if (draft?.isReadOnly) throw lostChange(this.id, 'invited');
     if (draft?.memory !== this) throw lostChange(this.id, this.#config.isDefined ? 'query' : 'plain');
     if (draft.step() !== undefined) throw lostChange(this.id, 'step');
     if (!draft.hasReturned) return;

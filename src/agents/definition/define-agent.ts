@@ -20,6 +20,8 @@ const schema = v.strictObject({
   name: v.string('must be a string'),
   state: v.optional(custom<object>(problemOfState), {}),
   local: v.optional(functionOf<Defined['local']>()),
+  vote: v.optional(functionOf<Defined['vote']>()),
+  bid: v.optional(functionOf<Defined['bid']>()),
   actions: methods,
   queries: methods,
   clients: v.optional(v.array(v.string(), 'must be a list of the names of methods'), []),
@@ -103,11 +105,11 @@ function problemOfState(state: unknown): string | undefined {
   }
 }
 
-interface Named extends Partial<Pick<Defined, 'actions' | 'queries' | 'clients'>> {
+interface Named extends Partial<Pick<Defined, 'actions' | 'queries' | 'clients' | 'vote' | 'bid'>> {
   readonly methods?: unknown;
 }
 
-function problemsOfMethods({ actions, queries, clients = [], methods }: Named): Problems {
+function problemsOfMethods({ actions, queries, clients = [], methods, vote, bid }: Named): Problems {
   // A group that is not an object has its own problem, and its names are unknown.
   if (actions === undefined || queries === undefined) return {};
   const problems: Problems = {};
@@ -120,7 +122,7 @@ function problemsOfMethods({ actions, queries, clients = [], methods }: Named): 
   for (const name of Object.keys(queries).filter((name) => Object.hasOwn(actions, name)))
     problems[`queries.${name}`] = 'is also an action. Rename one of them';
   const names = Object.keys({ ...actions, ...queries });
-  if (names.length === 0) problems['actions'] = 'or queries must have a method';
+  if (names.length === 0 && !vote && !bid) problems['actions'] = 'or queries must have a method';
   for (const [option, named] of Object.entries({ clients, methods: Object.keys(methods ?? {}) })) {
     for (const name of named.filter((name) => !names.includes(name)))
       problems[`${option}.${name}`] = `is neither an action nor a query${didYouMean(name, names)}`;
@@ -131,7 +133,9 @@ function problemsOfMethods({ actions, queries, clients = [], methods }: Named): 
 /** A reference has `id`, `await` reads `then`, and `NAME.start` starts an action. */
 function problemOfName(name: string): string | undefined {
   if (['id', 'then', 'toJSON'].includes(name) || name in Object.prototype) return 'is a reserved name. Choose another';
-  return /^[^_.][^.]*$/.test(name) ? undefined : "cannot be called. Choose a name without a dot or a leading '_'";
+  return /^[^_$.][^.]*$/.test(name)
+    ? undefined
+    : "cannot be called. Choose a name without a dot or a leading '_' or '$'";
 }
 
 function problemOfCode(name: string, code: unknown, isAction: boolean): string | undefined {

@@ -2,6 +2,7 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MethodMetadata } from '../../crdt/registry/record.ts';
+import type { AuctionState, Ballot, Proposal } from '../../protocols/coordination/coordination.ts';
 import type { ListStreamsOptions, Stream, StreamStatus } from '../../work/streams/streams.ts';
 import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
 import type { AgentContext, AgentKindOptions, Agents, HostOptions } from '../agents.ts';
@@ -63,6 +64,18 @@ export interface QueryContext<State, Local = unknown> extends CommonContext {
   readonly local: Local;
 }
 
+/** The first argument of `vote` and `bid`. */
+export interface InvitedContext<State, Invitation, Local = unknown> extends CommonContext {
+  /** The state at the time of the invitation, also in a replay. */
+  readonly state: Frozen<State>;
+  /** As in an action. It may wait for days, for an approval for example. */
+  readonly flow: MeshFlow;
+  /** The proposal or the auction, at the time of the invitation. */
+  readonly invitation: Invitation;
+  /** What `local` has returned. */
+  readonly local: Local;
+}
+
 type Method<Context> = (context: Context, message: never) => unknown;
 
 type MessageOf<Code> = Code extends (context: never, ...rest: infer Rest) => unknown
@@ -111,6 +124,32 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
   readonly actions?: Actions & Record<Action, Method<ActionContext<State, Local>>>;
   /** Methods that only read. They answer at once, even while an action waits. An async generator streams its reply. */
   readonly queries?: Queries & Record<Query, Method<QueryContext<State, Local>>>;
+  /**
+   * Answers an invitation to a vote, which wakes the agent. If it throws, the agent rejects, with the error as its reason.
+   *
+   * @remarks
+   * It is a durable call that only reads the state. So it does not wait for the agent's actions, and they do not wait for
+   * it. It is cancelled if the vote is decided without it. Any member can propose, so check the proposed value.
+   */
+  vote?(
+    context: InvitedContext<NoInfer<State>, Proposal, NoInfer<Local>>,
+    // biome-ignore lint/suspicious/noExplicitAny: nothing ties a proposer to this definition, so its author gives the type.
+    proposal: any,
+  ): Ballot | boolean | Promise<Ballot | boolean>;
+  /**
+   * Like `vote`, for an auction. Returns the most that the agent would pay for the resource, or undefined to pass. If it
+   * throws, the agent passes.
+   *
+   * @remarks
+   * It is asked once. In a sealed auction, the amount is the bid. In a Dutch one, the agent accepts the first price that
+   * is no higher. In an English one, it bids 5 % above the lowest useful bid whenever it is outbid, up to the amount.
+   * Members can read the state and the results of steps, so a bid that follows from those alone is no secret.
+   */
+  bid?(
+    context: InvitedContext<NoInfer<State>, AuctionState, NoInfer<Local>>,
+    // biome-ignore lint/suspicious/noExplicitAny: as for `vote`.
+    resource: any,
+  ): number | undefined | Promise<number | undefined>;
   /**
    * The methods that a client may call if its grant covers the agent. A grant with `methods` allows exactly those
    * instead. Members of the mesh may call all. Default: none.

@@ -20,6 +20,7 @@ import {
 } from '../agents.ts';
 import type { AgentAlarms } from '../alarms/alarms.ts';
 import { durable } from '../durable/durable.ts';
+import { type Invited, invitedMethods } from '../durable/invited.ts';
 import { ofDefinition } from '../kind-options.ts';
 import { lostChange } from '../lost-changes.ts';
 
@@ -30,6 +31,8 @@ export interface Defined {
   readonly name: string;
   readonly state: object;
   readonly local: Code | undefined;
+  readonly vote: Code | undefined;
+  readonly bid: Code | undefined;
   readonly actions: Readonly<Record<string, Code>>;
   readonly queries: Readonly<Record<string, Code>>;
   readonly clients: readonly string[];
@@ -57,6 +60,8 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
   const {
     name: _name,
     local: _local,
+    vote: _vote,
+    bid: _bid,
     actions: _actions,
     queries: _queries,
     state,
@@ -85,7 +90,14 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   const { id, kind, input, state, lists, streams, alarms, keepAwake, signal } = context;
   const common = { id, kind, key: id.slice(kind.length + 1), input, state, lists, streams, keepAwake, agents };
   const local = (await defined.local?.({ ...common, alarms, signal })) as Partial<AsyncDisposable & Disposable> | null;
-  const handler: Record<string | symbol, MethodHandler> = {};
+  const invited = (code: Code | undefined): Invited | undefined =>
+    code &&
+    ((flow, question, invitation) =>
+      explained(id, () => code({ ...common, local, flow, invitation }, question), 'invited'));
+  const handler: Record<string | symbol, MethodHandler> = invitedMethods({
+    vote: invited(defined.vote),
+    bid: invited(defined.bid),
+  });
   for (const [name, action] of Object.entries(defined.actions)) {
     handler[name] = durable((flow, message) => {
       if (action.length < 2 && 'idempotencyKey' in Object(message)) throw optionsAsMessage(name);
@@ -130,9 +142,9 @@ function asSteps(alarms: AgentAlarms, flow: Flow): AgentAlarms {
 }
 
 /** Runs a query. A change deep inside the frozen state fails with the engine's error, which gives no advice. */
-function explained(agent: string, query: () => unknown): unknown {
+function explained(agent: string, query: () => unknown, where: 'query' | 'invited' = 'query'): unknown {
   const explain = (error: unknown): never => {
-    throw isChangeOfFrozen(error) ? lostChange(agent, 'query', error) : error;
+    throw isChangeOfFrozen(error) ? lostChange(agent, where, error) : error;
   };
   async function* items(all: AsyncIterable<unknown>): AsyncGenerator<unknown, void> {
     try {

@@ -25,6 +25,7 @@ import { type Commit, drafts, type Memory } from '../memory.ts';
 import { type FencedStore, resentUntil } from '../states/fenced-store.ts';
 import { withCheckedSteps } from './checked-steps.ts';
 import { changesIn, newDraft } from './drafts.ts';
+import { type InvitedInput, invitationFor } from './invited.ts';
 
 /** The most early assignments that are kept. The periodic check of `OwnedRuns` brings the others again. */
 const maxEarly = 1_000;
@@ -35,7 +36,7 @@ export class DurableHost implements DurableRuns {
   readonly #context = new OwnContext();
   readonly #runners = new Map<AgentId, AgentRunner>();
   /** The runs that were assigned before their agent's factory had returned. */
-  readonly #early = new Map<AgentId, Assignment>();
+  readonly #early = new Map<AgentId, Map<string, Assignment>>();
   #owned: OwnedRuns | undefined;
 
   /** `takesNamedKeys` says whether every host of a kind can continue a call whose keys are named. */
@@ -66,17 +67,20 @@ export class DurableHost implements DurableRuns {
     const runner = new AgentRunner({ worker, owned, context, config, handler, memory, record, takesNamedKeys });
     this.#runners.set(id, runner);
     record.signal.addEventListener('abort', () => this.#runners.delete(id), { once: true });
-    const early = this.#early.get(id);
-    if (early !== undefined) owned.begin(early, undefined);
+    const early = this.#early.get(id)?.values() ?? [];
+    this.#early.delete(id);
+    for (const assignment of early) if (assignment.agent?.token === record.token) owned.begin(assignment, undefined);
     return runner;
   }
 
   #execute(assignment: Assignment): Execution | undefined {
     const agent = assignment.agent?.id ?? '';
     const execution = this.#runners.get(agent)?.execute(assignment);
-    if (execution === undefined) keepNewest(this.#early, agent, assignment, maxEarly);
-    else this.#early.delete(agent);
-    return execution;
+    if (execution !== undefined) return execution;
+    const early = this.#early.get(agent) ?? new Map<string, Assignment>();
+    keepNewest(early, assignment.id, assignment, maxEarly);
+    keepNewest(this.#early, agent, early, maxEarly);
+    return undefined;
   }
 
   committing(agent: AgentId): Promise<boolean> | undefined {
@@ -87,14 +91,16 @@ export class DurableHost implements DurableRuns {
     const { agent, method, key } = call;
     const runner = this.#runners.get(agent);
     if (runner === undefined) throw rejected(agent, 'agent-gone');
-    const id = runIdOf(agent, method, key ?? newId(this.#workflows.worker.store));
     try {
+      const invited = runner.acceptInvitation(call);
+      if (invited !== undefined) return await invited;
+      const id = runIdOf(agent, method, key ?? newId(this.#workflows.worker.store));
       await runner.accept(id, call);
+      return id;
     } catch (error) {
       const isOutcome = isQuorateError(error, 'REJECTED') || isQuorateError(error, 'UNKNOWN_OUTCOME');
       throw isOutcome ? error : failureOf(agent, method, error);
     }
-    return id;
   }
 
   async result(agent: AgentId, method: string, run: string, signal: AbortSignal): Promise<unknown> {
@@ -127,7 +133,7 @@ interface RunnerParts {
 /** The most steps of one call that run at once: the default of a workflow. */
 const maxSteps = 100;
 
-/** The durable calls of one instance of an agent. It stores them in order, and executes the one that is assigned. */
+/** The durable calls of one instance of an agent. It stores them in order, and executes those that are assigned. */
 export class AgentRunner {
   /** Set while the end of a call is being stored. Resolves with whether this instance still holds the agent. */
   committing: Promise<boolean> | undefined;
@@ -135,7 +141,8 @@ export class AgentRunner {
   events = 0;
   readonly #parts: RunnerParts;
   readonly #slots = new Semaphore(maxSteps);
-  #execution: Execution | undefined;
+  /** At most one call, and any invitations. */
+  readonly #executions = new Set<Execution>();
   /** Resolves when the last call that has arrived is stored or refused. */
   #accepting: Promise<void> | undefined;
   #end: 'agent-gone' | 'agent-deleted' | undefined;
@@ -144,17 +151,40 @@ export class AgentRunner {
 
   constructor(parts: RunnerParts) {
     this.#parts = parts;
-    parts.record.signal.addEventListener('abort', () => this.#execution?.stop(notOwner()), { once: true });
+    parts.record.signal.addEventListener('abort', () => this.#stopExecutions(), { once: true });
+  }
+
+  #stopExecutions(): void {
+    for (const execution of this.#executions) execution.stop(notOwner());
   }
 
   get isBusy(): boolean {
-    return this.#accepting !== undefined || this.#parts.memory.reads > 0 || this.#execution?.isWorking === true;
+    return (
+      this.#accepting !== undefined ||
+      this.#parts.memory.reads > 0 ||
+      this.#executions.values().some(({ isWorking }) => isWorking)
+    );
   }
 
   /** Resolves when the call is stored. Calls are sent one at a time, because a resent one could be overtaken. */
   accept(id: string, call: DurableCall): Promise<void> {
     const input = encodeInput('The message of a durable call', call.message);
     return this.#enqueue(() => this.#startRun(id, input, call));
+  }
+
+  /** Returns undefined unless the call is an invitation. Resolves with the id of its run. */
+  acceptInvitation(call: DurableCall): Promise<string> | undefined {
+    const { worker, handler, memory } = this.#parts;
+    const { agent, method, message, trace } = call;
+    return invitationFor(findMethod(handler, method), worker.store, message)?.then(
+      async ({ key, attends, content }) => {
+        await this.committing;
+        const id = runIdOf(agent, method, key);
+        const input = encodeInput('An invitation', { content, state: memory.stored } satisfies InvitedInput);
+        await this.#enqueue(() => this.#startRun(id, input, { method, trace }, attends));
+        return id;
+      },
+    );
   }
 
   #enqueue(send: () => Promise<void>): Promise<void> {
@@ -167,7 +197,12 @@ export class AgentRunner {
     return storing;
   }
 
-  async #startRun(id: string, input: Uint8Array, { method, trace, subject }: DurableCall): Promise<void> {
+  async #startRun(
+    id: string,
+    input: Uint8Array,
+    { method, trace, subject }: Pick<DurableCall, 'method' | 'trace' | 'subject'>,
+    attends?: Sent,
+  ): Promise<void> {
     const { worker, owned, config, memory, record, takesNamedKeys } = this.#parts;
     const { id: agent, token: hold, signal } = record;
     if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
@@ -182,6 +217,7 @@ export class AgentRunner {
       claim: true,
       agent: [agent, hold, config.stateVersion],
       ...(subject !== undefined && { subject }),
+      ...(attends !== undefined && { attends }),
     };
     let answer: Answer;
     try {
@@ -239,7 +275,13 @@ export class AgentRunner {
       changes: () => changesIn(draft),
       sendEnd: (command) => commit && this.#commit(commit, command),
     });
-    this.#execution = execution;
+    this.#executions.add(execution);
+    execution.tenure.over.listen(() => {
+      this.#executions.delete(execution);
+      // A later call of this instance may release what this one has left.
+      if (execution.tenure.locks?.isHolding && execution.tenure.endedAs === 'done')
+        record.signal.addEventListener('abort', () => execution.abandonLocks(), { once: true });
+    });
     return execution;
   }
 
@@ -259,19 +301,19 @@ export class AgentRunner {
     const finish = async (): Promise<void> => {
       while (this.#accepting !== undefined) await this.#accepting;
       this.#end ??= 'agent-gone';
-      if (this.#execution?.isOver !== false) return;
-      await (mayPark && !this.isBusy ? this.#execution.park() : this.#execution.drain());
+      const parks = mayPark && !this.isBusy;
+      await Promise.all([...this.#executions].map((execution) => (parks ? execution.park() : execution.drain())));
     };
     await within(this.#parts.worker.store.clock, withinMs, finish());
     this.#end ??= 'agent-gone';
-    this.#execution?.stop(notOwner());
+    this.#stopExecutions();
   }
 
   /** Deletes the runs, which would otherwise wake the agent before its record is deleted. */
   async drop(): Promise<void> {
     const { worker, record } = this.#parts;
     this.#end = 'agent-deleted';
-    this.#execution?.stop(notOwner());
+    this.#stopExecutions();
     await this.#enqueue(async () => {
       accepted(await worker.store.client.submit({ kind: 'journal.drop', agent: record.id }));
     });

@@ -132,6 +132,7 @@ const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>>
     ofName(agent?.[0], sender) ??
     (parent && (ofRun(parent[0], sender) ?? ofAdoption(parent[0], id, sender))),
   'journal.append': byRun,
+  'journal.hold': byRun,
   'journal.tell': byRun,
   'journal.delete': byRun,
   'journal.rerun': ({ id, as }, sender) => ofRun(id, sender) ?? ofRun(as, sender),

@@ -40,7 +40,8 @@ interface State {
 export class MemoryBarriers implements Reducer<BarrierCommand, BarrierQuery> {
   readonly name = 'barrier';
   readonly maxStateBytes = 8 << 20;
-  readonly commands = commandSchema;
+  /** The machine refuses the commands of later formats. */
+  readonly commands = commandSchema as Reducer<BarrierCommand>['commands'];
   readonly queries = querySchema;
   readonly #verify: VerifySignature;
   #state: State = { barriers: new Map(), expected: 0 };

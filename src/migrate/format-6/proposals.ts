@@ -55,7 +55,8 @@ const deadlineKey = (id: string): string => `deadline/${id}`;
 export class MemoryProposals implements Reducer<Command, Query> {
   readonly name = 'proposals';
   readonly maxStateBytes = 20 << 20;
-  readonly commands = commands;
+  /** The machine refuses the commands of later formats. */
+  readonly commands = commands as Reducer<Command>['commands'];
   readonly queries = queries;
   readonly countsBytes = true;
   /** In opening order. */

@@ -12,6 +12,12 @@ const longestPauseMs = 10_000;
 /** This key binds nothing, and keeps the message from a handler that takes all methods (`isOnlyStart`). */
 const idempotencyKey = '\t0000000000000000';
 
+/** The agent only had to wake, or the validators say that it is too late. */
+const isNeedless = (error: unknown): boolean =>
+  isQuorateError(error) &&
+  (error.data['reason'] === 'no-such-method' ||
+    (error.code === 'HANDLER_FAILED' && ['NOT_FOUND', 'NOT_PERMITTED'].includes(`${error.data['code']}`)));
+
 /** An invitation starts the durable method `$vote` or `$bid`. An agent without it only wakes. */
 export function sleepersOver<Custom>(messaging: LocalMessaging, { clock, onError }: Assembly<Custom>): Sleepers {
   return {
@@ -22,8 +28,8 @@ export function sleepersOver<Custom>(messaging: LocalMessaging, { clock, onError
           await messaging.call(agent, id, { method: `$${to}${startSuffix}`, idempotencyKey, signal });
           return;
         } catch (error) {
-          if (signal.aborted || isQuorateError(error, 'STOPPED')) return;
-          if (isQuorateError(error) && error.data['reason'] === 'no-such-method') return;
+          if (signal.aborted || isNeedless(error)) return;
+          if (isQuorateError(error, 'STOPPED')) throw error;
           if (tries === 0) onError(error, `inviting agent '${agent}' to ${to} in '${id}'`);
         }
         await delay(clock, backoffDelay(tries, firstPauseMs, longestPauseMs), signal);

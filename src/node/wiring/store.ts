@@ -10,6 +10,7 @@ import { type ClientParts, CommandClient } from '../../protocols/store/client/cl
 import type { Ordering } from '../../protocols/store/client/ordering.ts';
 import { Sessions } from '../../protocols/store/client/session.ts';
 import type { Store } from '../../protocols/store/store.ts';
+import { tieToRun } from '../../work/workflows/process-locks.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
 
@@ -42,6 +43,7 @@ export function storeFor<Custom>(
     suspects,
     timeoutMs,
     ...directory,
+    tieToRun,
     nameOf,
     telemetry,
     sign: (bytes) => identity.sign(bytes),

@@ -16,6 +16,9 @@ import type { BarrierCounters } from './primitives/barrier/barrier.ts';
 import type { Latest } from './primitives/latest.ts';
 import type * as list from './primitives/list.ts';
 
+export type { AuctionState } from './primitives/auctions/auctions.ts';
+export type { Ballot, Proposal } from './primitives/proposals/proposals.ts';
+
 /** The intersection of the methods of all listed primitives. */
 export type PrimitiveMethods = {
   [Name in keyof typeof list]: (methods: NonNullable<(typeof list)[Name]['methods']>) => void;

@@ -11,6 +11,8 @@ export {
   type CommandContext,
   type Context,
   done,
+  never,
+  personPrefix,
   type RunCall,
   refused,
   type Voice,

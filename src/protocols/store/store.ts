@@ -74,9 +74,15 @@ export interface Sleepers {
   has(agent: AgentId): boolean;
   /**
    * Wakes an agent, and has it consider the vote or auction with this id. It tries until the agent has stored the
-   * invitation, or `signal` aborts. It never rejects.
+   * invitation, or `signal` aborts. It rejects only with `STOPPED`.
    */
   invite(agent: AgentId, to: 'vote' | 'bid', id: string, signal: AbortSignal): Promise<void>;
+}
+
+export interface HeldLock {
+  readonly name: string;
+  readonly held: boolean;
+  release(): Promise<void>;
 }
 
 /** One group of validators, as one node sees it. A node that follows two groups has two stores. */
@@ -93,6 +99,8 @@ export interface Store extends Runtime {
   /** Looks up an agent in the local registry. */
   locate(agent: AgentId): KnownAgent | undefined;
   readonly sleepers?: Sleepers | undefined;
+  /** If the calling code belongs to a run, returns a function that keeps a lock from outliving that code. */
+  readonly tieToRun?: (() => ((lock: HeldLock) => void) | undefined) | undefined;
   /** Returns a node's display name (`Membership.nameOf`). */
   readonly nameOf: (node: string) => string;
   readonly telemetry?: Telemetry | undefined;

@@ -37,6 +37,8 @@ export interface Step {
   readonly options: AttemptOptions;
   readonly isChild: boolean;
   readonly run: (context: StepContext) => unknown;
+  /** The call whose holding is freed together with this step's outcome. */
+  readonly frees?: number | undefined;
   /** What the run's history shows of the step: its input, and the id of a child. */
   readonly shown?: { readonly input?: Value; readonly child?: string } | undefined;
 }

@@ -2,7 +2,6 @@
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { limitedForMs } from '../../base/errors.ts';
 import { explainThrown, reviveThrown, type Thrown } from '../../base/thrown.ts';
-import { isApproval } from './journal/questions.ts';
 import type { RunDelay } from './workflows.ts';
 
 export type Delay = RunDelay & { readonly message: string };
@@ -26,9 +25,11 @@ export const stuck = (message: string): Delay => delay('stuck', message, broken)
 
 export const paused = (): Delay => delay('paused', 'It is paused. Resume it, or cancel it.');
 
-/** `label` is `event NAME` or `approval NAME`. */
+const waitKinds = ['approval', 'lock', 'vote', 'auction', 'barrier'] as const;
+
+/** `label` is the kind of a wait, a space and its name. */
 export function asking(label: string): Delay {
-  const kind = isApproval(label) ? 'approval' : 'event';
+  const kind = waitKinds.find((one) => label.startsWith(`${one} `)) ?? 'event';
   return delay(kind, `It waits for the ${kind} '${label.slice(kind.length + 1)}'.`);
 }
 

@@ -31,6 +31,7 @@ import {
   encodeFailure,
   endsItsProcesses,
   failureIn,
+  locksAbandoned,
   notAwaited,
   notOwner,
   type StuckReason,
@@ -192,6 +193,7 @@ export class Execution implements RunControl {
 
   /** Whether the code has received every entry, and only waits for signals, timers, children or the end of a pause. */
   get #canPark(): boolean {
+    if (this.tenure.locks?.isHolding) return false;
     const isLevel = this.delivered === this.#journal.entries.length && !this.#journal.written();
     return isLevel && this.calls.size > 0 && this.#attempts.isResting && this.children.awaited.size <= maxAwaited;
   }
@@ -234,8 +236,8 @@ export class Execution implements RunControl {
   }
 
   /** Reads new entries until the local journal has `length` entries. */
-  readUpTo(length: number): void {
-    void this.#journal.read(length);
+  readUpTo(length: number): Promise<void> {
+    return this.#journal.read(length);
   }
 
   /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
@@ -277,6 +279,24 @@ export class Execution implements RunControl {
     this.#endSteps(reason);
     this.#isolation.end();
     this.#stall.cancel();
+    const { locks, endedAs } = this.tenure;
+    // A step that still runs may rely on its lock.
+    if (locks !== undefined && endedAs !== 'done') void this.#attempts.idle().then(() => this.abandonLocks());
+  }
+
+  abandonLocks(): void {
+    const names = this.tenure.locks?.abandon() ?? [];
+    if (names.length > 0 && this.#parts.onVerdict === undefined) this.warn(locksAbandoned(this.id, names));
+  }
+
+  /** Makes a command of the journal that is no entry, in its turn. Until it has ended, the run counts as working. */
+  async send(command: () => Promise<void>): Promise<void> {
+    const sending = async (): Promise<void> => {
+      if ((await this.#replay.ready) === false || (await this.tenure.optimism?.stored) === false) return;
+      await this.#journal.written();
+      if (!this.#ending.aborted) await command();
+    };
+    await this.#attempts.track(sending());
   }
 
   #endSteps(reason: unknown): void {

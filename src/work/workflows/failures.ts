@@ -136,6 +136,13 @@ export const withdrawn = (id: string, name: string): QuorateError =>
     { id, name, reason: 'withdrawn' },
   );
 
+export const locksAbandoned = (id: string, names: readonly string[]): QuorateError =>
+  new QuorateError(
+    'GRANT_LOST',
+    `Run '${id}' has stopped here while its code held '${names.join("', '")}' from coordination, which is now released. Write flow.lock or flow.semaphore, which stay with the run.`,
+    { id, reason: 'released' },
+  );
+
 export const waitsOverlap = (id: string, name: string): QuorateError =>
   new QuorateError(
     'INVALID_ARGUMENT',

@@ -7,9 +7,10 @@ import { forwarded, type RunControl } from '../../base/forwarding.ts';
 import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import { encodeInput, givenName, signalArguments } from '../../protocols/store/store.ts';
+import { encodeInput, givenName, type Store, signalArguments } from '../../protocols/store/store.ts';
 import type { Undo } from './attempts.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
+import { Coordinator } from './coordinating.ts';
 import type { Execution } from './execution.ts';
 import { decoded, notApproved, replaysForever, stepFailed } from './failures.ts';
 import { flowVariable } from './flow-variable.ts';
@@ -68,13 +69,23 @@ const childArguments = v.object({
 /** A child's own history has its input. Its parent repeats only one that is short. */
 const maxShownBytes = 1_024;
 
+const coordinating = Symbol('coordinating');
+type OwnFlow = MeshFlow & { readonly [forwarded]: RunControl; readonly [coordinating]: Coordinator };
+
+/** Returns what the library's own code needs of a flow that `flowOver` has made. */
+export function partsOfFlow(flow: MeshFlow): { readonly store: Store; readonly coordinator: Coordinator } {
+  const coordinator = (flow as OwnFlow)[coordinating];
+  return { store: coordinator.store, coordinator };
+}
+
 export function flowOver(
   execution: Execution,
-  { version, subject }: Pick<Flow, 'version' | 'subject'>,
+  { version, subject, agent }: Pick<Flow, 'version' | 'subject'> & { readonly agent?: string | undefined },
   replay: () => void,
-): MeshFlow & { readonly [forwarded]: RunControl } {
+): OwnFlow {
   const { id } = execution;
   const waits = new Waits(execution);
+  const coordinator = new Coordinator(execution, waits, agent);
   let hasPerformed = false;
 
   /** A promise may reject before the code awaits it, especially when the failure is replayed from the journal. */
@@ -111,7 +122,7 @@ export function flowOver(
     return results;
   });
 
-  const flow: ReturnType<typeof flowOver> = {
+  const flow: OwnFlow = {
     id,
     version,
     subject,
@@ -139,6 +150,12 @@ export function flowOver(
     }),
     patched: (name: string): boolean => execution.patched(checked(patchArguments, { name }).name),
     variable: (name) => flowVariable(flow, execution.tenure.run.store.services, name),
+    lock: handedOut((name, options) => coordinator.lock(name, options), true),
+    semaphore: handedOut((name, options) => coordinator.semaphore(name, options), true),
+    arrive: handedOut((barrier, options) => coordinator.arrive(barrier, options), true),
+    propose: handedOut((name, options) => coordinator.propose(name, options), true),
+    auction: handedOut((name, options) => coordinator.auction(name, options), true),
+    [coordinating]: coordinator,
     map,
     all: handedOut(async (tasks, options) => {
       checked(allArguments, { tasks });

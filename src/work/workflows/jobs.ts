@@ -78,10 +78,10 @@ export class Jobs {
   /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
   perform(call: number, step: Step, ending: WideAbort): void {
     const { attempts, keys, replay, optimism, refuse } = this.#parts;
-    const { name, isChild } = step;
+    const { name, isChild, frees } = step;
     const key = step.options.key ?? keys.of(call, name);
     // Only the journal leads a later owner to a child or an undo.
-    const isFirm = isChild || this.undos.has(call);
+    const isFirm = isChild || this.undos.has(call) || frees !== undefined;
     const begin = () => this.#try(call, step, key, false, ending);
     const storing = isFirm ? optimism?.stored : undefined;
     const trying = after(replay.ready, () => after(storing, begin));
@@ -89,7 +89,7 @@ export class Jobs {
       note?.(); // The note is written in this tick, so that it shares a command with the outcome.
       // A child that cannot start for lack of room has not failed.
       if (isChild && isUnstorable(error)) refuse({ call: call + 1, was: name, cause: causeIn(error) });
-      else this.#endStep({ kind, value, tries, call, name, tookMs }, isFirm);
+      else this.#endStep({ kind, value, tries, call, name, tookMs, ...(frees !== undefined && { frees }) }, isFirm);
     });
     // A rejection means that the step was abandoned. It failed or never started, so there is nothing to undo.
     void attempts.track(performing, isChild);

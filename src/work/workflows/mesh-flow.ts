@@ -1,11 +1,64 @@
 /** What the code of an action or workflow can do together with the rest of the mesh. */
 import type { Value } from '../../base/value.ts';
+import type { AuctionOptions, AuctionResult } from '../../protocols/coordination/primitives/auctions/auctions.ts';
+import type { BarrierOptions, BarrierPassage } from '../../protocols/coordination/primitives/barrier/barrier.ts';
+import type { SemaphoreOptions } from '../../protocols/coordination/primitives/grants/grants.ts';
+import type { Invitee } from '../../protocols/coordination/primitives/invitee.ts';
+import type { Decision, ProposeOptions } from '../../protocols/coordination/primitives/proposals/proposals.ts';
+import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
 import type { ObservedVariable } from '../../protocols/variables/variables.ts';
-import type { Flow } from './calls.ts';
+import type { Flow, WaitOptions } from './calls.ts';
 
 /** The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have. */
 export interface MeshFlow extends Flow {
   patched(name: string): boolean;
+  /**
+   * Opens a vote, wakes the agents that take part, and resolves with the decision. That stays in the journal with its
+   * certificate. If this run ends or is cancelled first, the proposal is withdrawn. It rejects like `coordination.propose`.
+   *
+   * @remarks
+   * `name` is for people, as that of a step is. The proposal gets an id of its own, unless you give one. The default of
+   * `deadlineMs` is a day. The calling agent may take part itself.
+   *
+   * @example
+   * const team = await flow.find({ capabilities: 'review' });
+   * const { accepted, votes } = await flow.propose('plan', { participants: team, proposal: plan, rule: 'majority' });
+   */
+  propose<Chosen = Value>(name: string, options: ProposeOptions): Promise<Decision<Chosen>>;
+  /**
+   * Like `propose`, for an auction. It ends as soon as the `bid` of every bidder has had its last word, so `bidMs` can be
+   * generous. If this run ends or is cancelled first, nothing is sold.
+   *
+   * @example
+   * const { winner, price } = await flow.auction('gpu', {
+   *   bidders: team, resource: { minutes: 30 }, mechanism: 'sealedBidSecondPrice', bidMs: 60_000,
+   * });
+   */
+  auction(name: string, options: AuctionOptions & { readonly timeoutMs?: never }): Promise<RunAuctionResult>;
+  /**
+   * Arrives at a barrier, which it creates if necessary, and waits until that opens. The arrival has no lease, and counts
+   * once. It is withdrawn if the wait or the run ends first. It rejects like `Barrier.arrive`.
+   *
+   * @example
+   * const { generation } = await flow.arrive('epoch', { participants: ['trainer/a', 'trainer/b'] });
+   */
+  arrive(barrier: string, options: RunArriveOptions): Promise<BarrierPassage>;
+  /**
+   * Waits for a lock, by default without a time limit. The run holds it through sleep, crashes and deploys, until it
+   * releases it, ends, continues as new or is deleted. A run that fails or is cancelled first undoes its steps.
+   *
+   * @remarks
+   * It is the lock that `coordination.lock` takes under this name. A run that is paused or stuck keeps it:
+   * `coordination.inspect` names that run, which you can cancel. A step of a lost process may still be running when the
+   * lock has passed on, so send the token with each write.
+   *
+   * @example
+   * await using gpu = await flow.lock('gpu');
+   * await flow.step('train', () => train({ token: gpu.token }));
+   */
+  lock(name: string, options?: RunLockOptions): Promise<RunLock>;
+  /** Like `lock`, for `count` of `permits`. */
+  semaphore(name: string, options: RunLockOptions & Pick<SemaphoreOptions, 'permits' | 'count'>): Promise<RunLock>;
   /**
    * Returns a variable that this node or another has defined. Its calls are steps, so a replay reads what the first
    * execution has read. They also work inside a step. They fail if no node defines the variable.
@@ -17,6 +70,29 @@ export interface MeshFlow extends Flow {
    * await temperature.report(score, { value });
    */
   variable<T = Value>(name: string): FlowVariable<T>;
+}
+
+export interface RunLockOptions extends WaitOptions, Pick<SemaphoreOptions, 'wait'> {}
+
+/** A lock or permit of a run. Releasing it is a call of the flow, so do that outside of steps. */
+export interface RunLock extends AsyncDisposable {
+  readonly name: string;
+  /** The fencing token, higher than that of every earlier holder. It is the same in each replay. */
+  readonly token: number;
+  release(): Promise<void>;
+}
+
+export interface RunArriveOptions extends WaitOptions, Omit<BarrierOptions, 'id' | 'participants' | keyof WaitOptions> {
+  /** The participants, or how many they are. Give either this or `perZone`. */
+  readonly participants?: readonly Invitee[] | number;
+  /** The name of the participant. Default: the id of the agent, or that of a workflow's run. */
+  readonly as?: string;
+}
+
+export interface RunAuctionResult extends AuctionResult {
+  readonly id: string;
+  /** Returns the certificate from the journal, for `verifyAuction`. */
+  certificate(): Promise<Certificate>;
 }
 
 export interface FlowVariable<T> {

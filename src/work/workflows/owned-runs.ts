@@ -165,7 +165,7 @@ export class OwnedRuns {
         const known = this.executions.get(id);
         if (known?.token === token) {
           doubted.delete(known);
-          known.readUpTo(length);
+          void known.readUpTo(length);
         } else if (token > (this.#newer?.get(id) ?? 0))
           this.begin({ id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject }, entries);
       }

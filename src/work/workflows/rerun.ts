@@ -23,6 +23,8 @@ export class RerunPlan {
   readonly #faults = new Set<number>();
   /** By the code of the error that it may have caused, the last wait that ended. */
   readonly #lastWaits = new Map<string | undefined, number>();
+  /** The waits that have taken something which a later step frees. */
+  readonly #holdings = new Set<number>();
   #calls = 0;
 
   constructor(head: Head, outcome: Value) {
@@ -36,8 +38,9 @@ export class RerunPlan {
     return this.#head.state === 'stuck' ? { ...(this.#outcome as object) } : {};
   }
 
-  learn({ kind, call, name }: Entry): void {
+  learn({ kind, call, name, tries }: Entry): void {
     if (call === undefined || name === undefined) return;
+    if (kind === 'done' && tries === undefined && /^(lock|vote|auction) /.test(name)) this.#holdings.add(call);
     this.#name(call, name);
     if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && !isWait(name))) this.#faults.add(call);
     else if (kind === 'failed') this.#lastWaits.set('TIMED_OUT', call).set(abortCode, call);
@@ -51,10 +54,28 @@ export class RerunPlan {
 
   /** Returns how many calls come before the step `from`. */
   reusedBefore(from: string | number | undefined): number {
-    if (from === undefined) return this.#byDefault();
-    if (typeof from === 'string') return this.#byName(from);
-    if (from > this.#calls + 1) throw this.#noSuchStep(from, '');
-    return from - 1;
+    if (from === undefined) return this.#beforeHoldings(this.#byDefault());
+    if (typeof from === 'number' && from > this.#calls + 1) throw this.#noSuchStep(from, '');
+    const reused = typeof from === 'string' ? this.#byName(from) : from - 1;
+    const step = this.#beforeHoldings(reused) + 1;
+    if (step > reused) return reused;
+    const { id } = this.#head;
+    const text = `Run '${id}' cannot go on from there: it had '${this.nameOf(step)}' then, which a rerun must take anew. Run it again with from: ${step}.`;
+    throw new QuorateError('NOT_PERMITTED', text, { id, step, reason: 'spoiled' });
+  }
+
+  /** A rerun holds nothing, so it goes back to the last call before which the run held nothing either. */
+  #beforeHoldings(reused: number): number {
+    const open: string[] = [];
+    let first = reused;
+    for (let call = 0; call < reused && this.#holdings.size > 0; call++) {
+      const name = this.#names.get(call) ?? '';
+      if (this.#holdings.has(call)) {
+        if (open.length === 0) first = call;
+        open.push(name.replace(/^lock /, 'release ').replace(/^(vote|auction) /, 'outcome of '));
+      } else if (open.includes(name)) open.splice(open.indexOf(name), 1);
+    }
+    return open.length === 0 ? reused : first;
   }
 
   #byDefault(): number {

@@ -115,7 +115,9 @@ export class RunReader {
 }
 
 export function waitsIn({ waits, asks }: Head): readonly WorkflowWait[] {
-  return waits.map(([label, since, question], index) => {
+  return waits.flatMap(([label, since, question], index) => {
+    // Nobody answers the wait for a lock or a vote through the run, so only `delay` shows it.
+    if (!/^(event|approval) /.test(label)) return [];
     const [id = '', bytes = 0] = asks?.[index] ?? [];
     const [kind, name] = [label.split(' ', 1)[0] as WorkflowWait['kind'], label.slice(label.indexOf(' ') + 1)];
     const omitted = question === undefined && bytes > 0 && { omittedBytes: bytes };

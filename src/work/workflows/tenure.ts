@@ -1,7 +1,7 @@
 /** The time in which one node executes one run, and how it ends. The run's code and its steps can find it. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Store } from '../../protocols/store/store.ts';
+import type { HeldLock, Store } from '../../protocols/store/store.ts';
 import { notOwner, type RunEnd, type StuckReason } from './failures.ts';
 import { type Entry, type Head, isLargeValue, type Written } from './journal/commands.ts';
 import type { FlowServices } from './mesh-flow.ts';
@@ -58,6 +58,8 @@ export class Tenure {
   hasSentEnd = false;
   /** The final state of the run. It is undefined if the run goes on, here or elsewhere. */
   endedAs: Head['state'] | undefined;
+  /** Set once the code has asked for a lock of the process (`process-locks.ts`). */
+  locks: { readonly isHolding: boolean; add(lock: HeldLock): void; abandon(): string[] } | undefined;
   /** The run's result or error, if this node wrote it. */
   #end: RunEnd | undefined;
 

@@ -1,5 +1,5 @@
 /**
- * The waits of one run for events and approvals.
+ * The waits of one run for events, approvals and what it claims of other reducers.
  *
  * A wait that nobody wants any more is withdrawn: it fails in the journal. A signal may get there first. It is then
  * unread, and goes to the next wait for that event. All of this follows from the order of the journal, so each replay
@@ -11,6 +11,7 @@ import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
+import { type Claim, sendClaim } from './claims.ts';
 import type { Execution } from './execution.ts';
 import {
   abortCode,
@@ -30,8 +31,9 @@ interface Signal {
 }
 
 export interface WaitSpec {
-  /** `event <name>` or `approval <name>`. */
+  /** `event <name>` or `approval <name>`, unless there is a claim. */
   readonly label: string;
+  readonly claim?: Claim;
   readonly question?: Uint8Array;
   /** The answer, if nobody needs to be asked. */
   readonly known?: Pick<Signal, 'value'> | undefined;
@@ -53,8 +55,9 @@ export function failOnAbort(
   ignorePromise(ended.finally(() => over.abort()));
 }
 
-class Wait {
+export class Wait {
   readonly label: string;
+  readonly call: number;
   /** The interest is above 0 while some code may still use the outcome. */
   interest = 0;
   /** The error for code that begins to listen after the wait was withdrawn. */
@@ -65,6 +68,7 @@ class Wait {
   readonly signal: Promise<Signal | undefined>;
   isOpen = true;
   readonly #execution: Execution;
+  readonly #isClaim: boolean;
   readonly #onLost: (wait: Wait) => void;
   /** Resolves with the number of the call once its first entry is on its way. Undefined if the journal has its end. */
   #begun: Promise<number> | undefined;
@@ -79,6 +83,8 @@ class Wait {
     const { label, timeoutMs = 0 } = terms;
     const [outcome, signal] = [Promise.withResolvers<Value>(), Promise.withResolvers<Signal | undefined>()];
     this.label = label;
+    this.call = execution.calls.made;
+    this.#isClaim = terms.claim !== undefined;
     this.outcome = outcome.promise;
     this.signal = signal.promise;
     this.#execution = execution;
@@ -89,7 +95,9 @@ class Wait {
         this.#begun = this.#begin(call, terms, unread).then(() => call);
       },
       errorOf: (failure) =>
-        failure.code === abortCode ? reviveThrown(failure) : waitedTooLong(execution.id, label, timeoutMs),
+        failure.code === abortCode || (this.#isClaim && failure.code !== undefined)
+          ? reviveThrown(failure)
+          : waitedTooLong(execution.id, label, timeoutMs),
       resolve: (value, index) => {
         this.isOpen = false;
         if (this.withdrawal === undefined) outcome.resolve(value);
@@ -103,11 +111,22 @@ class Wait {
     });
   }
 
+  /** Resolves when the journal has the wait, if it ever will. */
+  get stored(): Promise<unknown> | undefined {
+    return this.#begun;
+  }
+
+  get isStoredAsOpen(): boolean {
+    return this.#execution.calls.waitingSince(this.call) !== undefined;
+  }
+
   async #begin(call: number, terms: WaitSpec, unread: Promise<Signal | undefined> | undefined): Promise<void> {
     const execution = this.#execution;
-    const { label: name, question, timeoutMs, signal } = terms;
+    const { label: name, question, timeoutMs, signal, claim } = terms;
     let written: Promise<void> | undefined;
-    if (execution.calls.waitingSince(call) === undefined) {
+    if (claim !== undefined && !this.isStoredAsOpen) {
+      await execution.send(() => sendClaim(execution, { call, name, timeoutMs }, claim));
+    } else if (!this.isStoredAsOpen) {
       const left = terms.known ?? (unread && (await unread));
       written = execution.write(
         left === undefined
@@ -137,9 +156,11 @@ class Wait {
     if (this.withdrawal !== undefined) return;
     const error = withdrawn(this.#execution.id, this.label);
     this.withdrawal = error;
-    if (!this.isOpen) return;
-    const value = encodeFailure(error);
-    void this.#begun?.then((call) => this.#execution.write({ kind: 'failed', call, name: this.label, value }));
+    const { call, label: name } = this;
+    const failure = { kind: 'failed', call, name, value: encodeFailure(error) } as const;
+    // A claim may have been granted just now, and nobody would know of it.
+    if (this.#isClaim) void this.#execution.write({ ...failure, frees: call });
+    else if (this.isOpen) void this.#begun?.then(() => this.#execution.write(failure));
   }
 }
 

@@ -260,7 +260,7 @@ export class WorkflowWorker {
       code: (self, input) =>
         code(
           // A replay gives the run a new token, so that what its code writes begins again too.
-          flowOver(self, { version, subject }, () => void this.#handOver(self, store.self)),
+          flowOver(self, { version, subject, agent: agent?.id }, () => void this.#handOver(self, store.self)),
           input as never,
         ),
       childrenOf: (run) => this.#find(run)?.children,

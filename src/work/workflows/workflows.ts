@@ -330,6 +330,7 @@ export interface WorkflowStatus {
 export interface RunDelay {
   /**
    * - `approval`, `event`: `waitsFor` has the details.
+   * - `lock`, `vote`, `auction`, `barrier`: `message` names it. A semaphore counts as a lock.
    * - `sleep`, `child`: `until` and `run` have them.
    * - `retry`: a step has failed, and is tried again. `limit`: a rate limit, a budget or a breaker holds it back.
    * - `queued`: a durable call waits for an earlier call of its agent.
@@ -340,6 +341,10 @@ export interface RunDelay {
   readonly kind:
     | 'approval'
     | 'event'
+    | 'lock'
+    | 'vote'
+    | 'auction'
+    | 'barrier'
     | 'sleep'
     | 'child'
     | 'retry'

@@ -23,7 +23,10 @@ export type Details<Reason extends string, Limit extends string> = { readonly [k
 /** Returns a refusal of the machine itself. Reducers use the function of that name from `defineRefusals`. */
 export const refused = (code: ErrorCode, data: Details<never, CommonLimit> = {}): Answer => ({ ok: false, code, data });
 
-/** Who may speak for an agent that the validators keep. */
+/** The id of a person is this and a subject. Any node that serves them may speak for them. */
+export const personPrefix = 'subject:';
+
+/** Who may speak for a person, or for an agent that the validators keep. */
 export interface Voice {
   /** The node that holds its record, while it is awake. */
   readonly holder: NodeId | undefined;
@@ -33,6 +36,9 @@ export interface Voice {
 
 /** One call of a run in the journal. The call -1 stands for the run itself. */
 export type RunCall = readonly [run: number, call: number];
+
+/** The agreed time until which a run holds something. It never comes. */
+export const never = 7e15;
 
 /** The call for which the journal takes or frees something, and the id of its run. */
 export interface Claimant {

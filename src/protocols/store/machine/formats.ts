@@ -121,16 +121,24 @@ const kindsForRuns: ReadonlySet<string> = new Set([
   'proposals.attend',
   'proposals.free',
   'auction.attend',
+  'auction.await',
   'auction.deposit',
   'auction.pass',
   'auction.free',
 ]);
 
+const isForRuns = (request: Request): boolean =>
+  kindsForRuns.has(request.kind) ||
+  'runs' in request ||
+  'attends' in request ||
+  (request.kind === 'proposals.open' && request.participants?.some((one) => 'follows' in one) === true);
+
 /** Like `isKnownIn`, for the reducers in memory. */
-export const isKnownInMemory = (format: number, { kind }: Request): boolean => format >= 8 || !kindsForRuns.has(kind);
+export const isKnownInMemory = (format: number, request: Request): boolean => format >= 8 || !isForRuns(request);
 
 /** Returns false for a valid request to a reducer on rows that this format refuses as malformed. */
 export function isKnownIn(format: number, request: Request): boolean {
+  if (format >= 8 && request.kind !== 'storage.ready') return true;
   const { kind, format: asked, room, parts, recalls, entries } = request;
   if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
   if (kind === 'documents.exempt' || kind === 'states.keep' || 'resumes' in request) return format >= 8;
@@ -142,9 +150,8 @@ export function isKnownIn(format: number, request: Request): boolean {
   if (kind.startsWith('states.') && 'listing' in request) return format >= 8;
   if (kind === 'tasks.hasten' || kind === 'journal.activity') return format >= 8;
   if (kind === 'states.trial' || (kind === 'states.take' && 'maxLosses' in request)) return format >= 8;
-  if (kindsForRuns.has(kind) || 'runs' in request || 'attends' in request) return format >= 8;
+  if (isForRuns(request)) return format >= 8;
   if (kind === 'journal.append' && entries?.some((entry) => 'frees' in entry)) return format >= 8;
-  if (kind === 'proposals.open' && request.participants?.some((one) => 'follows' in one)) return format >= 8;
   if (format >= 7) return true;
   if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
   if (kind === 'tasks.add') return !('epoch' in request);

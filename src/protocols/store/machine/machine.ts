@@ -27,7 +27,7 @@ import type { AnyRowReducer, Converter } from './row-reducer.ts';
 import { type MachineValues, noTotals } from './row-store.ts';
 import { type MachineEvent, Sequencer } from './sequencer.ts';
 import { type RenewSession, renewSession } from './sessions.ts';
-import { node, schemaFor, whole } from './shapes.ts';
+import { name, node, schemaFor, whole } from './shapes.ts';
 import { readSnapshot } from './snapshot.ts';
 
 export { RulesNotLoadedError } from './formats.ts';
@@ -283,6 +283,10 @@ export class CoordinationMachine implements Application {
   #answer(query: Uint8Array): Answer {
     const parsed = parse(query);
     if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not-a-query' });
+    if (featuresOf(this.format).voices && v.is(voiceSchema, parsed.value)) {
+      const voice = this.#rows.voiceOf(parsed.value.agent);
+      return done(voice && { ...voice });
+    }
     const reducer = this.#reducer(parsed);
     const checked = reducer && valid(reducer.queries, parsed);
     if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return invalid(parsed);
@@ -307,6 +311,7 @@ export const orderedRead = (query: Uint8Array): Uint8Array => encodePayload({ ki
 
 /** A validator's report that the process which `node` started in `epoch` has ended. */
 const lostSchema = v.strictObject({ kind: v.literal('lost'), node, epoch: whole() });
+const voiceSchema = v.strictObject({ kind: v.literal('voice'), agent: name });
 const readSchema = v.strictObject({ kind: v.literal('read'), query: v.instance(Uint8Array) });
 
 interface Parsed {

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
-import { type Answer, type Claimant, done, refused, type Voice } from './context.ts';
+import { type Answer, type Claimant, done, personPrefix, refused, type Voice } from './context.ts';
 import { featuresOf } from './formats.ts';
 import { limitFor, spareShare, warningShare } from './quota.ts';
 import type { AnyRowReducer, BoundReducer, RowContext, RowDeadline } from './row-reducer.ts';
@@ -169,6 +169,7 @@ export class RowMachine {
 
   readonly voiceOf = (agent: string): Voice | undefined => {
     if (!featuresOf(this.format).voices) return undefined;
+    if (agent.startsWith(personPrefix)) return { holder: undefined, hosts: undefined };
     return this.reducers.find((reducer) => reducer.voiceOf)?.voiceOf?.(agent, this.store.reader);
   };
 

@@ -3,7 +3,7 @@
 import { runsOfAgent } from '../../holds.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import { runTopic } from './commands.ts';
-import { droppedUpTo, end, firstOpenOf, hasLostRecord, type Loss, lose, tellOwner } from './owners.ts';
+import { droppedUpTo, end, firstOpenOf, hasLostRecord, type Loss, lose, tellOwner, turnsOf } from './owners.ts';
 import { forget } from './retention.ts';
 import { payerOf, type Run } from './run.ts';
 import { dropped, spent } from './tables.ts';
@@ -19,8 +19,8 @@ function firstRunOf({ rows, runs }: Change, agent: string): Run | undefined {
 }
 
 export function followRecord(change: Change, agent: string, how: Loss): void {
-  const run = firstRunOf(change, agent);
-  if (run?.owner !== undefined && hasLostRecord(change.rows, run)) lose(change, run, how);
+  for (const run of turnsOf(change, agent))
+    if (run.owner !== undefined && hasLostRecord(change.rows, run)) lose(change, run, how);
   change.agents.add(agent);
 }
 

@@ -6,6 +6,7 @@ import { runsOfAgent } from '../../holds.ts';
 import { levelOfRun } from './large-runs.ts';
 import {
   agentOf,
+  canGoOn,
   isHalted,
   isSame,
   ownerKeyOf,
@@ -16,7 +17,20 @@ import {
   subjectOf,
   unpackRun,
 } from './run.ts';
-import { bySubject, byWorkflow, free, halted, heads, numbers, open, owned, part, queued } from './tables.ts';
+import {
+  beside,
+  bySubject,
+  byWorkflow,
+  free,
+  halted,
+  heads,
+  numbers,
+  open,
+  owned,
+  part,
+  queued,
+  ready,
+} from './tables.ts';
 import { Workers } from './workers.ts';
 
 /** The most runs that one change assigns or cancels. Each takes about ten rows. */
@@ -51,12 +65,20 @@ export class Change {
 interface IndexKeys {
   readonly isKnown: boolean;
   readonly isOpen: boolean;
+  readonly isReady: boolean;
   readonly halted: [state: string, run: number] | undefined;
   readonly owned: [owner: string, token: number] | undefined;
   readonly free: [workflow: string, large: number, version: number, run: number] | undefined;
 }
 
-const unindexed: IndexKeys = { isKnown: false, isOpen: false, halted: undefined, owned: undefined, free: undefined };
+const unindexed: IndexKeys = {
+  isKnown: false,
+  isOpen: false,
+  isReady: false,
+  halted: undefined,
+  owned: undefined,
+  free: undefined,
+};
 
 function indexKeysOf(run: Run): IndexKeys {
   const { number, workflow, version, owner, token, ended, refusal, isForgotten, copying } = run;
@@ -66,6 +88,7 @@ function indexKeysOf(run: Run): IndexKeys {
   return {
     isKnown: !isForgotten,
     isOpen: ended === undefined,
+    isReady: run.isBeside && ended === undefined && canGoOn(run),
     halted: isHalted(state) ? [state, number] : undefined,
     owned: owner === undefined ? undefined : [ownerKeyOf(run), token],
     free: isFree && run.agent === undefined ? [workflow, levelOfRun(run), version, number] : undefined,
@@ -131,7 +154,8 @@ class Runs {
   #indexByOwner(run: Run, before: IndexKeys, now: IndexKeys): void {
     for (const [index, has, owner] of [
       [runsOfAgent, 'isKnown', agentOf(run)],
-      [queued, 'isOpen', run.agent],
+      [run.isBeside ? beside : queued, 'isOpen', run.agent],
+      [ready, 'isReady', run.agent],
       [bySubject, 'isKnown', subjectOf(run)],
     ] as const) {
       if (owner === undefined) continue;

@@ -62,6 +62,8 @@ const written = v.variant('kind', [
     tookMs,
     /** The time of the entry, if the code has received the outcome already. */
     at: v.optional(whole(1, 2 ** 48)),
+    /** The call whose holding is freed, even if this entry is a duplicate (`holdings.ts`). */
+    frees: v.optional(call),
   }),
   v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value }),
   /** The call waits for an event or an approval. The validators fail it after `timeoutMs`. */
@@ -114,7 +116,9 @@ export const isPatchNote = ({ kind, call, name }: Entry): boolean =>
 
 /** Returns whether an entry is stored even if the storage is full. */
 export const alwaysFits = (entry: Written): boolean =>
-  lastKinds.has(entry.kind) || (isNote(entry) && entry.value === undefined);
+  lastKinds.has(entry.kind) ||
+  (isNote(entry) && entry.value === undefined) ||
+  ('frees' in entry && (entry.value?.length ?? 0) <= 1);
 
 const controls = ['signal', 'approve', 'cancel', 'pause', 'resume', 'undo'] as const;
 export type Control = (typeof controls)[number];
@@ -153,6 +157,21 @@ export const journalCommands = v.variant('kind', [
     agent: v.optional(v.strictTuple([name, whole(1), whole(1)])),
     /** For a durable method: the keys of its steps come from their names. */
     namedKeys: flag,
+    /** For an invitation: the command that checks it, and has the run cancelled once nobody needs its answer. */
+    attends: v.optional(v.looseObject({ kind: v.picklist(['proposals.attend', 'auction.attend']) })),
+  }),
+  /** Begins a wait that takes something with this command. The answer is the length of the journal. */
+  v.strictObject({
+    kind: v.literal('journal.hold'),
+    id: name,
+    token: whole(1),
+    call,
+    name: label,
+    timeoutMs: v.optional(whole(0, 2 ** 48)),
+    command: v.looseObject({
+      kind: v.picklist(['grant.hold', 'barrier.hold', 'proposals.open', 'auction.open', 'auction.await']),
+      id: name,
+    }),
   }),
   /** Starts the run `as` with the input of the run `id`, and with the outcomes of its first `reused` calls. */
   v.strictObject({

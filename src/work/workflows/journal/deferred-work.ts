@@ -1,6 +1,6 @@
 /**
- * The work on a run that grows with its size: copying outcomes into it, cancelling its children, dropping what only an open run needs, and
- * deleting the rest once it is forgotten. A change does a portion, and leaves the remainder to a deadline. The head says
+ * The work on a run that grows with its size: copying outcomes into it, cancelling its children, freeing what
+ * it holds, dropping what only an open run needs, and deleting the rest once it is forgotten. A change does a portion, and leaves the remainder to a deadline. The head says
  * what is left to do, and commands and queries go by the head, so they never see rows that only wait to be deleted.
  */
 
@@ -8,15 +8,17 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import { isPatchNote, runTopic } from './commands.ts';
 import { add, entryAt } from './entries.ts';
+import { free } from './holdings.ts';
 import { assign, tellOwner } from './owners.ts';
 import { isApproval } from './questions.ts';
 import { expire } from './retention.ts';
 import { mayReopen, payerOf, type Run } from './run.ts';
-import { children, mailRows, part, runRows } from './tables.ts';
+import { children, holdings, mailRows, part, runRows } from './tables.ts';
 
 /** What visiting a child costs, if deleting a row costs 1. */
 const childCost = 4;
 const copyCost = 2;
+const holdingCost = 8;
 
 interface Budget {
   left: number;
@@ -47,7 +49,7 @@ export function doDeferredWork(change: Change): void {
   if (deferred.size === 0) return;
   const budget = { left: maxRunsAtOnce * childCost };
   for (const run of deferred) {
-    const isDone = copySome(change, run, budget) && cancelSome(change, run, budget) && dropSome(change, run, budget);
+    const isDone = [copySome, cancelSome, freeSome, dropSome].every((work) => work(change, run, budget));
     if (!isDone) context.schedule({ at: time, key: run.number, kind: 'timer' }, payerOf(run));
     deferred.delete(run);
   }
@@ -98,6 +100,17 @@ function cancelSome(change: Change, run: Run, budget: Budget): boolean {
     run.cancelledUpTo = child.number;
   }
   run.cancelledUpTo = undefined;
+  return true;
+}
+
+/** Returns true unless the run has ended and still holds something. */
+function freeSome(change: Change, run: Run, budget: Budget): boolean {
+  if (run.ended === undefined || run.holdings === 0) return true;
+  for (const [[, call]] of change.rows.range(holdings, [run.number])) {
+    if (budget.left <= 0) return false;
+    budget.left -= holdingCost;
+    free(change, run, call);
+  }
   return true;
 }
 

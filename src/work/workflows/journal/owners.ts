@@ -6,8 +6,9 @@
  * timer, so that the agent can sleep.
  *
  * Invariants:
- * - Only the first open run of an agent has an owner, and the owner can write only while it holds the record.
- * - An agent is due (`work/holds.ts`) exactly while its first open run is neither parked, stuck nor being copied.
+ * - Only the first run in an agent's queue has an owner, and the invitations beside it. The owner can write only while it
+ *   holds the record.
+ * - An agent is due (`work/holds.ts`) exactly while one of those is neither parked, stuck nor being copied.
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -17,8 +18,8 @@ import type { Change } from './change.ts';
 import { forEver, nodeTopic, runTopic, type Written } from './commands.ts';
 import { add, addMove, entryAt, watchTimeouts } from './entries.ts';
 import { keep } from './retention.ts';
-import { agentOf, mayReopen, ownerKeyOf, payerOf, type Run } from './run.ts';
-import { children, dropped, part, queued } from './tables.ts';
+import { agentOf, canGoOn, mayReopen, ownerKeyOf, payerOf, type Run } from './run.ts';
+import { children, dropped, part, queued, ready } from './tables.ts';
 import type { PlacementHints } from './workers.ts';
 
 /** How a node has lost a run. */
@@ -129,22 +130,40 @@ export const firstOpenOf = (rows: RowReader, agent: string): number | undefined 
 export const hasLostRecord = (rows: RowReader, { agent, hold }: Run): boolean =>
   agent !== undefined && holderToken(rows, agent) !== hold;
 
-/** Gives an agent's first open run to its holder, or has the agent woken. Its holder is not told of `claimed`. */
+/**
+ * Invitations that one agent works on at once. The others wait until one of these ends or only waits.
+ * @limit Agents
+ */
+const maxInvitations = 32;
+
+/** Returns the runs of an agent whose turn it is: the first in its queue, and its first invitations. */
+export function turnsOf({ rows, runs }: Change, agent: string): Run[] {
+  const invitations = rows.range(ready, [agent], { after: [agent, droppedUpTo(rows, agent)] }).take(maxInvitations);
+  const numbers = [firstOpenOf(rows, agent), ...invitations.map(([[, number]]) => number)];
+  return numbers.flatMap((number) => (number === undefined ? [] : (runs.get(number) ?? [])));
+}
+
+/** Gives an agent's runs to its holder, or has the agent woken. Its holder is not told of `claimed`. */
 export function advance(change: Change, agent: string, claimed?: Run): void {
-  const { rows, runs, context, time } = change;
+  change.runs.save();
+  const due = turnsOf(change, agent).filter(canGoOn);
+  setDue(agent, due[0]?.starter, change.context);
+  for (const run of due) {
+    // An invitation may have been beyond the first ones when the record changed hands.
+    if (run.isBeside && run.owner !== undefined && hasLostRecord(change.rows, run)) lose(change, run, 'left');
+    if (run.owner === undefined) giveToHolder(change, run, agent, run === claimed);
+  }
   change.agents.delete(agent);
-  runs.save();
-  const first = firstOpenOf(rows, agent);
-  const run = first === undefined ? undefined : runs.get(first);
-  const isDue = run !== undefined && (run.parkedUntil ?? run.refusal ?? run.copying) === undefined;
-  setDue(agent, isDue ? run.starter : undefined, context);
-  const hold = isDue && run.owner === undefined ? validHoldOf(rows, agent) : undefined;
-  if (run === undefined || hold === undefined) return;
+}
+
+function giveToHolder({ rows, context, time }: Change, run: Run, agent: string, isClaimed: boolean): void {
+  const hold = validHoldOf(rows, agent);
+  if (hold === undefined) return;
   run.owner = hold.node;
   run.hold = hold.token;
   run.token = context.nextToken();
   addMove(rows, run, { kind: 'taken', at: time, node: hold.node });
-  if (run === claimed) return;
+  if (isClaimed) return;
   context.emit(nodeTopic(ownerKeyOf(run)), run.id);
   context.emit(runTopic(run.id), true);
 }

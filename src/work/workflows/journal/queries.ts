@@ -22,6 +22,7 @@ import { indexIn, waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
 import { agentOf, findRun, isHalted, type Run, readRun, stateOf, subjectOf, unpackRun } from './run.ts';
 import {
+  beside,
   bySubject,
   byWorkflow,
   entries,
@@ -76,12 +77,13 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
 /** Returns whether the run and its ancestors are open, up to a durable call. */
 function holdsUpItsAgent(rows: RowReader, run: Run | undefined, depth = 0): boolean {
   if (run === undefined || run.ended !== undefined || depth > maxDepth) return false;
-  if (run.forAgent === undefined || run.parent === undefined) return run.agent !== undefined;
+  if (run.forAgent === undefined || run.parent === undefined) return run.agent !== undefined && !run.isBeside;
   return holdsUpItsAgent(rows, readRun(rows, run.parent), depth + 1);
 }
 
 function firstInQueue(rows: RowReader, run: Run): Uint8Array | undefined {
-  const first = run.agent !== undefined && stateOf(run) === 'waiting' ? firstOpenOf(rows, run.agent) : undefined;
+  const isQueued = !run.isBeside && stateOf(run) === 'waiting';
+  const first = run.agent !== undefined && isQueued ? firstOpenOf(rows, run.agent) : undefined;
   return first === undefined ? undefined : encodeValue(readRun(rows, first)?.id);
 }
 
@@ -179,10 +181,18 @@ const matches = (
   isOpen !== (run.ended !== undefined) &&
   (state === undefined || state === stateOf(run));
 
-const runsOf = (rows: RowReader, agent: string, { open: isOpen, after = Number.MAX_SAFE_INTEGER }: Listing) =>
-  rows
-    .range(isOpen ? queued : runsOfAgent, [agent], { after: [agent, after], reverse: true })
-    .map(([[, number]]) => [number, readRun(rows, number)] as const);
+function* runsOf(
+  rows: RowReader,
+  agent: string,
+  { open: isOpen, after = Number.MAX_SAFE_INTEGER }: Listing,
+): Generator<readonly [number, Run | undefined], void> {
+  const indexes = isOpen ? [queued, beside] : [runsOfAgent];
+  const before = (number: number): number =>
+    Math.max(
+      ...indexes.map((index) => rows.first(index, [agent], { after: [agent, number], reverse: true })?.[0][1] ?? 0),
+    );
+  for (let number = before(after); number > 0; number = before(number)) yield [number, readRun(rows, number)];
+}
 
 /** Yields the numbers in the index that suits the query, each with its run unless the index rules that out. */
 function* candidates(rows: RowReader, query: Listing): Generator<readonly [number, Run | undefined], void> {

@@ -14,6 +14,7 @@
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
 import {
   type Answer,
   done,
@@ -24,6 +25,7 @@ import {
   type RowDeadline,
   type RowReader,
   type RowReducer,
+  type RunCall,
 } from '../../../protocols/store/declare.ts';
 import { droppedPrefix, dropRuns, dropSomeRuns, followRecord, spentPrefix } from './agent-changes.ts';
 import { approve } from './approvals.ts';
@@ -42,6 +44,7 @@ import {
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { add, entryAt, isStale, timeoutPrefix, timeoutTimer, watchTimeouts } from './entries.ts';
+import { free, hold, settleHolding } from './holdings.ts';
 import { makesLarge, takesLarge } from './large-runs.ts';
 import {
   advance,
@@ -92,6 +95,8 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
         return 'new';
       case 'journal.append':
         return command.entries.every(alwaysFits) ? 'end' : 'open';
+      case 'journal.hold':
+        return 'open';
       case 'journal.tell':
         return command.what === 'signal'
           ? 'new'
@@ -112,6 +117,16 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
 
   query(query: JournalQuery, rows: RowReader): Answer {
     return answerTo(query, rows);
+  }
+
+  onAnswer([number, call]: RunCall, value: Value, context: RowContext): void {
+    changing(context, (change) => {
+      const run = change.runs.get(number);
+      if (run === undefined || run.ended !== undefined) return;
+      if (call >= 0) {
+        if (settleHolding(change, run, call, value)) announce(change, run);
+      } else if (run.isBeside && run.undoing === undefined) cancel(change, run, run.starter);
+    });
   }
 
   lost(node: NodeId, epoch: number, context: RowContext): void {
@@ -180,11 +195,17 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
   }
 }
 
-function performOnRun(change: Change, node: NodeId, command: Command<'append' | 'delete' | 'rerun' | 'tell'>): Answer {
+function performOnRun(
+  change: Change,
+  node: NodeId,
+  command: Command<'append' | 'hold' | 'delete' | 'rerun' | 'tell'>,
+): Answer {
   const { id } = command;
   const run = change.runs.find(id);
   if (run === undefined || isDropped(change.rows, run)) return refused('NOT_FOUND', { id });
   if (command.kind === 'journal.append') return append(change, node, run, command);
+  if (command.kind === 'journal.hold')
+    return notOwnedBy(change, node, run, command) ?? hold(change, node, run, command);
   if (command.kind === 'journal.delete') return remove(change, run);
   if (command.kind === 'journal.rerun') return rerun(change, node, run, command);
   const { what } = command;
@@ -195,15 +216,26 @@ function performOnRun(change: Change, node: NodeId, command: Command<'append' | 
     : applyControl(change, node, run, what, command.takes);
 }
 
+function notOwnedBy(
+  { rows }: Change,
+  node: NodeId,
+  run: Run,
+  { token }: { readonly token: number },
+): Answer | undefined {
+  const isOwner = run.owner === node && run.token === token && !hasLostRecord(rows, run);
+  return isOwner ? undefined : refused('STALE_TOKEN', { id: run.id, token, highest: run.token });
+}
+
 function append(change: Change, node: NodeId, run: Run, { id, token, entries, commits }: Command<'append'>): Answer {
   const { rows, context, time } = change;
-  const isOwner = run.owner === node && run.token === token && !hasLostRecord(rows, run);
-  if (commits && (!isOwner || run.undoing !== undefined)) return refused('CONFLICT', { id });
-  if (!isOwner) return refused('STALE_TOKEN', { id, token, highest: run.token });
+  const refusal = notOwnedBy(change, node, run, { token });
+  if (commits && (refusal !== undefined || run.undoing !== undefined)) return refused('CONFLICT', { id });
+  if (refusal !== undefined) return refusal;
   const from = run.length;
   for (const entry of entries) {
     if (run.token !== token || run.owner !== node) break;
     if (!isStale(rows, run, entry)) appendOne(change, node, run, entry);
+    if ('frees' in entry && entry.frees !== undefined) free(change, run, entry.frees);
   }
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
   doDeferredWork(change); // Those who watch this run should find its children cancelled.
@@ -219,6 +251,7 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   // An owner's own time must not keep others from moving a silent run.
   if ('at' in entry) run.lastAt = change.time;
   if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
+  else if (entry.kind === 'failed') free(change, run, entry.call);
   else if (entry.kind === 'failing') cancelChildren(change, run);
   else if (entry.kind === 'ended') end(change, run);
   else if (entry.kind === 'undone' || entry.kind === 'notUndone') invalidateSources(change, run, entry.call);
@@ -268,6 +301,7 @@ function timeOut(change: Change, run: Run): void {
     if (at > time) break;
     const { node, call, name } = entryAt(rows, run, index);
     add(rows, run, { kind: 'failed', at: time, node, call, name });
+    free(change, run, call as number);
   }
   watchTimeouts(change, run);
   if (run.length === length) return;

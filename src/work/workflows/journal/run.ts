@@ -103,6 +103,10 @@ export interface Run {
   subject: string | undefined;
   /** The keys of the run's steps come from their names. It is fixed before the run has its first owner. */
   hasNamedKeys: boolean;
+  /** How many rows it has in `holdings`. */
+  holdings: number;
+  /** The run answers an invitation. It changes no state, so it need not wait in its agent's queue. */
+  isBeside: boolean;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -159,6 +163,8 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   forAgent: undefined,
   subject: undefined,
   hasNamedKeys: false,
+  holdings: 0,
+  isBeside: false,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -172,7 +178,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
-  run.subject, run.hasNamedKeys,
+  run.subject, run.hasNamedKeys, run.holdings, run.isBeside,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -199,7 +205,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   firstInput: at[34], mailbox: at[35], returned: at[36] ?? 0, spoiled: at[37], source: at[38], rerunOf: at[39],
   reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
   timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49], subject: at[50],
-  hasNamedKeys: at[51] ?? false,
+  hasNamedKeys: at[51] ?? false, holdings: at[52] ?? 0, isBeside: at[53] ?? false,
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
@@ -225,6 +231,9 @@ export function stateOf({ ended, refusal, isPaused, undoing, owner, parkedUntil 
   if (owner === undefined && parkedUntil === undefined) return 'waiting';
   return undoing === undefined ? 'running' : 'undoing';
 }
+
+/** Returns whether nothing but its turn keeps an open call of an agent from going on. */
+export const canGoOn = (run: Run): boolean => (run.parkedUntil ?? run.refusal ?? run.copying) === undefined;
 
 /** Runs in these states are few among many, and wait for a person. So they have an index. */
 export const isHalted = (state: Head['state'] | undefined): state is 'waiting' | 'paused' | 'stuck' =>

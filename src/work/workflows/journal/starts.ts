@@ -94,13 +94,15 @@ function claimed(
 export function startCall(
   change: Change,
   node: NodeId,
-  { id, workflow, input, trace, subject, namedKeys }: JournalCommand & { kind: 'journal.start' },
+  { id, workflow, input, trace, subject, namedKeys, attends }: JournalCommand & { kind: 'journal.start' },
   [agent, token, version]: readonly [string, number, number],
 ): Answer {
   const { rows, time } = change;
   const known = findKept(change, id);
   if (known !== undefined) {
-    const isSame = known.agent === agent && known.workflow === workflow && beganWith(change, known, input);
+    // The input of an invitation has the state of its agent, which may have changed since.
+    const isSame =
+      known.agent === agent && known.workflow === workflow && (known.isBeside || beganWith(change, known, input));
     // The answer to the first claim may have been lost.
     if (known.owner !== undefined) tellOwner(change, known);
     return isSame ? done() : refused('ALREADY_EXISTS', { id, workflow: known.workflow });
@@ -108,9 +110,19 @@ export function startCall(
   if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
   const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true });
-  giveTo(run, { agent, version, forAgent: undefined, subject, hasNamedKeys: namedKeys === true });
+  giveTo(run, {
+    agent,
+    version,
+    forAgent: undefined,
+    subject,
+    hasNamedKeys: namedKeys === true,
+    isBeside: attends !== undefined,
+  });
   add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
   advance(change, agent, run);
+  const attended =
+    attends && change.context.forward(Object.assign({}, attends, { agent }), node, { call: [run.number, -1], run: id });
+  if (attended?.ok === false) return attended;
   return run.owner === node ? claimed(run, run.token, time) : done();
 }
 
@@ -123,12 +135,14 @@ function giveTo(
     forAgent,
     subject,
     hasNamedKeys,
-  }: Pick<Run, 'subject' | 'agent' | 'version' | 'forAgent' | 'hasNamedKeys'>,
+    isBeside,
+  }: Pick<Run, 'subject' | 'agent' | 'version' | 'forAgent' | 'hasNamedKeys' | 'isBeside'>,
 ): void {
   run.forAgent = forAgent;
   run.subject = subject;
   if (agent === undefined) return;
   run.hasNamedKeys = hasNamedKeys;
+  run.isBeside = isBeside;
   Object.assign(run, { agent, version: run.version || version, isGenerated: true, isReused: true, isMarked: true });
 }
 

@@ -95,6 +95,11 @@ export const free = table<[workflow: string, large: number, version: number, run
 
 /** The open runs of each agent. */
 export const queued = table<[agent: string, run: number]>('journal.queue');
+/** The invitations of each agent, which run beside those. Some are `ready`: they are neither parked nor stuck. */
+export const beside = table<[agent: string, run: number]>('journal.beside');
+export const ready = table<[agent: string, run: number]>('journal.ready');
+/** See `holdings.ts`. */
+export const holdings = table<[run: number, call: number], readonly [command: string, id: string]>('journal.holding');
 /** For a deleted agent whose runs are still being deleted: the number of the last. */
 export const dropped = table<[agent: string], number>('journal.dropped');
 /** The ids of its recent calls, so that a caller who sends one again does not bring the agent back. */

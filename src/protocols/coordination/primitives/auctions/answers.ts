@@ -68,7 +68,7 @@ export const errorMessages: ErrorMessages = {
 
 function forbidden({ reason, id, agent }: ErrorData): string {
   if (reason === 'not-invited') {
-    return `Agent '${agent}' of this node was not invited to auction '${id}'. Invitations are for the node an agent lived on at the opening.`;
+    return `Agent '${agent}' of this node was not invited to auction '${id}'. Bid on the node that hosts it. One that cannot sleep must not have moved since the opening.`;
   }
   if (reason === 'lives-elsewhere') {
     return `Agent '${agent}' does not live on this node, so this node cannot bid for it. Register it here, or bid where it lives.`;

@@ -9,6 +9,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import type { Certificate } from '../../../store/certificates/certificate.ts';
 import type { InScope, OrderingOptions } from '../../../store/options.ts';
+import type { Invitee } from '../invitee.ts';
 
 export interface Auctions {
   /**
@@ -72,8 +73,11 @@ interface CommonOptions extends OrderingOptions {
   readonly resource: Value;
   /** The lowest price at which the resource is sold. It is visible to all bidders. Default 0. */
   readonly reserve?: number;
-  /** Up to 256 agents that may bid, each only from the node where it lives now. Default: any agent may bid. */
-  readonly bidders?: readonly AgentId[];
+  /**
+   * Up to 256 that may bid. An agent that can sleep is woken, and bids from wherever it runs; any other only from its
+   * present node. Bidding ends early when the `bid` of each has had its last word. Default: any agent may bid.
+   */
+  readonly bidders?: readonly Invitee[];
 }
 
 export interface SealedAuctionOptions extends CommonOptions {
@@ -136,7 +140,9 @@ type Agreed<Options> = Required<Omit<Options, keyof CommonOptions>>;
  * Decides which agent gets a resource, and at what price. Amounts are whole numbers, and no money is moved.
  *
  * @remarks
- * Sealed bids are secret until bidding is over, even from the validators. A bidder that does not reveal its bid is
+ * Sealed bids are secret until bidding is over, even from the validators. But the bid of a person, or of a sleeping kind
+ * that names no `hosts`, must outlive its node, and any member could act for that bidder. So the validators keep it, and
+ * whoever runs one can read it. A bidder that does not reveal its bid is
  * excluded. With `sealedBidSecondPrice`, colluding bidders can exploit that, so penalise the `unrevealed` bidders in
  * your application. A malicious validator can influence the order of last-moment bids.
  */

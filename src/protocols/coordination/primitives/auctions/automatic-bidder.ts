@@ -1,9 +1,11 @@
 /** Bids automatically for an agent of this node: discovers auctions, asks the agent, and submits its bids. */
 import * as v from 'valibot';
 import { isQuorateError } from '../../../../base/errors.ts';
+import { noNode } from '../../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import type { Store } from '../../../store/store.ts';
 import { type Following, isRetryable } from '../../../store/store.ts';
+import { roams } from '../voices.ts';
 import { stateFrom } from './answers.ts';
 import type { AuctionSummary, BidAnswer, Bidder } from './auctions.ts';
 import { topics } from './commands.ts';
@@ -36,7 +38,9 @@ export class AutomaticBidder {
     this.#parts = parts;
     const { client, self, onError } = parts.store;
     this.#following = client.follow({
-      topics: parts.open ? [topics.invited(self), topics.open] : [topics.invited(self)],
+      topics: [self, ...(roams(parts.store, parts.agent) ? [noNode] : [])]
+        .map(topics.invited)
+        .concat(parts.open ? [topics.open] : []),
       everyMs: rereadMs,
       read: (signal) => this.#readAll(signal),
       onEvent: (payload) => {
@@ -123,7 +127,10 @@ class Participation {
   }
 
   #isMe({ agent, node }: Bidder): boolean {
-    return agent === this.#parts.agent && node === this.#parts.store.self;
+    const { store } = this.#parts;
+    // An agent that is about to be registered here is in no registry yet.
+    const here = roams(store, agent) ? (store.locate(agent)?.node ?? store.self) : node;
+    return agent === this.#parts.agent && [node, here].includes(store.self);
   }
 
   #next(): AuctionView | undefined {

@@ -24,6 +24,14 @@ export const commandSchema = v.variant('kind', [
   }),
   v.strictObject({ kind: v.literal('auction.reveal'), ...bidding, amount: amountSchema, nonce: digestSchema }),
   v.strictObject({ kind: v.literal('auction.bid'), ...bidding, amount: amountSchema }),
+  /** A sealed bid that the validators keep, and reveal themselves. */
+  v.strictObject({ kind: v.literal('auction.deposit'), ...bidding, amount: amountSchema, number: countSchema }),
+  /** The bidder will bid no more. Once none will, bidding is over. */
+  v.strictObject({ kind: v.literal('auction.pass'), ...bidding }),
+  // From the journal: a run answers the invitation of this agent; it waits until a bid is due; it waits no longer.
+  v.strictObject({ kind: v.literal('auction.attend'), ...bidding }),
+  v.strictObject({ kind: v.literal('auction.await'), ...bidding, most: amountSchema }),
+  v.strictObject({ kind: v.literal('auction.free'), id: idSchema }),
 ]);
 export type AuctionCommand = v.InferOutput<typeof commandSchema>;
 export type CommandOf<Kind extends AuctionCommand['kind']> = Extract<AuctionCommand, { kind: Kind }>;

@@ -7,8 +7,9 @@ import { duration } from '../../../../base/reporting/duration.ts';
 import { closable } from '../../../../base/runtime/closable.ts';
 import type { Certificate } from '../../../store/certificates/certificate.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
-import type { Store } from '../../../store/store.ts';
+import type { Sent, Store } from '../../../store/store.ts';
 import { orderingArguments, orderingOptions, parseReply, signalArguments } from '../../../store/store.ts';
+import { fetchVoice, roams } from '../voices.ts';
 import { errorMessages, publicTerms, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionResult, AuctionState, AuctionTerms, BidOptions, BidReceipt } from './auctions.ts';
 import { topics } from './commands.ts';
@@ -110,14 +111,12 @@ export class AuctionHandle implements Auction {
 
   /** Commits to a sealed bid. It replaces the agent's previous commitment, from any handle, if its number is higher. */
   async #commit(agent: string, amount: number, options: OrderingOptions): Promise<number> {
-    const { rng, sign, clock, self } = this.#store;
-    // Start watching first, so that the bid is revealed even if the reply is lost.
-    this.#revealer.watch(this.#auction);
-    const binding = { ...this.#auction, agent, node: self };
-    const opened = { amount, nonce: rng.bytes(32) };
-    const commitment = commitmentOf(binding, opened);
-    const sealed = sealBid(sign, rng, binding, opened);
-    const command = { kind: 'auction.commit', ...this.#auction, agent, commitment, sealed };
+    const { clock } = this.#store;
+    const voice = roams(this.#store, agent) ? await fetchVoice(this.#store, agent, options) : undefined;
+    const isKeptByValidators = voice !== undefined && voice.hosts === undefined;
+    const command = isKeptByValidators
+      ? { kind: 'auction.deposit', ...this.#auction, agent, amount }
+      : this.#seal(agent, amount);
     for (;;) {
       const number = Math.max(Math.floor(clock.wallNow()), (this.#numbers.get(agent) ?? 0) + 1);
       this.#numbers.set(agent, number);
@@ -133,13 +132,24 @@ export class AuctionHandle implements Auction {
     }
   }
 
+  #seal(agent: string, amount: number): Sent {
+    const { rng, sign, self } = this.#store;
+    // Start watching first, so that the bid is revealed even if the reply is lost.
+    this.#revealer.watch(this.#auction);
+    const binding = { ...this.#auction, agent, node: self };
+    const opened = { amount, nonce: rng.bytes(32) };
+    const secret = { commitment: commitmentOf(binding, opened), sealed: sealBid(sign, rng, binding, opened) };
+    return Object.assign({ kind: 'auction.commit', ...this.#auction, agent }, secret);
+  }
+
   async #inspect(signal: AbortSignal): Promise<AuctionView> {
     const query = { kind: 'auction.inspect', ...this.#auction };
     return viewFrom(await this.#store.client.query(query, { signal }));
   }
 
-  /** Throws `NOT_PERMITTED` unless the agent bids from this node. */
+  /** Throws `NOT_PERMITTED` unless the agent bids from this node. Of one that roams, only the validators know that. */
   #requireHere(agent: string): void {
+    if (roams(this.#store, agent)) return;
     const { self } = this.#store;
     const named = this.terms.bidders?.find((bidder) => bidder.agent === agent);
     const node = this.terms.bidders === undefined ? this.#store.locate(agent)?.node : named?.node;

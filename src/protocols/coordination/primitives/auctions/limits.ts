@@ -33,6 +33,8 @@ export const maxBidders = 256;
  * @limit Coordination
  */
 export const maxBiddersPerNode = 16;
+/** Runs that wait in one auction: two for each bidder, and those that want its result. */
+export const maxRuns = 3 * maxBidders;
 /** Maximum total size of the bidders' names in one auction, in bytes. */
 export const maxNamesBytes = 16_384;
 /** Maximum encoded size of the resource description, in bytes. */

@@ -1,24 +1,28 @@
 /** Implements `Auctions` on top of any ordering. */
 import * as v from 'valibot';
+import { ignoring } from '../../../../base/catching.ts';
 import { checkCall, checked } from '../../../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../../../base/checks/known-names.ts';
-import { QuorateError } from '../../../../base/errors.ts';
+import { QuorateError, stopped } from '../../../../base/errors.ts';
+import { noNode } from '../../../../base/identity/node-id.ts';
 import { OwnContext } from '../../../../base/runtime/own-context.ts';
+import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import { namesIn, newId, orderingArguments, type Store } from '../../../store/store.ts';
+import { idOf, invite, roams } from '../voices.ts';
 import { configFrom, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionOptions, AuctionState, AuctionSummary, Auctions, BidAnswer, Bidder } from './auctions.ts';
 import { AutomaticBidder } from './automatic-bidder.ts';
 import { idSchema } from './commands.ts';
-import { agentSchema, configNames, mechanismSchema } from './config.ts';
+import { agentSchema, configNames, longestMs, mechanismSchema } from './config.ts';
 import { AuctionHandle } from './handle.ts';
 import { pageSize } from './limits.ts';
 import type { AuctionView } from './record.ts';
 import { Revealer } from './revealer.ts';
 
 /** The options of all mechanisms. `configFrom` rejects an option that belongs to another mechanism. */
-const auctionNames = { ...namesIn(orderingArguments), id: true, ...configNames } as const;
+export const auctionNames = { ...namesIn(orderingArguments), id: true, ...configNames } as const;
 
 const bidderArguments = v.object({
   agent: agentSchema,
@@ -42,6 +46,7 @@ export class OrderedAuctions implements Auctions {
   readonly #revealer: Revealer;
   /** Bidders run in this asynchronous context, and not in that of the call that changed the auction. */
   readonly #context = new OwnContext();
+  readonly #stopping = new AbortController();
   readonly #bidders = new Set<AutomaticBidder>();
 
   constructor(store: Store) {
@@ -55,11 +60,19 @@ export class OrderedAuctions implements Auctions {
     requireId(id);
     const terms = configFrom(
       options,
-      bidders?.map((agent) => this.#locate(agent)),
+      bidders?.map((bidder) => locateBidder(this.#store, idOf(bidder))),
     );
     const { signal, timeoutMs } = options;
     const view = viewFrom(await this.#store.client.repeat({ kind: 'auction.open', id, terms }, { signal, timeoutMs }));
+    void this.#invite(view).catch(ignoring('STOPPED'));
     return this.#handle(view);
+  }
+
+  async #invite({ id, terms, phase }: AuctionView): Promise<void> {
+    const agents = terms.bidders?.map(({ agent }) => agent).filter((agent) => this.#store.sleepers?.has(agent)) ?? [];
+    if (phase !== 'bidding' || agents.length === 0) return;
+    using late = new Deadline(this.#store.clock, longestMs(terms), stopped);
+    await invite(this.#store, agents, 'bid', id, firstOf(late.signal, this.#stopping.signal));
   }
 
   async joinAuction(id: string, options: OrderingOptions = {}): Promise<Auction> {
@@ -82,7 +95,7 @@ export class OrderedAuctions implements Auctions {
     const bidder = new AutomaticBidder({
       store: this.#store,
       revealer: this.#revealer,
-      list: (signal) => this.#list({ node: this.#store.self }, { signal }),
+      list: (signal) => this.#list(roams(this.#store, agent) ? {} : { node: this.#store.self }, { signal }),
       agent,
       answer: (auction, question) => this.#context.run(answer, undefined, auction, question),
       open,
@@ -95,6 +108,7 @@ export class OrderedAuctions implements Auctions {
   }
 
   stop(): void {
+    this.#stopping.abort(stopped());
     for (const bidder of this.#bidders) bidder.stop();
     this.#bidders.clear();
     this.#revealer.stop();
@@ -119,13 +133,13 @@ export class OrderedAuctions implements Auctions {
     }
     return found;
   }
+}
 
-  #locate(agent: AgentId): Bidder {
-    const node = this.#store.locate(agent)?.node;
-    if (node !== undefined) return { agent, node };
-    const message = `Agent '${agent}' is not registered, so it cannot be invited to bid. Register it first, or leave it out.`;
-    throw new QuorateError('NOT_FOUND', message, { agent });
-  }
+export function locateBidder(store: Store, agent: AgentId): Bidder {
+  const node = store.locate(agent)?.node ?? (roams(store, agent) ? noNode : undefined);
+  if (node !== undefined) return { agent, node };
+  const message = `Agent '${agent}' is not registered, so it cannot be invited to bid. Register it first, or leave it out.`;
+  throw new QuorateError('NOT_FOUND', message, { agent });
 }
 
 const requireId = (id: string): void => void checked(v.object({ id: idSchema }), { id });

@@ -23,6 +23,8 @@ const entrySchema = v.strictObject({
   sealed: v.exactOptional(bytes()),
   /** Absent until a sealed bid is revealed. */
   amount: v.exactOptional(amountSchema),
+  /** The amount of a sealed bid that the validators keep. No query shows it. */
+  deposit: v.exactOptional(amountSchema),
 });
 export type Entry = v.InferOutput<typeof entrySchema>;
 
@@ -48,6 +50,15 @@ const shownEntries = {
   result: v.exactOptional(resultSchema),
 };
 
+/** A run that waits for the result, that answers the invitation of `agent`, or that waits to bid at `most` for it. */
+const runSchema = v.strictObject({
+  call: v.strictTuple([whole, v.number()]),
+  hasOpened: v.exactOptional(v.literal(true)),
+  agent: v.exactOptional(agentSchema),
+  most: v.exactOptional(amountSchema),
+});
+export type WaitingRun = v.InferOutput<typeof runSchema>;
+
 const recordSchema = v.strictObject({
   ...shownEntries,
   opener: node,
@@ -55,6 +66,10 @@ const recordSchema = v.strictObject({
   price: whole,
   nextOrder: whole,
   entries: v.array(entrySchema),
+  /** A closed auction counts as finished only when no run waits for its result. */
+  runs: v.exactOptional(v.array(runSchema)),
+  /** The bidders that will bid no more. */
+  passed: v.exactOptional(v.array(agentSchema)),
 });
 type StoredRecord = v.InferOutput<typeof recordSchema>;
 
@@ -97,7 +112,7 @@ export const viewSchema = v.strictObject({
 export type AuctionView = v.InferOutput<typeof viewSchema>;
 
 export function viewOf(record: AuctionRecord): AuctionView {
-  const { opener: _, price: __, nextOrder: ___, entries, ...shown } = record;
+  const { opener: _, price: __, nextOrder: ___, runs: _runs, passed: _passed, entries, ...shown } = record;
   const leader = leaderOf(record);
   return {
     ...shown,

@@ -4,6 +4,7 @@
  *
  * Invariants:
  * - Phases only advance, and a closed auction never changes.
+ * - A person or a stored agent has one bid, from whichever node speaks for it (`voices.ts`).
  * - A revealed amount is accepted only if it matches the bidder's commitment.
  * - A bidder that has not revealed by the deadline cannot win.
  * - Each sale has a fencing token higher than all earlier ones.
@@ -14,10 +15,12 @@
 import * as v from 'valibot';
 import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Reducer } from '../../../store/declare.ts';
 import { type Answer, type CommandContext, type Context, done } from '../../../store/declare.ts';
+import { type Speaker, speaksFor } from '../voices.ts';
+import type { Bidder } from './auctions.ts';
 import {
   type AuctionCommand,
   type AuctionQuery,
@@ -44,9 +47,11 @@ import {
   standing,
   statementOf,
   viewOf,
+  type WaitingRun,
 } from './record.ts';
 import { refused, tooMany } from './refusals.ts';
 import { commitmentOf } from './sealing.ts';
+import { answerAll, answerBidders, excuse, isCall, isKept } from './waiting-runs.ts';
 
 const forbidden = (reason: Forbidden, id: string, agent: string): Answer =>
   refused('NOT_PERMITTED', { reason, id, agent });
@@ -71,10 +76,18 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   apply(command: AuctionCommand, context: CommandContext): Answer {
     if (command.kind === 'auction.open') return this.#onOpen(command, context);
     const record = this.#records.get(command.id);
-    if (record?.opening !== command.opening) return refused('NOT_FOUND', { id: command.id });
+    if (record !== undefined && command.kind === 'auction.free') return this.#onFree(record, context);
+    if (record === undefined || command.kind === 'auction.free' || record.opening !== command.opening)
+      return refused('NOT_FOUND', { id: command.id });
     switch (command.kind) {
       case 'auction.commit':
+      case 'auction.deposit':
         return this.#onCommit(record, command, context);
+      case 'auction.pass':
+        return this.#onPass(record, command, context);
+      case 'auction.attend':
+      case 'auction.await':
+        return this.#onAttend(record, command, context);
       case 'auction.reveal':
         return this.#onReveal(record, command, context);
       case 'auction.bid':
@@ -91,7 +104,9 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       return refused('NOT_FOUND', { id: query.id });
     }
     if (query.kind === 'auction.inspect') return done(viewOf(record));
-    const own = [...record.entries.values()].filter(({ node, amount }) => node === query.node && amount === undefined);
+    const own = [...record.entries.values()].filter(
+      ({ node, amount, sealed }) => node === query.node && amount === undefined && sealed !== undefined,
+    );
     return done(own.map(({ agent, commitment, sealed }) => ({ agent, commitment, sealed })));
   }
 
@@ -114,14 +129,18 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       record.price = dutchPrice(terms, context.time - record.openedAt);
       this.#scheduleStep(record, terms.stepMs, context);
       this.#emitChange(record, context);
-    } else if (isSealed(terms) && record.phase === 'bidding' && record.entries.size > 0) {
+    } else this.#endPhase(record, context);
+  }
+
+  #endPhase(record: AuctionRecord, context: Context): void {
+    const { terms, entries } = record;
+    for (const entry of entries.values()) if (entry.deposit !== undefined) entry.amount = entry.deposit;
+    if (isSealed(terms) && record.phase === 'bidding' && standing(record).length < entries.size) {
       record.phase = 'revealing';
       // Count from now, not from the scheduled time, so that a stalled group does not shorten the reveal phase.
       this.#endAt(record, context.time + terms.revealMs, context);
       this.#emitChange(record, context);
-    } else {
-      this.#close(record, undefined, context);
-    }
+    } else this.#close(record, undefined, context);
   }
 
   snapshot(): Value {
@@ -136,11 +155,11 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   }
 
   #onOpen({ id, terms }: CommandOf<'auction.open'>, context: CommandContext): Answer {
-    const { client } = context;
+    const { client, claimant } = context;
     const existing = this.#records.get(id);
     if (existing !== undefined) {
-      const same = sameBytes(encodeValue(existing.terms), encodeValue(terms));
-      return same ? done(viewOf(existing)) : refused('ALREADY_EXISTS', { id });
+      if (!isSameTerms(existing.terms, terms, context)) return refused('ALREADY_EXISTS', { id });
+      return (claimant && this.#addRun(existing, { call: [...claimant.call] }, context)) ?? done(viewOf(existing));
     }
     if (this.#records.size - this.#finished.length >= limits.maxOpen) return tooMany('auctions', limits.maxOpen);
     const own = [...this.#records.values()].filter(({ opener, phase }) => opener === client && phase !== 'closed');
@@ -158,6 +177,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       price: terms.mechanism === 'dutch' ? terms.startPrice : 0,
       nextOrder: 0,
       entries: new Map(),
+      ...(claimant && { runs: [{ call: [...claimant.call], hasOpened: true }] }),
     };
     this.#records.set(id, record);
     if (terms.mechanism === 'dutch') this.#scheduleStep(record, terms.stepMs, context);
@@ -168,18 +188,88 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     return done(viewOf(record));
   }
 
-  #onCommit(record: AuctionRecord, command: CommandOf<'auction.commit'>, context: CommandContext): Answer {
+  #addRun(record: AuctionRecord, run: WaitingRun, context: Context): Answer | undefined {
+    const { runs = [] } = record;
+    if (runs.length >= limits.maxRuns) return tooMany('waiting-runs', limits.maxRuns);
+    record.runs = [...runs, run];
+    if (record.phase !== 'closed') answerBidders(record, context);
+    else if (run.agent !== undefined) answerAll(record, context);
+    else {
+      context.answer(run.call);
+      this.#finished = this.#finished.filter((id) => id !== record.id);
+    }
+    return undefined;
+  }
+
+  #onAttend(
+    record: AuctionRecord,
+    command: CommandOf<'auction.attend' | 'auction.await'>,
+    context: CommandContext,
+  ): Answer {
+    const { agent } = command;
+    if (context.claimant === undefined || !isInvited(record, agent, context))
+      return forbidden('not-invited', record.id, agent);
+    const run = { call: [...context.claimant.call], agent } satisfies WaitingRun;
+    if (command.kind === 'auction.attend')
+      return record.phase === 'bidding'
+        ? (this.#addRun(record, run, context) ?? done())
+        : forbidden('bidding-is-over', record.id, agent);
+    excuse(record, agent);
+    return this.#addRun(record, { ...run, most: command.most }, context) ?? done();
+  }
+
+  /** An auction that only the run which opened it has waited for ends with that run, unsold. */
+  #onFree(record: AuctionRecord, context: CommandContext): Answer {
+    const { claimant } = context;
+    const run = claimant && record.runs?.find((one) => isCall(one, claimant.call));
+    if (run === undefined) return done();
+    record.runs = (record.runs ?? []).filter((one) => one !== run);
+    if (run.agent !== undefined || isKept(record)) return done();
+    if (record.phase === 'closed') this.#finish(record, context);
+    else if (run.hasOpened) {
+      record.entries.clear();
+      this.#close(record, undefined, context);
+    }
+    return done();
+  }
+
+  #onPass(record: AuctionRecord, { agent }: CommandOf<'auction.pass'>, context: CommandContext): Answer {
+    const { bidders } = record.terms;
+    if (bidders === undefined || !isInvited(record, agent, context)) return forbidden('not-invited', record.id, agent);
+    if (record.phase !== 'bidding') return done();
+    excuse(record, agent);
+    record.passed = [...new Set([...(record.passed ?? []), agent])];
+    this.#endIfAllPassed(record, context);
+    return done();
+  }
+
+  #endIfAllPassed(record: AuctionRecord, context: Context): void {
+    const { passed, terms } = record;
+    const leader = passed && leaderOf(record)?.agent;
+    if (passed && terms.bidders?.every(({ agent }) => agent === leader || passed.includes(agent)))
+      this.#endPhase(record, context);
+  }
+
+  #onCommit(
+    record: AuctionRecord,
+    command: CommandOf<'auction.commit' | 'auction.deposit'>,
+    context: CommandContext,
+  ): Answer {
     const { client } = context;
-    const { agent, commitment, sealed, number } = command;
+    const { agent, number } = command;
     if (!isSealed(record.terms)) return wrongKind(record);
     const refusal = this.#refusalFor(record, agent, context);
     if (refusal !== undefined) return refusal;
-    const entry = record.entries.get(bidderKey(client, agent));
-    const again = entry?.number === number && sameBytes(entry.commitment ?? new Uint8Array(), commitment);
+    const entry = bidOf(record.entries.values(), agent, context);
+    const isDeposit = command.kind === 'auction.deposit';
+    const again = isDeposit
+      ? (entry?.deposit ?? bidOf(record.result?.bids ?? [], agent, context)?.amount) === command.amount
+      : entry?.number === number && sameBytes(entry.commitment ?? new Uint8Array(), command.commitment);
     if (again) return done();
     if (record.phase !== 'bidding') return forbidden('bidding-is-over', record.id, agent);
     if (entry !== undefined && number <= entry.number) return refused('CONFLICT', { number: entry.number });
-    this.#put(record, { agent, node: client, number, commitment, sealed });
+    const secret = isDeposit ? { deposit: command.amount } : { commitment: command.commitment, sealed: command.sealed };
+    this.#put(record, { agent, node: client, number, ...secret }, context);
     this.#emitChange(record, context);
     return done();
   }
@@ -211,8 +301,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     if (terms.mechanism !== 'english') return wrongKind(record);
     const refusal = this.#refusalFor(record, agent, context);
     if (refusal !== undefined) return refusal;
-    const key = bidderKey(client, agent);
-    const own = record.entries.get(key) ?? record.result?.bids.find((bid) => bidderKey(bid.node, bid.agent) === key);
+    const own = bidOf(record.entries.values(), agent, context) ?? bidOf(record.result?.bids ?? [], agent, context);
     if (own?.amount === amount) return done({ amount }); // A retry of an accepted bid, even if it was outbid since.
     if (record.phase !== 'bidding') return forbidden('bidding-is-over', record.id, agent);
     const minimum = minimumOf(record);
@@ -220,10 +309,11 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       const highest = leaderOf(record)?.amount;
       return refused('CONFLICT', { minimum, ...(highest === undefined ? {} : { highest }) });
     }
-    this.#put(record, { agent, node: client, number: 0, amount });
+    this.#put(record, { agent, node: client, number: 0, amount }, context);
     const quiet = Math.max(record.endsAt, context.time + terms.quietMs);
     this.#endAt(record, Math.min(quiet, record.openedAt + terms.hardEndMs), context);
     this.#emitChange(record, context);
+    this.#endIfAllPassed(record, context);
     return done({ amount });
   }
 
@@ -234,24 +324,23 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     const refusal = this.#refusalFor(record, agent, context);
     if (refusal !== undefined) return refusal;
     const { winner, price } = record.result ?? {};
-    if (winner?.agent === agent && winner.node === client && price !== undefined && amount >= price) {
+    if (winner && bidOf([winner], agent, context) && price !== undefined && amount >= price) {
       return done({ amount: price });
     }
     if (record.phase !== 'bidding') return forbidden('bidding-is-over', record.id, agent);
     if (amount < record.price) return refused('CONFLICT', { minimum: record.price });
-    this.#put(record, { agent, node: client, number: 0, amount: record.price });
+    this.#put(record, { agent, node: client, number: 0, amount: record.price }, context);
     const [taken] = standing(record);
     this.#close(record, taken && { winner: taken, price: record.price }, context);
     return done({ amount: record.price });
   }
 
-  #refusalFor(record: AuctionRecord, agent: string, { client, isFull, maxBytes }: CommandContext): Answer | undefined {
-    const { bidders } = record.terms;
-    const invited = bidders?.some((bidder) => bidder.agent === agent && bidder.node === client);
-    if (invited === false) return forbidden('not-invited', record.id, agent);
-    if (record.phase !== 'bidding' || record.entries.has(bidderKey(client, agent))) return undefined;
+  #refusalFor(record: AuctionRecord, agent: string, context: CommandContext): Answer | undefined {
+    const { client, isFull, maxBytes } = context;
+    if (!isInvited(record, agent, context)) return forbidden('not-invited', record.id, agent);
+    if (record.phase !== 'bidding' || bidOf(record.entries.values(), agent, context)) return undefined;
     if (isFull && !this.#makeRoom()) return tooMany('auction-bytes', maxBytes);
-    if (invited) return undefined;
+    if (record.terms.bidders !== undefined) return undefined;
     const others = [...record.entries.values()];
     if (others.length >= limits.maxBidders) return tooMany('bidders', limits.maxBidders);
     const here = others.filter(({ node }) => node === client);
@@ -261,10 +350,10 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   }
 
   /** Records a bid as the newest one, replacing the bidder's previous bid. */
-  #put(record: AuctionRecord, bid: Omit<Entry, 'order'>): void {
-    const key = bidderKey(bid.node, bid.agent);
-    record.entries.delete(key);
-    record.entries.set(key, { ...bid, order: record.nextOrder });
+  #put(record: AuctionRecord, bid: Omit<Entry, 'order'>, speaker: Speaker): void {
+    const before = bidOf(record.entries.values(), bid.agent, speaker);
+    if (before !== undefined) record.entries.delete(bidderKey(before.node, before.agent));
+    record.entries.set(bidderKey(bid.node, bid.agent), { ...bid, order: record.nextOrder });
     record.nextOrder += 1;
   }
 
@@ -291,13 +380,19 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     record.entries = new Map();
     record.endsAt = context.time;
     context.schedule(endKey(record.id), undefined);
-    this.#finished.push(record.id);
-    this.#trim(record.opener);
-    this.#forget(context);
+    answerAll(record, context);
+    if (!isKept(record)) this.#finish(record, context);
     this.#emitChange(record, context);
   }
 
+  #finish(record: AuctionRecord, context: Context): void {
+    this.#finished.push(record.id);
+    this.#trim(record.opener);
+    this.#forget(context);
+  }
+
   #emitChange(record: AuctionRecord, context: Context): void {
+    answerBidders(record, context);
     const { opening, phase, result } = record;
     context.emit(topics.auction(record.id), { opening, phase, ...(result === undefined ? {} : { result }) });
   }
@@ -345,6 +440,25 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     }
     return page;
   }
+}
+
+function isInvited({ terms: { bidders } }: AuctionRecord, agent: string, speaker: Speaker): boolean {
+  const named = bidders?.find((bidder) => bidder.agent === agent);
+  return (bidders === undefined || named !== undefined) && speaksFor(speaker, agent, named?.node);
+}
+
+function bidOf<Bid extends Bidder>(bids: Iterable<Bid>, agent: string, { client, voiceOf }: Speaker): Bid | undefined {
+  for (const bid of bids) if (bid.agent === agent && (bid.node === client || voiceOf(agent) !== undefined)) return bid;
+  return undefined;
+}
+
+/** Stored agents may have moved or woken since the auction was opened. */
+function isSameTerms(known: AuctionConfig, asked: AuctionConfig, { voiceOf }: Speaker): boolean {
+  const bidders = asked.bidders?.map(({ agent, node }, at) => {
+    const before = known.bidders?.[at]?.node ?? node;
+    return { agent, node: [before, node].includes(noNode) || voiceOf(agent) !== undefined ? before : node };
+  });
+  return sameBytes(encodeValue(known), encodeValue({ ...asked, ...(bidders && { bidders }) }));
 }
 
 type SealedConfig = Extract<AuctionConfig, { revealMs: number }>;

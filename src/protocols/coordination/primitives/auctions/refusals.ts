@@ -7,6 +7,7 @@ export const { accepted, refusalError, refused, tooMany } = defineRefusals({
     'auctions-per-node': 'open auctions of one node',
     'auction-bytes': 'bytes of auctions',
     bidders: 'bidders',
+    'waiting-runs': 'runs that wait in one auction',
     'bidders-per-node': 'bidders of one node',
     'bidder-name-bytes': 'bytes of names of bidders',
   },

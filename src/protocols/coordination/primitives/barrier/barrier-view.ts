@@ -149,12 +149,13 @@ export class BarrierView {
     if (at.epoch === this.#epoch) this.begin(at.generation + 1);
   }
 
-  /** Returns the named participants that have disappeared from the registry. */
+  /** Returns the named participants that have disappeared from the registry, and are not merely asleep. */
   vanished(): string[] {
     const { who } = this.config;
     if (who.kind !== 'list') return [];
     return who.agents.filter((agent) => {
-      if (this.#store.locate(agent) === undefined) return this.#seen.has(agent);
+      if (this.#store.locate(agent) === undefined)
+        return this.#seen.has(agent) && this.#store.sleepers?.has(agent) !== true;
       this.#seen.add(agent);
       return false;
     });

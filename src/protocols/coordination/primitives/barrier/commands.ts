@@ -77,8 +77,20 @@ export const commandSchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('barrier.renew'), ...attemptFields, lost: lostSchema, nonce: knownNonce }),
   v.strictObject({ kind: v.literal('barrier.report'), at: atSchema, lost: lostSchema }),
   v.strictObject({ kind: v.literal('barrier.withdraw'), ...attemptFields }),
+  /** For a run, from the journal: opens the barrier, and arrives without a lease. It is answered with the outcome. */
+  v.strictObject({
+    kind: v.literal('barrier.hold'),
+    id: nameSchema,
+    terms: configSchema,
+    nonce: nonceSchema,
+    as: nameSchema,
+    zone: nameSchema,
+  }),
+  v.strictObject({ kind: v.literal('barrier.free'), id: nameSchema }),
 ]);
-export type BarrierCommand = v.InferOutput<typeof commandSchema>;
+export type AnyCommand = v.InferOutput<typeof commandSchema>;
+export type RunCommand = Extract<AnyCommand, { kind: 'barrier.hold' | 'barrier.free' }>;
+export type BarrierCommand = Exclude<AnyCommand, RunCommand>;
 export type RelayedArrival = Extract<BarrierCommand, { kind: 'barrier.relay' }>['arrivals'][number];
 
 export const querySchema = v.variant('kind', [

@@ -6,6 +6,7 @@
  * - An arrival counts once per participant, however often and by whichever route it is submitted.
  * - A withdrawn attempt never counts afterwards.
  * - A node can renew or withdraw only its own arrivals. It cannot arrive for a participant that lives elsewhere.
+ * - The arrival of a run is that of `noNode`. It has no lease, and stays wherever its agent moves.
  * - A participant that renews its lease is not lost, even if other nodes report it.
  * - A participant that never arrived is lost once two nodes report it, so one false report cannot break a barrier.
  *
@@ -14,8 +15,8 @@
  */
 import { hash } from 'node:crypto';
 import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Answer } from '../../../store/declare.ts';
+import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
+import { type Answer, never } from '../../../store/declare.ts';
 import { type GenerationRef, type Outcome, participantOf, tagOf } from './commands.ts';
 import { type BarrierConfig, type ExpectedParticipants, expectedOf } from './config.ts';
 import type { LocationReport } from './locations.ts';
@@ -139,7 +140,7 @@ export abstract class Generations {
     const about = { id: header.id, agent: as };
     if (!this.#mayTakePart(as)) return refused('NOT_PERMITTED', { ...about, reason: 'not-a-participant' });
     const location = this.locations.get(as);
-    if (location !== undefined && location !== tagOf(node)) {
+    if (location !== undefined && node !== noNode && location !== tagOf(node)) {
       return refused('NOT_PERMITTED', { ...about, reason: 'lives-elsewhere' });
     }
     const key = this.keyOf(node, as);
@@ -158,7 +159,13 @@ export abstract class Generations {
       this.count(this.arrivedIn, zone, 1);
     }
     // A duplicate, or a restarted process, keeps its position and the zone in which it was counted.
-    this.arrivals.set(key, { node, as, zone: present?.zone ?? zone, attempt, until: time + header.leaseMs });
+    this.arrivals.set(key, {
+      node,
+      as,
+      zone: present?.zone ?? zone,
+      attempt,
+      until: node === noNode ? never : time + header.leaseMs,
+    });
     header.firstArrivalAt ??= time;
     this.#removeLapsed(key);
     this.reported.delete(as);
@@ -177,7 +184,7 @@ export abstract class Generations {
   /** Returns whether a node other than `location` waits in this participant's name. */
   waitsElsewhere(agent: string, location: string): boolean {
     const present = this.arrivals.get(agent);
-    return present !== undefined && tagOf(present.node) !== location;
+    return present !== undefined && present.node !== noNode && tagOf(present.node) !== location;
   }
 
   /** Sets a participant's location. What another node did in its name no longer counts in this generation. */

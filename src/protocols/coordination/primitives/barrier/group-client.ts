@@ -20,7 +20,7 @@ import {
   topicOf,
 } from './commands.ts';
 import type { BarrierConfig } from './config.ts';
-import { accepted, reasonIn } from './refusals.ts';
+import { accepted, reasonIn, refusalError } from './refusals.ts';
 
 const standingSchema = v.variant('state', [
   /** `moved`: the validators have changed a location since they gave out the nonce of this renewal. */
@@ -87,6 +87,8 @@ const errorMessages = {
       ? undefined
       : `'${data['agent']}' cannot arrive at the barrier '${data['id']}': ${reasonIn(data)}. Try again when this generation is over.`,
 };
+
+export const barrierError = (refusal: Answer & { ok: false }): Error => refusalError(refusal, errorMessages);
 
 export class GroupClient {
   readonly #store: Store;

@@ -26,7 +26,7 @@ import { BarrierWaiter } from './waiter.ts';
 import { type ZoneParts, ZoneRelay } from './zone-relay.ts';
 
 const arriveArguments = v.object({ as: v.optional(v.unknown()), ...orderingOptions });
-const barrierNames: OptionNames<BarrierOptions> = {
+export const barrierNames: OptionNames<BarrierOptions> = {
   id: true,
   participants: true,
   perZone: true,
@@ -188,7 +188,7 @@ const whyBroken: Readonly<Record<Outcome['reason'], string>> = {
   'below-minimum': 'too many participants are lost',
 };
 
-function passageOf(barrier: BarrierView, outcome: Outcome): BarrierPassage {
+export function passageOf(barrier: { readonly id: string }, outcome: Outcome): BarrierPassage {
   const { generation, opened, reason, arrived, missing, missingUnnamed, token } = outcome;
   if (opened) return { generation, arrived, missing, missingUnnamed, token };
   const names = missing.slice(0, 8).join(', ') + (missing.length > 8 ? ', …' : '');

@@ -1,5 +1,5 @@
 /** The barrier reducer: the rules of `rules.ts` on the rows of `row-barrier.ts`. */
-import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type {
   Answer,
@@ -10,15 +10,29 @@ import type {
   RowReader,
   RowReducer,
 } from '../../../store/declare.ts';
-import { type BarrierCommand, type BarrierQuery, commandSchema, querySchema } from './commands.ts';
-import { newHeader } from './generations.ts';
+import { done, table } from '../../../store/declare.ts';
+import { speaksFor } from '../voices.ts';
+import {
+  type AnyCommand,
+  type BarrierQuery,
+  commandSchema,
+  type Outcome,
+  querySchema,
+  type RunCommand,
+  tagOf,
+} from './commands.ts';
+import { type Arrival, newHeader } from './generations.ts';
+import { refused } from './refusals.ts';
 import { RowBarrier } from './row-barrier.ts';
 import { continueSweep } from './row-map.ts';
 import { answerQuery, BarrierRules, type CommandOf, finalResult, type Timer, type VerifySignature } from './rules.ts';
 
 export type { VerifySignature } from './rules.ts';
 
-export class BarrierReducer implements RowReducer<BarrierCommand, BarrierQuery> {
+/** The runs that wait in the present generation, with the names under which they have arrived. */
+const runs = table<[epoch: number, run: number, call: number], string>('barrier.run');
+
+export class BarrierReducer implements RowReducer<AnyCommand, BarrierQuery> {
   readonly name = 'barrier';
   readonly commands = commandSchema;
   readonly queries = querySchema;
@@ -28,15 +42,16 @@ export class BarrierReducer implements RowReducer<BarrierCommand, BarrierQuery> 
     this.verify = verify;
   }
 
-  quotaClassOf({ kind }: BarrierCommand): QuotaClass {
+  quotaClassOf({ kind }: AnyCommand): QuotaClass {
     if (kind === 'barrier.open') return 'new';
     // These add at most a report for each named participant.
     return kind === 'barrier.renew' || kind === 'barrier.report' ? 'end' : 'open';
   }
 
-  apply(command: BarrierCommand, context: RowCommandContext): Answer {
+  apply(command: AnyCommand, context: RowCommandContext): Answer {
     const rules = new RulesOnRows(this.verify, context);
-    const answer = rules.apply(command, context.client);
+    const isOfRun = command.kind === 'barrier.hold' || command.kind === 'barrier.free';
+    const answer = isOfRun ? rules.applyForRun(command, context) : rules.apply(command, context.client);
     if (!answer.ok) return answer;
     rules.barrier?.save();
     // A node opens the barrier before it arrives, also when others wait there. That adds only missing locations.
@@ -61,7 +76,7 @@ export class BarrierReducer implements RowReducer<BarrierCommand, BarrierQuery> 
 }
 
 class RulesOnRows extends BarrierRules<RowBarrier> {
-  protected readonly context: RowContext;
+  protected readonly context: RowContext & Partial<RowCommandContext>;
   protected readonly isFull = false;
   /** The one barrier that a command or deadline concerns. */
   barrier: RowBarrier | undefined;
@@ -70,6 +85,50 @@ class RulesOnRows extends BarrierRules<RowBarrier> {
   constructor(verify: VerifySignature, context: RowContext) {
     super(verify);
     this.context = context;
+  }
+
+  applyForRun(command: RunCommand, context: RowCommandContext): Answer {
+    const { claimant, client, rows, nextToken } = context;
+    if (claimant === undefined) return refused('NOT_PERMITTED');
+    if (command.kind === 'barrier.free') {
+      const barrier = this.find(command.id);
+      const as = barrier && rows.get(runs, [barrier.epoch, ...claimant.call]);
+      if (barrier === undefined || as === undefined) return done();
+      rows.delete(runs, [barrier.epoch, ...claimant.call]);
+      barrier.withdraw(noNode, as, nextToken(), false);
+      this.endOrSchedule(barrier);
+      return done();
+    }
+    const { id, terms, nonce, as, zone } = command;
+    const opened = this.apply({ kind: 'barrier.open', id, terms, nonce }, client);
+    const { barrier } = this;
+    if (!opened.ok || barrier === undefined) return opened;
+    const isLocatedHere = (barrier.locations.get(as) ?? tagOf(client)) === tagOf(client);
+    if (!(context.voiceOf(as) === undefined ? isLocatedHere : speaksFor(context, as, undefined)))
+      return refused('NOT_PERMITTED', { id, agent: as, reason: 'lives-elsewhere' });
+    if (barrier.arrivalOf(noNode, as) !== undefined)
+      return refused('NOT_PERMITTED', { id, agent: as, reason: 'name-in-use' });
+    const refusal = super.admit(barrier, { node: noNode, as, zone, attempt: nextToken() });
+    if (refusal !== undefined) return refusal;
+    rows.put(runs, [barrier.epoch, ...claimant.call], as, barrier.payer);
+    this.endOrSchedule(barrier);
+    return done();
+  }
+
+  protected override admit(barrier: RowBarrier, arrival: Omit<Arrival, 'until'>): Answer | undefined {
+    const { node, as: agent } = arrival;
+    if (this.context.voiceOf?.(agent)?.hosts?.includes(node) !== false) return super.admit(barrier, arrival);
+    return refused('NOT_PERMITTED', { id: barrier.header.id, agent, reason: 'lives-elsewhere' });
+  }
+
+  protected override end(barrier: RowBarrier, reason: Outcome['reason']): Outcome {
+    const { rows, answer } = this.context;
+    const outcome = super.end(barrier, reason);
+    for (const [key] of rows.range(runs, [barrier.epoch])) {
+      rows.delete(runs, key);
+      answer([key[1], key[2]], outcome);
+    }
+    return outcome;
   }
 
   protected find(id: string): RowBarrier | undefined {

@@ -1,7 +1,7 @@
 /** The refusals of barriers, and their wording. */
 import { defineRefusals } from '../../../store/store.ts';
 
-export const { accepted, reasonIn, refused, tooMany } = defineRefusals({
+export const { accepted, refusalError, reasonIn, refused, tooMany } = defineRefusals({
   limits: {
     barriers: 'barriers',
     'barrier-bytes': 'bytes of barriers',

@@ -48,14 +48,27 @@ export const grantCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('grant.withdraw'), id }),
   /** Moves the paths of claim `id` to claim `into`, and ends `id`. Both must have the same owner. */
   v.strictObject({ kind: v.literal('grant.join'), id, into: id }),
+  /** For a run, from the journal. It is answered with the token. Here `id` is the name. */
+  v.strictObject({
+    kind: v.literal('grant.hold'),
+    id: name,
+    sort: v.picklist(['lock', 'semaphore']),
+    permits: whole(1, maxPermits),
+    count: whole(1, maxPermits),
+    waits: v.boolean(),
+  }),
+  v.strictObject({ kind: v.literal('grant.free'), id: name }),
 ]);
+
+/** Asks for the ids of the runs that hold or wait. */
+const runs = v.optional(v.literal(true));
 
 export const grantQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('grant.standing'), node: v.pipe(v.string(), v.maxLength(64)), id }),
-  v.strictObject({ kind: v.literal('grant.inspect'), name }),
+  v.strictObject({ kind: v.literal('grant.inspect'), name, runs }),
   v.strictObject({ kind: v.literal('grant.leader'), name }),
   /** Like `inspect`, but for all names above `after`, in order, and with fewer nodes for each. */
-  v.strictObject({ kind: v.literal('grant.list'), after: v.optional(name) }),
+  v.strictObject({ kind: v.literal('grant.list'), after: v.optional(name), runs }),
   /** Lists held and waiting claims by key. With `overlapping`, only those that overlap that pattern. */
   v.strictObject({ kind: v.literal('grant.claims'), overlapping: v.optional(name), after: v.optional(v.string()) }),
 ]);
@@ -107,13 +120,14 @@ export type GrantEvent = v.InferOutput<typeof grantEvent>;
 
 export const topicOf = (name: string): string => `grant/${name}`;
 
+const run = v.exactOptional(v.string());
 export const inspection = v.strictObject({
   name: v.string(),
   sort: v.picklist(inspectedSorts),
   permits: v.number(),
   free: v.number(),
-  holders: v.array(v.strictObject({ node, token: v.number(), count: v.number(), leaseEndsAt: v.number() })),
-  waiters: v.array(v.strictObject({ node, count: v.number(), waitsUntil: v.number() })),
+  holders: v.array(v.strictObject({ node, token: v.number(), count: v.number(), leaseEndsAt: v.number(), run })),
+  waiters: v.array(v.strictObject({ node, count: v.number(), waitsUntil: v.number(), run })),
   waiting: v.number(),
 });
 

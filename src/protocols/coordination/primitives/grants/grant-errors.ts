@@ -1,6 +1,7 @@
 /** Errors of grants. */
 import * as v from 'valibot';
 import { QuorateError } from '../../../../base/errors.ts';
+import { noNode } from '../../../../base/identity/node-id.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Answer } from '../../../store/declare.ts';
@@ -29,7 +30,7 @@ export function timedOut(name: string, afterMs: number, holder: KnownHolder | un
 }
 
 function describeHolder({ node, token }: KnownHolder, claim: ClaimSpec | undefined, nameOf: NameOf): string {
-  if (claim === undefined) return `${nameOf(node)} (token ${token})`;
+  if (claim === undefined) return `${node === noNode ? 'a run' : nameOf(node)} (token ${token})`;
   return `${claim.agent === undefined ? '' : `${claim.agent} on `}${nameOf(node)} (${claim.purpose})`;
 }
 

@@ -24,6 +24,9 @@ export interface Grants {
    * and wait for the lease to expire. `quorate lock show` names its node, and `quorate members end NODE` on that
    * machine ends it.
    *
+   * In an action or workflow, use `flow.lock`. This lock belongs to the process: it keeps the agent awake, and is released
+   * when the run moves or does not end well, and when the agent falls asleep.
+   *
    * A waiter whose process has exited leaves the queue when a validator notices. One that hangs or is cut off leaves it
    * within 30 s, and can delay the next holder by 5 s.
    *
@@ -153,6 +156,8 @@ export interface Election {
 
 export interface GrantHolder {
   readonly node: NodeId;
+  /** The run that holds it through its flow. It has no lease then, and `node` is no member. */
+  readonly run?: string;
   readonly token: number;
   readonly count: number;
   /** When the lease ends unless it is renewed, in agreed time (milliseconds since 1970). */
@@ -161,6 +166,8 @@ export interface GrantHolder {
 
 export interface GrantWaiter {
   readonly node: NodeId;
+  /** As for a holder. */
+  readonly run?: string;
   readonly count: number;
   /** When the wait ends unless the waiter repeats its request, in agreed time (milliseconds since 1970). */
   readonly waitsUntil: number;

@@ -1,5 +1,6 @@
 /** Locks, semaphores and elections over the ordered state. The same code runs with and without validators. */
 import * as v from 'valibot';
+import { ignoring } from '../../../../base/catching.ts';
 import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { decodeValue } from '../../../../base/encoding/codec.ts';
 import { stopped } from '../../../../base/errors.ts';
@@ -68,7 +69,9 @@ export class OrderedGrants implements Grants {
   async inspect(name: string, options: ReadOptions = {}): Promise<GrantInspection | undefined> {
     checkCall('inspect', readArguments, options);
     checkNames({ name });
-    const answer = await this.#store.client.query({ kind: 'grant.inspect', name }, options);
+    const answer = await withRuns((runs) =>
+      this.#store.client.query({ kind: 'grant.inspect', name, ...runs }, options),
+    );
     if (!answer.ok) throw grantError(name, answer, this.#store.nameOf);
     if (answer.value === undefined) return undefined;
     return parseReply(inspection, answer.value);
@@ -77,13 +80,15 @@ export class OrderedGrants implements Grants {
   async held(options: HeldOptions = {}, prefix = ''): Promise<readonly GrantInspection[]> {
     checkCall('held', heldArguments, options);
     const { limit = 100, ...reading } = options;
-    const found: GrantInspection[] = [];
-    const pages = this.#store.client.pagesWithin(prefix, { kind: 'grant.list' }, grantsPage, reading);
-    for await (const { grants } of pages) {
-      found.push(...grants.filter(({ name }) => name.startsWith(prefix)));
-      if (found.length >= limit) break;
-    }
-    return found.slice(0, limit);
+    return withRuns(async (runs) => {
+      const found: GrantInspection[] = [];
+      const pages = this.#store.client.pagesWithin(prefix, { kind: 'grant.list', ...runs }, grantsPage, reading);
+      for await (const { grants } of pages) {
+        found.push(...grants.filter(({ name }) => name.startsWith(prefix)));
+        if (found.length >= limit) break;
+      }
+      return found.slice(0, limit);
+    });
   }
 
   /** Rejects all waits with `STOPPED`, and releases grants and queue places, so others need not wait for expiry. */
@@ -94,10 +99,16 @@ export class OrderedGrants implements Grants {
     await within(this.#store.clock, releaseOnStopMs, Promise.all([...releases, ...withdrawals]));
   }
 
-  #take(what: Pick<GrantRequest, 'name' | 'sort' | 'permits' | 'count'>, options: LockOptions): Promise<HeldGrant> {
+  async #take(
+    what: Pick<GrantRequest, 'name' | 'sort' | 'permits' | 'count'>,
+    options: LockOptions,
+  ): Promise<HeldGrant> {
     const { wait = true } = options;
     const timeoutMs = this.#store.client.timeoutOf(options.timeoutMs);
-    return this.acquire(options, { ...what, value: undefined, timeoutMs, wait });
+    const tie = this.#store.tieToRun?.();
+    const grant = await this.acquire(options, { ...what, value: undefined, timeoutMs, wait });
+    tie?.(grant);
+    return grant;
   }
 
   async #campaign(name: string, options: CampaignOptions = {}): Promise<Leadership> {
@@ -140,12 +151,16 @@ export class OrderedGrants implements Grants {
   }
 }
 
+/** A group whose format gives runs no grants refuses the question for them. */
+const withRuns = async <T>(read: (runs: { runs?: true }) => Promise<T>): Promise<T> =>
+  (await read({ runs: true }).catch(ignoring('WRONG_VERSION'))) ?? read({});
+
 export const leaseOption = v.optional(wholeFrom(minLeaseMs, maxLeaseMs));
-const lockArguments = v.object({ name: givenName, leaseMs: leaseOption, ...waitingOptions });
+export const lockArguments = v.object({ name: givenName, leaseMs: leaseOption, ...waitingOptions });
 const heldArguments = v.object({ ...readArguments.entries, limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)) });
 const campaignArguments = v.object({ ...v.omit(lockArguments, ['wait']).entries, value: v.optional(v.unknown()) });
 
-function semaphoreArguments(permits: unknown) {
+export function semaphoreArguments(permits: unknown) {
   const most = typeof permits === 'number' && permits >= 1 ? Math.min(permits, maxPermits) : maxPermits;
   const { entries } = lockArguments;
   return v.object({ ...entries, permits: wholeFrom(1, maxPermits), count: v.optional(wholeFrom(1, most)) });

@@ -1,7 +1,7 @@
 /** Reads the state of grants: for queries, and for the rules. */
 import { parsePatterns } from '../../../../base/checks/path-patterns.ts';
 import { byText } from '../../../../base/collections/sorted.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../../store/declare.ts';
 import {
@@ -41,11 +41,11 @@ export class GrantQueries {
       case 'grant.standing':
         return done(this.status(query.node as NodeId, query.id));
       case 'grant.inspect':
-        return done(this.#inspect(query.name, maxListed));
+        return done(this.#inspect(query.name, maxListed, query.runs));
       case 'grant.leader':
         return done(this.#leader(query.name));
       case 'grant.list':
-        return done(this.#list(query.after));
+        return done(this.#list(query.after, query.runs));
       case 'grant.claims':
         return this.#claims(query);
     }
@@ -79,24 +79,27 @@ export class GrantQueries {
   }
 
   /** Describes a resource with up to `most` holders and `most` waiters. Returns undefined for claims. */
-  #inspect(name: string, most: number): Value {
+  #inspect(name: string, most: number, showsRuns = false): Value {
     const resource = this.#store.resource(name);
     if (resource === undefined || resource.sort === 'claim') return undefined;
     const { sort, permits, used, waiting } = resource;
+    const runOf = ({ node, value }: Grant) => showsRuns && node === noNode && { run: new TextDecoder().decode(value) };
     const holders = Array.from(this.#store.holders(name).take(most), (grant) => {
       const { node, token, count } = grant;
-      return { node, token, count, leaseEndsAt: this.#store.leaseEndOf(grant) };
+      return { node, token, count, leaseEndsAt: this.#store.leaseEndOf(grant), ...runOf(grant) };
     });
-    const waiters = Array.from(this.#store.waiters(name).take(most), ({ node, count, until }) => {
-      return { node, count, waitsUntil: until };
+    const waiters = Array.from(this.#store.waiters(name).take(most), (grant) => {
+      return { node: grant.node, count: grant.count, waitsUntil: grant.until, ...runOf(grant) };
     });
     return { name, sort, permits, free: permits - used, holders, waiters, waiting };
   }
 
-  #list(after: string | undefined): Value {
-    const page = [...this.#store.names(after).take(namesInPage)];
-    const grants = page.flatMap((name) => this.#inspect(name, maxListedOfEach) ?? []);
-    return { grants, ...(page.length < namesInPage ? {} : { next: page.at(-1) }) };
+  #list(after: string | undefined, showsRuns = false): Value {
+    // The id of a run is several times as long as that of a node.
+    const size = showsRuns ? namesInPage / 5 : namesInPage;
+    const page = [...this.#store.names(after).take(size)];
+    const grants = page.flatMap((name) => this.#inspect(name, maxListedOfEach, showsRuns) ?? []);
+    return { grants, ...(page.length < size ? {} : { next: page.at(-1) }) };
   }
 
   #claims({ overlapping, after = '' }: GrantQuery & { kind: 'grant.claims' }): Answer {

@@ -11,13 +11,14 @@
  * - Tokens strictly increase in the order of grants, across all names.
  * - The first waiter is served as soon as its permits are free, and nothing that conflicts with it is served earlier.
  * - An id that has ended never waits or holds again, for as long as it is remembered.
- * - Only the node that asked for a grant can extend or release it.
+ * - Only the node that asked for a grant can extend or release it. The grant of a run belongs to `noNode`, and has no end
+ *   until the journal frees it.
  * - A restarted node loses its earlier grants as soon as it asks for a new one.
  */
 import { maxPatterns } from '../../../../base/checks/path-patterns.ts';
 import { byText } from '../../../../base/collections/sorted.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Answer, type Context, done } from '../../../store/declare.ts';
+import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
+import { type Answer, type Claimant, type Context, done, never, type RunCall } from '../../../store/declare.ts';
 import {
   type AcquireCommand,
   type Ending,
@@ -73,7 +74,12 @@ export interface GrantHost {
   admit(name: string, grantsOfNode: number): Answer | undefined;
 }
 
-type RuleContext = Pick<Context, 'time' | 'nextToken' | 'emit' | 'worked'>;
+type RuleContext = Pick<Context, 'time' | 'nextToken' | 'emit' | 'worked' | 'answer'> & {
+  readonly claimant?: Claimant | undefined;
+};
+
+const idOfCall = (call: RunCall): string => call.map((part) => part.toString(16).padStart(16, '0')).join('');
+const callOfId = (id: string): RunCall => [Number.parseInt(id.slice(0, 16), 16), Number.parseInt(id.slice(16), 16)];
 
 /** Serves one call of the reducer. */
 export class GrantRules {
@@ -153,7 +159,39 @@ export class GrantRules {
         return this.#onWithdraw(node, command.id);
       case 'grant.join':
         return this.#onJoin(node, command.id, command.into);
+      case 'grant.hold':
+      case 'grant.free':
+        return this.#forRun(command);
     }
+  }
+
+  #forRun(command: GrantCommand & { kind: 'grant.hold' | 'grant.free' }): Answer {
+    const { claimant, time, answer } = this.#context;
+    if (claimant === undefined) return refused('NOT_PERMITTED');
+    const id = idOfCall(claimant.call);
+    if (command.kind === 'grant.free') {
+      const grant = this.#store.grant(noNode, id);
+      if (grant !== undefined) this.end(grant, 'released');
+      return done();
+    }
+    const { id: name, sort, permits, count, waits } = command;
+    const leaseMs = never - Math.floor(time);
+    const request = {
+      kind: 'grant.acquire',
+      name,
+      id,
+      sort,
+      permits,
+      count,
+      leaseMs,
+      waitMs: waits ? leaseMs : 0,
+    } as const;
+    const reason = invalidIn(request);
+    if (reason !== undefined) return refused('INVALID_ARGUMENT', { reason });
+    const result = this.#enqueue({ ...request, value: new TextEncoder().encode(claimant.run) }, noNode, 0);
+    const token = this.#store.grant(noNode, id)?.token ?? 0;
+    if (token > 0) answer(claimant.call, token);
+    return result;
   }
 
   #onAcquire(command: AcquireCommand, node: NodeId): Answer {
@@ -293,7 +331,8 @@ export class GrantRules {
     this.#store.remove(waiter, resource);
     waiter.token = this.#context.nextToken();
     waiter.position = resource.lastPosition + 1;
-    this.#setUntil(waiter, this.#context.time + Math.min(waiter.leaseMs, this.#host.unconfirmedLeaseMs));
+    if (waiter.node === noNode) this.#context.answer(callOfId(waiter.id), waiter.token);
+    else this.#setUntil(waiter, this.#context.time + Math.min(waiter.leaseMs, this.#host.unconfirmedLeaseMs));
     this.#store.add(waiter, resource);
     this.#emitGranted(waiter);
   }
@@ -303,7 +342,7 @@ export class GrantRules {
     this.#changed += 1;
     this.#host.setDeadline(grant, undefined);
     this.#store.remove(grant, resource);
-    this.#host.addEnding(grant, how);
+    if (node !== noNode) this.#host.addEnding(grant, how);
     if (how === 'expired') this.#emit(name, { type: 'expired', node, id });
   }
 

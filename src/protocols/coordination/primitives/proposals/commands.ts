@@ -25,6 +25,8 @@ export const voteBytes = (participants: number): number => Math.floor(votesBytes
  * @limit Coordination
  */
 export const keepDecidedMs = 600_000;
+/** Runs that wait for one decision. */
+export const maxKeepers = 256;
 /** Number of ids in one reply to `list`. */
 export const pageSize = 100;
 
@@ -37,6 +39,8 @@ const node = v.pipe(
 const valueBytes = bytes(maxValueBytes);
 
 const participant = v.strictObject({ agent: name, node, zone: name, weight: whole(1, maxWeight) });
+/** With `follows`, the vote also counts from the node that holds the agent by then. Records do not show that. */
+const seat = v.strictObject({ ...participant.entries, follows: v.exactOptional(v.literal(true)) });
 export const ruleSchema = v.union([
   v.picklist(['majority', 'unanimous']),
   v.strictObject({ quorum: whole(1, maxParticipants) }),
@@ -48,7 +52,7 @@ export const commands = v.variant('kind', [
   v.strictObject({
     kind: v.literal('proposals.open'),
     id: name,
-    participants: v.pipe(v.array(participant), v.minLength(1), v.maxLength(maxParticipants)),
+    participants: v.pipe(v.array(seat), v.minLength(1), v.maxLength(maxParticipants)),
     proposal: valueBytes,
     rule: ruleSchema,
     zones: v.pipe(v.array(name), v.maxLength(maxZones)),
@@ -64,8 +68,12 @@ export const commands = v.variant('kind', [
     reason: v.optional(v.pipe(v.string(), v.maxLength(maxReasonLength))),
   }),
   v.strictObject({ kind: v.literal('proposals.withdraw'), id: name }),
+  // From the journal: a run answers the invitation of this agent; a run no longer waits for the decision.
+  v.strictObject({ kind: v.literal('proposals.attend'), id: name, agent: name }),
+  v.strictObject({ kind: v.literal('proposals.free'), id: name }),
 ]);
-export type Command = v.InferOutput<typeof commands>;
+export type AnyCommand = v.InferOutput<typeof commands>;
+export type Command = Exclude<AnyCommand, { kind: 'proposals.attend' | 'proposals.free' }>;
 export type OpenCommand = Extract<Command, { kind: 'proposals.open' }>;
 export type VoteCommand = Extract<Command, { kind: 'proposals.vote' }>;
 
@@ -90,6 +98,8 @@ const vote = v.strictObject({
   at: v.number(),
   value: v.optional(bytes()),
   reason: v.optional(v.string()),
+  /** The nodes that could host the agent when it voted, if its kind names them. */
+  hosts: v.optional(v.array(node)),
 });
 /**
  * A proposal as it appears in replies, events and certificates. Values are encoded. An absent `value` stands for the
@@ -111,6 +121,7 @@ export const recordSchema = v.strictObject({
 });
 export type ProposalRecord = v.InferOutput<typeof recordSchema>;
 export type ParticipantRecord = ProposalRecord['participants'][number];
+export type Seat = ParticipantRecord & { readonly follows?: true };
 export type VoteRecord = NonNullable<ParticipantRecord['vote']>;
 
 export const pageSchema = v.strictObject({
@@ -125,5 +136,8 @@ export function readRecord(value: Value): ProposalRecord | undefined {
 }
 
 export const decisionTopic = (id: string): string => `proposals/decision/${id}`;
-/** Returns the topic that notifies a node of proposals for its agents: `{ kind: 'opened' | 'closed', id }`. */
+/**
+ * Returns the topic that notifies a node of proposals for its agents: `{ kind: 'opened' | 'closed', id }`. That of
+ * `noNode` has those whose participants may move.
+ */
 export const nodeTopic = (id: NodeId): string => `proposals/node/${id}`;

@@ -45,8 +45,8 @@ function votesOf({ participants, proposal }: ProposalRecord): Vote[] {
   return participants.flatMap(({ agent, node, vote }) => {
     if (vote === undefined) return [];
     const value = vote.value === undefined ? proposed : decode(vote.value);
-    const { accept, at, reason } = vote;
-    return [{ agent, node, accept, value: accept ? value : undefined, reason, at }];
+    const { accept, at, reason, hosts } = vote;
+    return [{ agent, node, accept, value: accept ? value : undefined, reason, at, ...(hosts && { hosts }) }];
   });
 }
 
@@ -68,6 +68,14 @@ function decode(bytes: Uint8Array): Value {
   const decoded = decodeValue(bytes);
   if (decoded.ok) return decoded.value;
   throw otherVersion();
+}
+
+/** @internal Returns the decision in a certificate that this node has got from its validators. */
+export function readDecisionCertificate<Chosen>({ statement }: Certificate): Decided<Chosen> {
+  const record = readRecord(decode(statement));
+  const decided = record && toDecided(record);
+  if (decided === undefined) throw otherVersion();
+  return decided as Decided<Chosen>;
 }
 
 /** A decision read from a verified certificate. */

@@ -1,55 +1,33 @@
 /** Implements `Proposals` on top of any ordering, in a single process or with validators. */
 
 import * as v from 'valibot';
+import { ignoring } from '../../../../base/catching.ts';
 import { checkCall, checked, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../../../base/checks/known-names.ts';
 import { type Current, current } from '../../../../base/deprecated.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
-import { isNodeId } from '../../../../base/identity/node-id.ts';
+import { noNode } from '../../../../base/identity/node-id.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
-import { maxValueBytes } from '../../../store/declare.ts';
-import type { Sent } from '../../../store/store.ts';
 import {
   checkNames,
-  encodedWithin,
   givenName,
-  namesIn,
   newId,
   orderingArguments,
   orderingOptions,
   type Store,
   waitingOptions,
 } from '../../../store/store.ts';
-import {
-  decisionTopic,
-  maxDeadlineMs,
-  maxParticipants,
-  maxWeight,
-  maxZones,
-  type ProposalRecord,
-  readRecord,
-  ruleSchema,
-} from './commands.ts';
+import { invite } from '../voices.ts';
+import { decisionTopic, type OpenCommand, type ProposalRecord, readRecord } from './commands.ts';
 import { type Decided, toDecided, toProposal } from './decisions.ts';
-import type {
-  Decision,
-  DecisionRule,
-  Participant,
-  ParticipantSpec,
-  Proposal,
-  Proposals,
-  ProposeOptions,
-  Voter,
-} from './proposals.ts';
-import { errorMessages, fetchRecord, listOpen } from './queries.ts';
-import { accepted, refusalError } from './refusals.ts';
+import type { Decision, Proposal, Proposals, ProposeOptions, Voter } from './proposals.ts';
+import { errorMessages, fetchRecord, listOpen, requireRecord } from './queries.ts';
+import { accepted } from './refusals.ts';
+import { checkTerms, invitedBy, openingOf, proposeNames } from './terms.ts';
 import { castBallot, checkBallot, Voters } from './voters.ts';
 
 const voteNames = { as: true, accept: true, value: true, reason: true, timeoutMs: true, signal: true } as const;
-
-/** The zone of a participant that is not in the registry. */
-const unknownZone = 'default';
 
 export class OrderedProposals implements Proposals {
   readonly #store: Store;
@@ -66,29 +44,34 @@ export class OrderedProposals implements Proposals {
     signal?.throwIfAborted();
     const deadlineMs = this.#store.client.timeoutOf(options.deadlineMs);
     const id = options.id ?? newId(this.#store);
-    const { participants: named, rule, zones } = checked(proposalSchema, { ...options, id, deadlineMs });
-    const participants = this.#locate(named as readonly (AgentId | ParticipantSpec)[]);
-    const proposal = encodedWithin(maxValueBytes, 'A proposal', options.proposal);
-    const command = { kind: 'proposals.open', id, participants, proposal, rule, zones, deadlineMs };
+    const command = openingOf(this.#store, checkTerms({ ...options, id, deadlineMs }));
     const work = (): Work => ({ name: 'propose', kind: 'producer', details: { 'quorate.proposal': id } });
     return during(this.#store.telemetry, work, (trace) =>
       this.#propose(trace === undefined ? command : { ...command, trace: trace.traceparent }, signal),
     );
   }
 
-  async #propose<Chosen>(
-    command: Sent & { readonly id: string; readonly deadlineMs: number },
-    signal: AbortSignal | undefined,
-  ): Promise<Decision<Chosen>> {
+  async #propose<Chosen>(command: OpenCommand, signal: AbortSignal | undefined): Promise<Decision<Chosen>> {
     const { id, deadlineMs } = command;
     const { client, clock, timeoutMs } = this.#store;
     const until = clock.now() + deadlineMs + timeoutMs;
+    const inviting = new AbortController();
+    const open = (sent: OpenCommand) => client.repeat(sent, { withinMs: deadlineMs, signal });
     try {
-      accepted(await client.repeat(command, { withinMs: deadlineMs, signal }), errorMessages);
+      const answer = await open(command).catch((error: unknown) => {
+        // In a group of an earlier format, agents that are awake vote from their present nodes.
+        if (!isQuorateError(error, 'WRONG_VERSION') || command.participants.some(({ node }) => node === noNode))
+          throw error;
+        return open({ ...command, participants: command.participants.map(({ follows: _, ...seat }) => seat) });
+      });
+      accepted(answer, errorMessages);
+      void invite(this.#store, invitedBy(command), 'vote', id, inviting.signal).catch(ignoring('STOPPED'));
       return await this.#decided<Chosen>(id, until - clock.now(), signal, () => outcomeUnknown(id));
     } catch (error) {
       if (signal?.aborted === true) this.#withdraw(id);
       throw isQuorateError(error, 'UNKNOWN_OUTCOME') ? outcomeUnknown(id, error) : error;
+    } finally {
+      inviting.abort();
     }
   }
 
@@ -158,9 +141,7 @@ export class OrderedProposals implements Proposals {
   }
 
   async #readDecision<Chosen>(id: string, signal: AbortSignal | undefined): Promise<Decision<Chosen> | undefined> {
-    const record = await fetchRecord(this.#store, id, { signal });
-    if (record === undefined) throw refusalError({ code: 'NOT_FOUND', data: { id } }, errorMessages);
-    return this.#decision<Chosen>(record);
+    return this.#decision<Chosen>(await requireRecord(this.#store, id, { signal }));
   }
 
   #decision<Chosen>(record: ProposalRecord): Decision<Chosen> | undefined {
@@ -177,63 +158,14 @@ export class OrderedProposals implements Proposals {
       this.#store.onError(error, `withdrawing proposal '${id}'`);
     });
   }
-
-  #locate(participants: readonly (AgentId | ParticipantSpec)[]): Participant[] {
-    const unknown: AgentId[] = [];
-    const located = participants.flatMap((given): Participant[] => {
-      const { agent, weight = 1, node, zone } = typeof given === 'string' ? { agent: given } : given;
-      const known = this.#store.locate(agent);
-      const location = node ?? known?.node;
-      if (location === undefined) {
-        unknown.push(agent);
-        return [];
-      }
-      return [{ agent, node: location, zone: zone ?? known?.zone ?? unknownZone, weight }];
-    });
-    if (unknown.length === 0) return located;
-    throw new QuorateError(
-      'NOT_FOUND',
-      `No such agent: ${unknown.join(', ')}. Register them first, or name the node of each participant.`,
-      { agents: unknown },
-    );
-  }
 }
 
-const participant = v.union(
-  [
-    givenName,
-    v.strictObject({
-      agent: givenName,
-      weight: v.optional(wholeFrom(1, maxWeight)),
-      node: v.optional(v.custom(isNodeId)),
-      zone: v.optional(givenName),
-    }),
-  ],
-  `must be an agent id, or { agent, weight?: 1 to ${maxWeight}, node?: a node id, zone? }`,
-);
-const rule = v.custom<DecisionRule>(
-  (given) => v.is(ruleSchema, given),
-  "must be 'majority', 'unanimous', { quorum }, { weighted } or { byzantine }, with a whole number",
-);
-const listSize = (most: number) => `must have 1 to ${most} entries`;
-const proposalSchema = v.object({
-  id: givenName,
-  participants: v.pipe(
-    v.array(participant, 'must be a list'),
-    v.minLength(1, listSize(maxParticipants)),
-    v.maxLength(maxParticipants, listSize(maxParticipants)),
-  ),
-  rule: v.optional(rule, 'majority'),
-  zones: v.optional(v.pipe(v.array(givenName, 'must be a list'), v.maxLength(maxZones, listSize(maxZones))), []),
-  deadlineMs: wholeFrom(1, maxDeadlineMs),
-});
 const openArguments = v.object({
   agent: v.optional(givenName),
   limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 100),
   ...orderingOptions,
 });
 const decisionArguments = v.object({ id: givenName, ...waitingOptions });
-const proposeNames = { ...namesIn(proposalSchema), proposal: true, signal: true } as const;
 
 function outcomeUnknown(id: string, cause?: unknown): QuorateError {
   return new QuorateError(

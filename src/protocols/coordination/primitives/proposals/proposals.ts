@@ -4,6 +4,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import type { Certificate } from '../../../store/certificates/certificate.ts';
 import type { InScope, OrderingOptions } from '../../../store/options.ts';
+import type { Invitee } from '../invitee.ts';
 
 /**
  * The rule for accepting a proposal. Votes are counted per value, and the first value to meet the rule wins.
@@ -31,7 +32,7 @@ export interface ParticipantSpec {
   readonly agent: AgentId;
   /** A whole number from 1 to 1,000,000. Default 1. */
   readonly weight?: number | undefined;
-  /** The only node from which its vote counts. Default: the agent's current node in the registry. */
+  /** The only node from which its vote counts. Default: as for an id in `participants`. */
   readonly node?: NodeId | undefined;
   /** Default: the agent's zone in the registry, or `default` if the agent is not registered. */
   readonly zone?: string | undefined;
@@ -41,10 +42,10 @@ export interface ProposeOptions {
   /** Identifies the proposal. Proposing again with the same id and terms is idempotent. Default: random. */
   readonly id?: string | undefined;
   /**
-   * 1 to 256. The node of each agent is looked up when you propose. Only a vote from that node counts, even if the
-   * agent moves.
+   * 1 to 256. An agent that can sleep is woken, and votes from wherever it runs. For any other agent, only a vote from
+   * its present node counts, even if it moves.
    */
-  readonly participants: readonly (AgentId | ParticipantSpec)[];
+  readonly participants: readonly (Invitee | ParticipantSpec)[];
   /** The proposed value. At most 32 KiB, encoded. */
   readonly proposal: Value;
   /** Default `'majority'`. */
@@ -64,7 +65,7 @@ export type DecisionOutcome = 'accepted' | 'rejected' | 'expired' | 'withdrawn';
 
 export interface Participant {
   readonly agent: AgentId;
-  /** The only node whose vote for this agent counts. */
+  /** The node that has voted for it, or else its node at the opening. One that was asleep has an id of no member. */
   readonly node: NodeId;
   readonly zone: string;
   readonly weight: number;
@@ -91,6 +92,8 @@ export interface Vote<Chosen = Value> {
   /** The value voted for: the voter's own, or the unchanged proposal. Undefined for a rejection. */
   readonly value: Chosen | undefined;
   readonly reason: string | undefined;
+  /** The nodes that could host the agent when it voted, if its kind names them. `node` is one of them. */
+  readonly hosts?: readonly NodeId[];
   /** Agreed time, milliseconds since 1970. */
   readonly at: number;
 }
@@ -179,8 +182,7 @@ export interface Proposals {
    */
   voter<Proposed = Value>(agent: AgentId, vote: Voter<Proposed>): () => void;
   /**
-   * Casts one vote. Call it on the node where the agent lived when the proposal was opened. Repeating the same vote has
-   * no effect.
+   * Casts one vote. Call it on the node that hosts the agent. Repeating the same vote has no effect.
    *
    * Throws `NOT_FOUND`, `PAYLOAD_TOO_LARGE`, `NO_QUORUM`, `UNKNOWN_OUTCOME` (safe to repeat), or `NOT_PERMITTED` with
    * the `data.reason` `not-a-participant`, `lives-elsewhere`, `voted-already` or `decided`.

@@ -7,7 +7,7 @@ import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';
 import { type ErrorMessages, parseReply } from '../../../store/store.ts';
 import { type ProposalRecord, pageSchema, recordSchema } from './commands.ts';
-import { accepted } from './refusals.ts';
+import { accepted, refusalError } from './refusals.ts';
 
 /** Resolves with the record, or with undefined if the proposal does not exist or is no longer stored. */
 export async function fetchRecord(
@@ -18,6 +18,13 @@ export async function fetchRecord(
   const answer = await store.client.query({ kind: 'proposals.get', id }, options);
   if (!answer.ok && answer.code === 'NOT_FOUND') return undefined;
   return parseReply(recordSchema, accepted(answer, errorMessages));
+}
+
+/** Like `fetchRecord`, but rejects with `NOT_FOUND`. */
+export async function requireRecord(store: Store, id: string, options?: OrderingOptions): Promise<ProposalRecord> {
+  const record = await fetchRecord(store, id, options);
+  if (record === undefined) throw refusalError({ code: 'NOT_FOUND', data: { id } }, errorMessages);
+  return record;
 }
 
 /** Returns the ids of up to `limit` open proposals, oldest first. `prefix` selects by the start of the id. */
@@ -46,7 +53,8 @@ const about = ({ id }: ErrorData): string => `Proposal '${String(id)}'`;
 
 const notPermitted: Readonly<Record<string, string>> = {
   'not-a-participant': 'it is not a participant. Only the agents named in the proposal can vote',
-  'lives-elsewhere': 'it was on another node when this was proposed. Vote from there',
+  'lives-elsewhere':
+    'another node speaks for it. Vote from the node that hosts it, or that hosted it when this was proposed',
   'voted-already': 'it has already cast a different vote, and a vote is final',
   decided: 'the proposal is already decided. Call decision() for the result',
   'not-the-proposer': 'another node proposed it. Withdraw it there',

@@ -2,21 +2,23 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../../store/declare.ts';
-import { type Answer, done, type Payer, type RowReader, table } from '../../../store/declare.ts';
+import { type Answer, done, type Payer, type RowReader, type RunCall, table } from '../../../store/declare.ts';
 import {
-  type Command,
+  type AnyCommand,
   commands,
   keepDecidedMs,
   type ListQuery,
+  maxKeepers,
   type ParticipantRecord,
   type ProposalRecord,
   pageSize,
   type Query,
   queries,
+  type Seat,
   type VoteRecord,
 } from './commands.ts';
-import { refused } from './refusals.ts';
-import { ProposalRules, type ProposalStore, type StoredProposal, voteRecord } from './rules.ts';
+import { refused, tooMany } from './refusals.ts';
+import { nodesOf, ProposalRules, type ProposalStore, type StoredProposal, voteRecord } from './rules.ts';
 import { type Amounts, countVote, type RunningTally, runningTally, type Verdict } from './tally.ts';
 
 /** A decision is kept this long even if space is short, so that its proposer can read and certify it. */
@@ -28,7 +30,15 @@ interface Stored extends StoredProposal {
   /** Increases in opening order. */
   readonly number: number;
 }
-type ParticipantRow = readonly [position: number, node: NodeId, zone: string, weight: number, vote?: VoteRow];
+/** A seat that follows its agent keeps the node that was named, and has the node that has voted at its end. */
+type ParticipantRow = readonly [
+  position: number,
+  node: NodeId,
+  zone: string,
+  weight: number,
+  vote?: VoteRow | undefined,
+  via?: NodeId,
+];
 type VoteRow = Parameters<typeof voteRecord>;
 /** An entry of the list of all open proposals, of those of an agent, or of those of a node. '' stands for any. */
 type Listing = readonly [agent: string, node: string, number: number];
@@ -40,19 +50,43 @@ const participants = table<[number: number, agent: string], ParticipantRow>('pro
 const tallies = table<[number: number], readonly [needed: Amounts, missing: Amounts]>('proposals.tally');
 const choices = table<[number: number, key: string], Amounts>('proposals.choice');
 const listings = table<Listing, string>('proposals.open');
+/** The runs that answer invitations. */
+const attendees = table<[number: number, agent: string], RunCall>('proposals.attendee');
+/** The runs for which the proposal is kept, and whether it was that run which opened it. */
+const keepers = table<[number: number, ...RunCall], boolean>('proposals.keeper');
 
-export class ProposalsReducer implements RowReducer<Command, Query> {
+export class ProposalsReducer implements RowReducer<AnyCommand, Query> {
   readonly name = 'proposals';
   readonly commands = commands;
   readonly queries = queries;
 
-  quotaClassOf(command: Command): QuotaClass {
+  quotaClassOf(command: AnyCommand): QuotaClass {
     if (command.kind === 'proposals.open') return 'new';
     return command.kind === 'proposals.vote' && command.value !== undefined ? 'open' : 'end';
   }
 
-  apply(command: Command, context: RowCommandContext): Answer {
-    return new ProposalRules(new ProposalRows(context), context).apply(command, context.client);
+  apply(command: AnyCommand, context: RowCommandContext): Answer {
+    const { rows, client, claimant } = context;
+    const { id } = command;
+    const store = new ProposalRows(context);
+    const rules = new ProposalRules(store, context);
+    const before = claimant && store.find(id);
+    if (command.kind !== 'proposals.attend' && command.kind !== 'proposals.free') {
+      const answer = rules.apply(command, client);
+      return answer.ok && claimant ? store.keep(store.find(id) as Stored, claimant.call, before === undefined) : answer;
+    }
+    if (claimant === undefined || before === undefined) return refused('NOT_FOUND', { id });
+    if (command.kind === 'proposals.free') {
+      const hasOpened = rows.get(keepers, [before.number, ...claimant.call]);
+      rows.delete(keepers, [before.number, ...claimant.call]);
+      if (hasOpened && rows.first(keepers, [before.number]) === undefined) rules.withdraw(before);
+      return done();
+    }
+    const seat = rules.seatOf(before, command.agent, client);
+    if ('ok' in seat) return seat;
+    if (before.header.state !== 'open') return refused('NOT_PERMITTED', { id, reason: 'decided' });
+    rows.put(attendees, [before.number, command.agent], claimant.call, payerOf(before));
+    return done();
   }
 
   query(query: Query, rows: RowReader): Answer {
@@ -70,6 +104,8 @@ export class ProposalsReducer implements RowReducer<Command, Query> {
     const store = new ProposalRows(context);
     const found = store.find(key as string) as Stored;
     if (kind === 'timer') new ProposalRules(store, context).expire(found);
+    else if (context.rows.first(keepers, [found.number]) !== undefined)
+      context.schedule({ at: context.time + keepDecidedMs, key, kind: 'retention' }, payerOf(found));
     else if (kind === 'spare') store.remove(found);
     else context.schedule({ at: at - leastKeptMs + keepDecidedMs, key, kind: 'spare' }, payerOf(found));
   }
@@ -90,9 +126,24 @@ export class ProposalRows implements ProposalStore<Stored> {
     return this.#context.rows.get(proposals, [id]);
   }
 
-  participant({ number }: Stored, agent: string): ParticipantRecord | undefined {
+  participant({ number }: Stored, agent: string): Seat | undefined {
     const row = this.#context.rows.get(participants, [number, agent]);
-    return row && participantIn(agent, row);
+    return row && seatIn(agent, row);
+  }
+
+  seats({ number }: Stored): Seat[] {
+    const all: Seat[] = [];
+    for (const [[, agent], row] of this.#context.rows.range(participants, [number])) all[row[0]] = seatIn(agent, row);
+    return all;
+  }
+
+  /** Keeps the proposal for a run, and answers that run when it is decided. */
+  keep(proposal: Stored, call: RunCall, hasOpened: boolean): Answer {
+    const { rows, answer } = this.#context;
+    if ([...rows.range(keepers, [proposal.number])].length >= maxKeepers) return tooMany('waiting-runs', maxKeepers);
+    rows.put(keepers, [proposal.number, ...call], hasOpened, payerOf(proposal));
+    if (proposal.header.state !== 'open') answer(call);
+    return done();
   }
 
   record(proposal: Stored): ProposalRecord {
@@ -122,15 +173,16 @@ export class ProposalRows implements ProposalStore<Stored> {
     const tally = runningTally(record);
     rows.put(tallies, [number], [tally.needed, tally.missing], payer);
     for (const [key, amounts] of tally.choices) rows.put(choices, [number, key], amounts, payer);
-    for (const [key, value] of listingsOf(number, record)) rows.put(listings, key, value, payer);
+    for (const [key, value] of listingsOf(number, header.id, all)) rows.put(listings, key, value, payer);
   }
 
-  addVote(proposal: Stored, voter: ParticipantRecord, vote: VoteRecord): Verdict {
+  addVote(proposal: Stored, voter: Seat, vote: VoteRecord): Verdict {
     const { rows } = this.#context;
     const { number, header } = proposal;
     const payer = payerOf(proposal);
-    const [position] = rows.get(participants, [number, voter.agent]) as ParticipantRow;
-    rows.put(participants, [number, voter.agent], rowOf(position, voter, vote), payer);
+    const [position, node] = rows.get(participants, [number, voter.agent]) as ParticipantRow;
+    rows.put(participants, [number, voter.agent], rowOf(position, { ...voter, node }, vote, voter.node), payer);
+    if (voter.follows) rows.delete(attendees, [number, voter.agent]);
     const [needed, missing] = rows.get(tallies, [number]) as readonly [Amounts, Amounts];
     const tally: RunningTally = {
       needed,
@@ -148,13 +200,18 @@ export class ProposalRows implements ProposalStore<Stored> {
   }
 
   close(proposal: Stored): ProposalRecord {
-    const { rows, schedule, unschedule } = this.#context;
+    const { rows, schedule, unschedule, answer } = this.#context;
     const { number, header } = proposal;
     const record = this.record(proposal);
     rows.put(proposals, [header.id], proposal, payerOf(proposal));
     rows.delete(tallies, [number]);
     for (const [key] of rows.range(choices, [number])) rows.delete(choices, key);
-    for (const [key] of listingsOf(number, record)) rows.delete(listings, key);
+    for (const [key] of listingsOf(number, header.id, this.seats(proposal))) rows.delete(listings, key);
+    for (const [[, run, call]] of rows.range(keepers, [number])) answer([run, call]);
+    for (const [key, run] of rows.range(attendees, [number])) {
+      rows.delete(attendees, key);
+      answer(run);
+    }
     unschedule({ at: header.deadlineAt, key: header.id, kind: 'timer' });
     schedule(deadlineOf(header), payerOf(proposal));
     return record;
@@ -176,13 +233,21 @@ const deadlineOf = ({ id: key, deadlineAt, decidedAt }: Stored['header']): RowDe
     ? { at: deadlineAt, key, kind: 'timer' }
     : { at: decidedAt + leastKeptMs, key, kind: 'retention' };
 
-const rowOf = (position: number, { node, zone, weight }: ParticipantRecord, vote?: VoteRecord): ParticipantRow =>
-  vote === undefined
-    ? [position, node, zone, weight]
-    : [position, node, zone, weight, [vote.accept, vote.at, vote.value, vote.reason]];
+function rowOf(position: number, { node, zone, weight, follows }: Seat, vote?: VoteRecord, via = node): ParticipantRow {
+  const cast: VoteRow | undefined = vote && [vote.accept, vote.at, vote.value, vote.reason];
+  if (vote?.hosts !== undefined) cast?.push(vote.hosts);
+  if (follows) return [position, node, zone, weight, cast, via];
+  return cast === undefined ? [position, node, zone, weight] : [position, node, zone, weight, cast];
+}
 
-const participantIn = (agent: string, [, node, zone, weight, vote]: ParticipantRow): ParticipantRecord =>
+const participantIn = (
+  agent: string,
+  [, named, zone, weight, vote, node = named]: ParticipantRow,
+): ParticipantRecord =>
   vote === undefined ? { agent, node, zone, weight } : { agent, node, zone, weight, vote: voteRecord(...vote) };
+
+const seatIn = (agent: string, row: ParticipantRow): Seat =>
+  row[5] === undefined ? participantIn(agent, row) : { ...participantIn(agent, row), node: row[1], follows: true };
 
 function recordOf(rows: RowReader, { number, header }: Stored): ProposalRecord {
   const all: ParticipantRecord[] = [];
@@ -191,10 +256,10 @@ function recordOf(rows: RowReader, { number, header }: Stored): ProposalRecord {
 }
 
 /** The list of all has the id as its value, and that of an agent has the agent's node. */
-const listingsOf = (number: number, { id, participants: all }: ProposalRecord): (readonly [Listing, string])[] => [
+const listingsOf = (number: number, id: string, all: readonly Seat[]): (readonly [Listing, string])[] => [
   [['', '', number], id],
   ...all.map(({ agent, node }) => [[agent, '', number], node] as const),
-  ...Array.from(new Set(all.map(({ node }) => node)), (node) => [['', node, number], ''] as const),
+  ...Array.from(nodesOf(all), (node) => [['', node, number], ''] as const),
 ];
 
 function list(rows: RowReader, { agent, node, after }: ListQuery): Answer {

@@ -6,6 +6,7 @@ export const { accepted, refusalError, refused, tooMany } = defineRefusals({
     proposals: 'open proposals',
     'proposals-per-node': 'open proposals of one node',
     'proposal-bytes-per-node': 'bytes of open proposals of one node',
+    'waiting-runs': 'runs that wait for one decision',
     'proposal-bytes': 'bytes of open proposals',
   },
   reasons: {

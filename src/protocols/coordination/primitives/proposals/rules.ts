@@ -3,20 +3,21 @@
  * after each vote, and the first decision is final.
  *
  * Invariants:
- * - Each participant votes once, and only from its node.
+ * - Each participant votes once, and only from a node that speaks for it (`voices.ts`).
  * - With `byzantine: f`, no second value could have been accepted.
  * - There is always space for a vote without a value.
  */
 import { decodeValue, encodeValue } from '../../../../base/encoding/codec.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import { type Answer, type CommandContext, done } from '../../../store/declare.ts';
+import { speaksFor } from '../voices.ts';
 import {
   type Command,
   decisionTopic,
   nodeTopic,
   type OpenCommand,
-  type ParticipantRecord,
   type ProposalRecord,
+  type Seat,
   type VoteCommand,
   type VoteRecord,
   voteBytes,
@@ -34,22 +35,26 @@ export interface StoredProposal {
 
 export interface ProposalStore<Stored extends StoredProposal> {
   find(id: string): Stored | undefined;
-  participant(proposal: Stored, agent: string): ParticipantRecord | undefined;
+  participant(proposal: Stored, agent: string): Seat | undefined;
   record(proposal: Stored): ProposalRecord;
+  /** For a store with seats that follow: the participants as they were named. */
+  seats?(proposal: Stored): readonly Seat[];
   /** Stores an open proposal and schedules its deadline, or returns a refusal. */
-  add(record: ProposalRecord): Answer | undefined;
+  add(record: ProposalRecord & { readonly participants: readonly Seat[] }): Answer | undefined;
   /** For a store with limits of its own: takes space for a vote's value or reason, or returns a refusal. */
   reserve?(proposal: Stored, bytes: number): Answer | undefined;
-  addVote(proposal: Stored, voter: ParticipantRecord, vote: VoteRecord): Verdict;
+  addVote(proposal: Stored, voter: Seat, vote: VoteRecord): Verdict;
   /** Called when the header has got its outcome. Returns the record. */
   close(proposal: Stored): ProposalRecord;
 }
 
+type RuleContext = Pick<CommandContext, 'time' | 'emit'> & Partial<Pick<CommandContext, 'voiceOf'>>;
+
 export class ProposalRules<Stored extends StoredProposal> {
   readonly #store: ProposalStore<Stored>;
-  readonly #context: Pick<CommandContext, 'time' | 'emit'>;
+  readonly #context: RuleContext;
 
-  constructor(store: ProposalStore<Stored>, context: Pick<CommandContext, 'time' | 'emit'>) {
+  constructor(store: ProposalStore<Stored>, context: RuleContext) {
     this.#store = store;
     this.#context = context;
   }
@@ -61,8 +66,22 @@ export class ProposalRules<Stored extends StoredProposal> {
     if (proposal === undefined) return refused('NOT_FOUND', { id });
     if (command.kind === 'proposals.vote') return this.#vote(proposal, command, client);
     if (proposal.header.proposer !== client) return refused('NOT_PERMITTED', { id, reason: 'not-the-proposer' });
-    if (proposal.header.state === 'open') this.#decide(proposal, 'withdrawn');
+    this.withdraw(proposal);
     return stateOf(proposal);
+  }
+
+  withdraw(proposal: Stored): void {
+    if (proposal.header.state === 'open') this.#decide(proposal, 'withdrawn');
+  }
+
+  /** Returns why this node may not vote for this agent, or the agent's seat. */
+  seatOf(proposal: Stored, agent: string, client: NodeId): Seat | Answer {
+    const { id } = proposal.header;
+    const { voiceOf = () => undefined } = this.#context;
+    const seat = this.#store.participant(proposal, agent);
+    if (seat === undefined) return refused('NOT_PERMITTED', { id, agent, reason: 'not-a-participant' });
+    if ((seat.follows || seat.node === client) && speaksFor({ client, voiceOf }, agent, seat.node)) return seat;
+    return refused('NOT_PERMITTED', { id, agent, reason: 'lives-elsewhere', node: seat.node });
   }
 
   /** Ends an open proposal at its deadline. */
@@ -72,26 +91,37 @@ export class ProposalRules<Stored extends StoredProposal> {
 
   #open(known: Stored | undefined, command: OpenCommand, proposer: NodeId): Answer {
     if (known !== undefined) {
-      const isSame = isSameProposal(this.#store.record(known), command);
+      const isSame = isSameProposal(this.#store.record(known), command, (agent) =>
+        this.#store.participant(known, agent),
+      );
       return isSame ? stateOf(known) : refused('ALREADY_EXISTS', { id: command.id });
     }
     const { kind: _, deadlineMs, ...given } = command;
     const openedAt = this.#context.time;
-    const record: ProposalRecord = { ...given, proposer, openedAt, deadlineAt: openedAt + deadlineMs, state: 'open' };
+    // The validators know better than the proposer's registry where a stored agent is.
+    const participants = given.participants.map((seat) => {
+      const voice = seat.follows && this.#context.voiceOf?.(seat.agent);
+      return voice ? { ...seat, node: voice.holder ?? noNode } : seat;
+    });
+    const record = {
+      ...given,
+      participants,
+      proposer,
+      openedAt,
+      deadlineAt: openedAt + deadlineMs,
+      state: 'open' as const,
+    };
     const refusal = refusalOf(command) ?? this.#store.add(record);
     if (refusal !== undefined) return refusal;
-    this.#notifyNodes(record, 'opened');
+    this.#notifyNodes(record.id, participants, 'opened');
     return done({ state: 'open' });
   }
 
   #vote(proposal: Stored, command: VoteCommand, client: NodeId): Answer {
     const { id, agent, accept } = command;
     const { header } = proposal;
-    const voter = this.#store.participant(proposal, agent);
-    if (voter === undefined) return refused('NOT_PERMITTED', { id, agent, reason: 'not-a-participant' });
-    if (voter.node !== client) {
-      return refused('NOT_PERMITTED', { id, agent, reason: 'lives-elsewhere', node: voter.node });
-    }
+    const voter = this.seatOf(proposal, agent, client);
+    if ('ok' in voter) return voter;
     // A vote for the proposed value is the same as a vote without a value.
     const value = equal(command.value, header.proposal) ? undefined : command.value;
     if (voter.vote !== undefined) {
@@ -107,8 +137,9 @@ export class ProposalRules<Stored extends StoredProposal> {
     if (full !== undefined) return full;
     // The reason is only informational. Without space for it, it is dropped and the vote still counts.
     const fits = this.#reserve(proposal, Buffer.byteLength(command.reason ?? ''), value?.length ?? 0) === undefined;
-    const vote = voteRecord(accept, this.#context.time, value, fits ? command.reason : undefined);
-    const verdict = this.#store.addVote(proposal, voter, vote);
+    const hosts = this.#context.voiceOf?.(agent)?.hosts;
+    const vote = voteRecord(accept, this.#context.time, value, fits ? command.reason : undefined, hosts);
+    const verdict = this.#store.addVote(proposal, { ...voter, node: client }, vote);
     if (verdict !== 'open') this.#decide(proposal, verdict, verdict === 'accepted' ? value : undefined);
     return stateOf(proposal);
   }
@@ -125,21 +156,31 @@ export class ProposalRules<Stored extends StoredProposal> {
     Object.assign(proposal.header, { state, decidedAt: this.#context.time }, value && { value });
     const record = this.#store.close(proposal);
     this.#context.emit(decisionTopic(record.id), record);
-    this.#notifyNodes(record, 'closed');
+    this.#notifyNodes(record.id, this.#store.seats?.(proposal) ?? record.participants, 'closed');
   }
 
-  #notifyNodes({ id, participants }: ProposalRecord, kind: 'opened' | 'closed'): void {
-    for (const one of new Set(participants.map(({ node }) => node))) this.#context.emit(nodeTopic(one), { kind, id });
+  #notifyNodes(id: string, seats: readonly Seat[], kind: 'opened' | 'closed'): void {
+    for (const one of nodesOf(seats)) this.#context.emit(nodeTopic(one), { kind, id });
   }
 }
 
+export const nodesOf = (seats: readonly Seat[]): ReadonlySet<NodeId> =>
+  new Set(seats.flatMap(({ node, follows }) => (follows ? [node, noNode] : [node])));
+
 const stateOf = ({ header: { state } }: StoredProposal): Answer => done({ state });
 
-export const voteRecord = (accept: boolean, at: number, value?: Uint8Array, reason?: string): VoteRecord => ({
+export const voteRecord = (
+  accept: boolean,
+  at: number,
+  value?: Uint8Array,
+  reason?: string,
+  hosts?: readonly NodeId[],
+): VoteRecord => ({
   accept,
   at,
   ...(value !== undefined && { value }),
   ...(reason !== undefined && { reason }),
+  ...(hosts !== undefined && { hosts: [...hosts] }),
 });
 
 function refusalOf({ participants, zones, rule, proposal }: OpenCommand): Answer | undefined {
@@ -156,13 +197,21 @@ function refusalOf({ participants, zones, rule, proposal }: OpenCommand): Answer
   return problem === undefined ? undefined : refused('TOO_FEW_PARTICIPANTS', { ...problem });
 }
 
-/** Returns whether the command opens what the record holds. The proposing node may differ. */
-function isSameProposal(record: ProposalRecord, command: OpenCommand): boolean {
+/** Returns whether the command opens what the record holds. The proposing node may differ, and agents may have moved. */
+function isSameProposal(
+  record: ProposalRecord,
+  command: OpenCommand,
+  seatOf: (agent: string) => Seat | undefined,
+): boolean {
   const { proposal, rule, zones, openedAt, deadlineAt } = record;
   const participants = record.participants.map(({ vote: _, ...participant }) => participant);
   const known = encodeValue({ proposal, rule, zones, participants, deadlineMs: deadlineAt - openedAt });
   const { kind: _, id: __, trace: ___, ...asked } = command;
-  return equal(known, encodeValue(asked));
+  const named = asked.participants.map(({ follows, ...one }, at) => {
+    const { node, zone } = (follows && seatOf(one.agent)?.follows && participants[at]) || one;
+    return { ...one, node, zone };
+  });
+  return equal(known, encodeValue({ ...asked, participants: named }));
 }
 
 const equal = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>

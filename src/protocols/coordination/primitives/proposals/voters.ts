@@ -7,12 +7,14 @@ import * as v from 'valibot';
 import { checked } from '../../../../base/checks/arguments.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { noNode } from '../../../../base/identity/node-id.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import { OwnContext } from '../../../../base/runtime/own-context.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import type { Store } from '../../../store/store.ts';
 import { type Following, isExpected, type RetryOptions } from '../../../store/store.ts';
+import { fetchVoice, roams } from '../voices.ts';
 import { maxReasonLength, nodeTopic, type ProposalRecord } from './commands.ts';
 import { toProposal } from './decisions.ts';
 import type { Ballot, Voter } from './proposals.ts';
@@ -72,7 +74,7 @@ export class Voters {
 
   #listen(): void {
     this.#following = this.#store.client.follow({
-      topics: [nodeTopic(this.#store.self)],
+      topics: [nodeTopic(this.#store.self), nodeTopic(noNode)],
       everyMs: rereadMs,
       read: () => this.#readAll(),
       onEvent: (payload) => this.#onEvent(payload),
@@ -95,6 +97,8 @@ export class Voters {
   async #readAll(): Promise<void> {
     const before = [...this.#asked.keys()];
     const open = new Set(await listOpen(this.#store, { node: this.#store.self }));
+    if (this.#voters.keys().some((agent) => roams(this.#store, agent)))
+      for (const id of await listOpen(this.#store, { node: noNode })) open.add(id);
     for (const id of before) if (!open.has(id)) this.#close(id);
     for (const id of open) await this.#askVoters(id);
   }
@@ -113,18 +117,30 @@ export class Voters {
     if (known !== undefined && [...this.#voters.keys()].every((agent) => known.has(agent))) return;
     const record = await fetchRecord(this.#store, id);
     if (record?.state !== 'open') return;
+    // A voter that is added during these reads causes another.
+    const voters = [...this.#voters];
+    const ours = await this.#awaitedHere(record);
     const asked = this.#asked.get(id) ?? new Map<AgentId, AbortController>();
     this.#asked.set(id, asked);
-    for (const [agent, voter] of this.#voters) {
-      if (asked.has(agent)) continue;
-      const mine = record.participants.some(
-        (one) => one.agent === agent && one.node === this.#store.self && one.vote === undefined,
-      );
+    for (const [agent, voter] of voters) {
+      if (asked.has(agent) || this.#voters.get(agent) !== voter) continue;
+      const mine = ours.has(agent);
       if (mine && this.#asking >= maxAsking) continue; // `#ask` reads again when it ends.
       const question = new AbortController();
       asked.set(agent, question);
       if (mine) void this.#context.run(this.#ask, this, record, agent, voter, question.signal);
     }
+  }
+
+  /** Returns the participants that have not voted, and for which this node speaks. */
+  async #awaitedHere({ participants }: ProposalRecord): Promise<ReadonlySet<AgentId>> {
+    const { self } = this.#store;
+    const found = new Set<AgentId>();
+    for (const { agent, node, vote } of participants) {
+      if (vote !== undefined || !this.#voters.has(agent)) continue;
+      if (node === self || (await fetchVoice(this.#store, agent))?.holder === self) found.add(agent);
+    }
+    return found;
   }
 
   async #ask(record: ProposalRecord, agent: AgentId, voter: Voter, signal: AbortSignal): Promise<void> {

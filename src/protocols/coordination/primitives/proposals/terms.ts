@@ -1,0 +1,91 @@
+/** Turns the options of a proposal into the command that opens it. */
+import * as v from 'valibot';
+import { checked, invalid, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../../base/errors.ts';
+import { isNodeId, type NodeId, noNode } from '../../../../base/identity/node-id.ts';
+import type { AgentId } from '../../../../base/value.ts';
+import { maxValueBytes } from '../../../store/declare.ts';
+import { encodedWithin, givenName, namesIn, type Store } from '../../../store/store.ts';
+import type { Invitee } from '../invitee.ts';
+import { idOf, roams } from '../voices.ts';
+import { maxDeadlineMs, maxParticipants, maxWeight, maxZones, type OpenCommand, ruleSchema } from './commands.ts';
+import type { DecisionRule, ProposeOptions } from './proposals.ts';
+
+/** The zone of a participant that is not in the registry. */
+const unknownZone = 'default';
+
+/** A record that a search has found may have a node, which must not bind its vote. */
+function asSpec(given: unknown): unknown {
+  const isInvitee = typeof given === 'object' && given !== null && !('agent' in given);
+  return isInvitee ? { agent: idOf(given as Invitee), zone: (given as { zone?: unknown }).zone } : given;
+}
+
+const participant = v.pipe(
+  v.unknown(),
+  v.transform(asSpec),
+  v.union(
+    [
+      v.pipe(
+        givenName,
+        v.transform((agent) => ({ agent, weight: undefined, node: undefined, zone: undefined })),
+      ),
+      v.strictObject({
+        agent: givenName,
+        weight: v.optional(wholeFrom(1, maxWeight)),
+        node: v.optional(v.custom<NodeId>(isNodeId)),
+        zone: v.optional(givenName),
+      }),
+    ],
+    `must be an agent id, or { agent, weight?: 1 to ${maxWeight}, node?: a node id, zone? }`,
+  ),
+);
+const rule = v.custom<DecisionRule>(
+  (given) => v.is(ruleSchema, given),
+  "must be 'majority', 'unanimous', { quorum }, { weighted } or { byzantine }, with a whole number",
+);
+const listSize = (most: number) => `must have 1 to ${most} entries`;
+const termsSchema = v.object({
+  id: givenName,
+  participants: v.pipe(
+    v.array(participant, 'must be a list'),
+    v.minLength(1, listSize(maxParticipants)),
+    v.maxLength(maxParticipants, listSize(maxParticipants)),
+  ),
+  rule: v.optional(rule, 'majority'),
+  zones: v.optional(v.pipe(v.array(givenName, 'must be a list'), v.maxLength(maxZones, listSize(maxZones))), []),
+  deadlineMs: wholeFrom(1, maxDeadlineMs),
+});
+export const proposeNames = { ...namesIn(termsSchema), proposal: true, signal: true } as const;
+
+export type Terms = v.InferOutput<typeof termsSchema> & { readonly proposal: Uint8Array };
+
+/** Throws `INVALID_ARGUMENT` and `PAYLOAD_TOO_LARGE`. */
+export const checkTerms = (options: ProposeOptions): Terms => ({
+  ...checked(termsSchema, options),
+  proposal: encodedWithin(maxValueBytes, 'A proposal', options.proposal),
+});
+
+/** Looks the participants up. Throws `NOT_FOUND` for those that are unknown. */
+export function openingOf(store: Store, { participants, ...terms }: Terms): OpenCommand {
+  const unknown: AgentId[] = [];
+  const seats = participants.map(({ agent, weight = 1, node, zone }) => {
+    const known = store.locate(agent);
+    const follows = node === undefined && roams(store, agent);
+    if ((node ?? known) === undefined && !follows) unknown.push(agent);
+    if (follows && (zone ?? known) === undefined && terms.zones.length > 0) {
+      const problem = `must give the zone of '${agent}', which is not awake. Write { agent, zone }, or pass what find returns`;
+      throw invalid('A vote by zones cannot be opened', { participants: problem });
+    }
+    const seat = { agent, node: node ?? known?.node ?? noNode, zone: zone ?? known?.zone ?? unknownZone, weight };
+    return follows ? { ...seat, follows } : seat;
+  });
+  if (unknown.length === 0) return { kind: 'proposals.open', ...terms, participants: seats };
+  throw new QuorateError(
+    'NOT_FOUND',
+    `No such agent: ${unknown.join(', ')}. Register them first, or name the node of each participant.`,
+    { agents: unknown },
+  );
+}
+
+export const invitedBy = ({ participants }: Pick<Terms, 'participants'>): AgentId[] =>
+  participants.map(({ agent }) => agent);

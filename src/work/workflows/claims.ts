@@ -1,0 +1,34 @@
+/** The owner's side of holdings (`journal/holdings.ts`): it sends the command with which a wait takes something. */
+
+import type { Answer } from '../../protocols/store/declare.ts';
+import type { Sent } from '../../protocols/store/store.ts';
+import type { Execution } from './execution.ts';
+import { encodeFailure, notOwner } from './failures.ts';
+
+export interface Claim {
+  /** It is called once the wait is about to be stored, and may look things up or throw. */
+  command(call: number): Sent & { readonly id: string };
+  errorOf(refusal: Answer & { ok: false }): Error;
+}
+
+export const resendForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true, need: 'open' } as const;
+
+/** Resolves when the journal has the wait, or its failure. */
+export async function sendClaim(
+  execution: Execution,
+  wait: { readonly call: number; readonly name: string; readonly timeoutMs: number | undefined },
+  claim: Claim,
+): Promise<void> {
+  const { id, token, tenure } = execution;
+  const { call, name } = wait;
+  try {
+    const command = { kind: 'journal.hold', id, token, ...wait, command: claim.command(call) };
+    const answer = await tenure.run.store.client.repeat(command, { ...resendForever, signal: tenure.over.share() });
+    if (answer.ok) return await execution.readUpTo(Number(answer.value));
+    if (answer.data['id'] === id && ['STALE_TOKEN', 'NOT_FOUND'].includes(answer.code))
+      return execution.stop(notOwner());
+    throw claim.errorOf(answer);
+  } catch (error) {
+    if (!execution.isOver) await execution.write({ kind: 'failed', call, name, value: encodeFailure(error) });
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * How an agent answers the invitation to a vote or an auction, in a run of its own. The message has only an id: all else
+ * is read from the validators, so no caller can put a question to the agent that nobody has asked.
+ */
+
+import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
+import { checked } from '../../base/checks/arguments.ts';
+import { isQuorateError, messageOf } from '../../base/errors.ts';
+import type { AgentId } from '../../base/value.ts';
+import { errorMessages, stateFrom, viewFrom } from '../../protocols/coordination/primitives/auctions/answers.ts';
+import type { AuctionState } from '../../protocols/coordination/primitives/auctions/auctions.ts';
+import { amountSchema } from '../../protocols/coordination/primitives/auctions/config.ts';
+import { AuctionHandle } from '../../protocols/coordination/primitives/auctions/handle.ts';
+import type { AuctionView } from '../../protocols/coordination/primitives/auctions/record.ts';
+import { accepted, refusalError } from '../../protocols/coordination/primitives/auctions/refusals.ts';
+import { Revealer } from '../../protocols/coordination/primitives/auctions/revealer.ts';
+import type { ProposalRecord } from '../../protocols/coordination/primitives/proposals/commands.ts';
+import { toProposal } from '../../protocols/coordination/primitives/proposals/decisions.ts';
+import type { Ballot, Proposal } from '../../protocols/coordination/primitives/proposals/proposals.ts';
+import { requireRecord } from '../../protocols/coordination/primitives/proposals/queries.ts';
+import { castBallot, checkBallot } from '../../protocols/coordination/primitives/proposals/voters.ts';
+import type { Sent, Store } from '../../protocols/store/store.ts';
+import { resendForever } from './claims.ts';
+import type { Coordinator } from './coordinating.ts';
+
+/** An invitation that the validators have. */
+export interface Invitation<Content = unknown> {
+  /** The same for each copy of the message. */
+  readonly key: string;
+  readonly attends: Sent;
+  readonly content: Content;
+}
+
+interface Answering {
+  readonly store: Store;
+  readonly coordinator: Coordinator;
+  readonly agent: AgentId;
+}
+
+export async function fetchProposal(store: Store, id: string): Promise<Invitation<ProposalRecord>> {
+  const content = await requireRecord(store, id);
+  return { key: `${content.openedAt} ${id}`, attends: { kind: 'proposals.attend', id } as Sent, content };
+}
+
+export async function fetchAuction(store: Store, id: string): Promise<Invitation<AuctionView>> {
+  const content = viewFrom(await store.client.query({ kind: 'auction.inspect', id } as Sent));
+  const { opening } = content;
+  return { key: `${opening}`, attends: { kind: 'auction.attend', id, opening } as Sent, content };
+}
+
+/** The vote or auction is over, or the agent has spoken in another way. */
+const isTooLate = (error: unknown): boolean =>
+  isQuorateError(error, 'NOT_FOUND') ||
+  (isQuorateError(error, 'NOT_PERMITTED') &&
+    ['decided', 'voted-already', 'bidding-is-over'].includes(`${error.data['reason']}`));
+
+/** An agent whose code throws rejects, so that nobody waits for it until the deadline. */
+export async function answerProposal(
+  { store, coordinator, agent }: Answering,
+  record: ProposalRecord,
+  decide: (proposal: Proposal) => unknown,
+): Promise<Ballot> {
+  const cast = (ballot: Ballot): Promise<void> =>
+    coordinator.step('cast the vote', async (signal) => {
+      const casting = (one: Ballot) => castBallot(store, record.id, agent, one, { ...resendForever, signal });
+      await casting(ballot)
+        .catch((error: unknown) => {
+          if (!isQuorateError(error, 'PAYLOAD_TOO_LARGE') && !isQuorateError(error, 'UNSUPPORTED_VALUE')) throw error;
+          return casting(failed(error));
+        })
+        .catch(ignoring(isTooLate));
+    });
+  let ballot: Ballot;
+  try {
+    ballot = checkBallot((await decide(toProposal(record))) as Ballot);
+  } catch (error) {
+    await cast(failed(error));
+    throw error;
+  }
+  await cast(ballot);
+  return ballot;
+}
+
+const failed = (error: unknown): Ballot => ({ accept: false, reason: `Its vote failed: ${messageOf(error)}` });
+
+/** In an English auction, an agent exceeds the lowest useful bid by this share, so that small increments end soon. */
+const raise = 0.05;
+const mostSchema = v.object({ bid: v.optional(amountSchema) });
+
+/** `value` returns the most that the agent would pay. An agent whose code throws passes. */
+export async function answerAuction(
+  { store, coordinator, agent }: Answering,
+  view: AuctionView,
+  value: (auction: AuctionState) => unknown,
+): Promise<number | undefined> {
+  const { id, opening, terms } = view;
+  const bidding = { id, opening, agent };
+  const bid = async (amount: number, signal: AbortSignal): Promise<void> => {
+    // The revealer stops following the auction at its end.
+    const auction = new AuctionHandle(store, new Revealer(store), view);
+    await auction
+      .bid(amount, { as: agent, signal })
+      .catch(ignoring((error) => isTooLate(error) || isQuorateError(error, 'CONFLICT')));
+  };
+  const finish = (amount?: number): Promise<void> =>
+    coordinator.step(amount === undefined ? 'stop bidding' : 'place the bid', async (signal) => {
+      if (amount !== undefined) await bid(amount, signal);
+      const answer = await store.client.repeat({ kind: 'auction.pass', ...bidding }, { ...resendForever, signal });
+      if (!answer.ok && answer.code !== 'NOT_FOUND') accepted(answer, errorMessages);
+    });
+  let most: number | undefined;
+  try {
+    most = checked(mostSchema, { bid: await value(stateFrom(view)) }, 'The result of bid is not valid').bid;
+  } catch (error) {
+    await finish();
+    throw error;
+  }
+  const isTooLow = most === undefined || most < terms.reserve;
+  if (isTooLow || (terms.mechanism !== 'english' && terms.mechanism !== 'dutch')) {
+    await finish(isTooLow ? undefined : most);
+    return most;
+  }
+  const [limit, command] = [most as number, { kind: 'auction.await', ...bidding, most }];
+  for (;;) {
+    const claim = { command: () => command, errorOf: (refusal: never) => refusalError(refusal, errorMessages) };
+    const minimum = await coordinator.hold(`auction ${id}`, claim).outcome.catch(ignoring(isTooLate));
+    if (typeof minimum !== 'number' || minimum > limit) break;
+    const amount = terms.mechanism === 'dutch' ? limit : Math.min(limit, Math.floor(minimum * (1 + raise)));
+    await coordinator.step('place the bid', (signal) => bid(amount, signal));
+  }
+  await finish();
+  return most;
+}

@@ -1,0 +1,61 @@
+/**
+ * What runs hold in other reducers: locks, permits, places at barriers, and the votes and auctions that they have opened.
+ * A run takes each with a wait, which that reducer answers. A holding has no lease, so it stays through sleep and crashes.
+ *
+ * Invariant: a holding is freed when its wait fails, when an entry `frees` it, or when its run ends.
+ */
+
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { type NodeId, noNode } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
+import type { Answer } from '../../../protocols/store/declare.ts';
+import { done } from '../../../protocols/store/declare.ts';
+import type { Change } from './change.ts';
+import { type JournalCommand, runTopic } from './commands.ts';
+import { add, isStale, watchTimeouts } from './entries.ts';
+import { payerOf, type Run } from './run.ts';
+import { calls, holdings, part } from './tables.ts';
+
+/** These leave nothing to free once they are answered. */
+const endWithAnswer: ReadonlySet<string> = new Set(['barrier.hold', 'auction.await']);
+
+export function hold(
+  change: Change,
+  node: NodeId,
+  run: Run,
+  { call, name, timeoutMs, command }: JournalCommand & { kind: 'journal.hold' },
+): Answer {
+  const { rows, context, time } = change;
+  if (run.undoing !== undefined || isStale(rows, run, { kind: 'waits', call, name })) return done(run.length);
+  add(rows, run, { kind: 'waits', at: time, node, call, name, timeoutMs });
+  rows.put(holdings, [run.number, call], [command.kind, command.id], payerOf(run, node));
+  run.holdings += 1;
+  if (timeoutMs !== undefined) watchTimeouts(change, run);
+  context.emit(runTopic(run.id), true);
+  const answer = context.forward(command, node, { call: [run.number, call], run: run.id });
+  return answer.ok ? done(run.length) : answer;
+}
+
+/** Ends the wait of a holding. Returns false if it is over already. */
+export function settleHolding(change: Change, run: Run, call: number, value: Value): boolean {
+  const { rows, time } = change;
+  const [wait, held] = [rows.get(calls, [run.number, part.call, call]), rows.get(holdings, [run.number, call])];
+  if (wait === undefined || wait === true || held === undefined) return false;
+  add(rows, run, { kind: 'done', at: time, node: run.starter, call, name: wait[1], value: encodeValue(value) });
+  watchTimeouts(change, run);
+  if (endWithAnswer.has(held[0])) forgetHolding(change, run, call);
+  return true;
+}
+
+export function free(change: Change, run: Run, call: number): void {
+  const [kind, id] = (run.holdings > 0 && change.rows.get(holdings, [run.number, call])) || [];
+  if (kind === undefined) return;
+  forgetHolding(change, run, call);
+  const command = { kind: `${kind.slice(0, kind.indexOf('.'))}.free`, id };
+  change.context.forward(command, noNode, { call: [run.number, call], run: run.id });
+}
+
+function forgetHolding({ rows }: Change, run: Run, call: number): void {
+  rows.delete(holdings, [run.number, call]);
+  run.holdings -= 1;
+}
