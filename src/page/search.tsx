@@ -153,6 +153,13 @@ function everything(mesh: Overview): Found[] {
       tone: toneOfSchedule(schedule),
       href: linkTo('schedule', schedule.name),
     })),
+    ...mesh.decisions.rows.map(({ sort, id, subject, standing, tone }) => ({
+      sort,
+      name: id,
+      about: `${subject}, ${standing}`,
+      tone,
+      href: linkTo(sort, id),
+    })),
     ...mesh.variables.map(
       ({ name, value }) =>
         ({ sort: 'variable', name, about: String(value ?? ''), tone: 'good', href: linkTo('variable', name) }) as const,
