@@ -116,6 +116,11 @@ export class AgentCaller {
     }
   }
 
+  /** Many alarms may fail at once, and one check serves them all. */
+  checkSoon(): void {
+    this.#checkIn(againMs);
+  }
+
   /** Has the failing calls of the agents in this deploy made again soon, however long their pauses have grown. */
   onDeploy(deploy: Deploy): void {
     // Without a worker, there is no open call.

@@ -203,7 +203,10 @@ export const dueTopic = 'schedules/due';
 export const blockedTopic = 'schedules/blocked';
 /** Says that a call was added to `callsQueue`. */
 export const callsTopic = 'schedules/calls';
-/** With true, the same for `alarmsQueue`. With the key of a task, says that its call was withdrawn. */
+/**
+ * With true, the same for `alarmsQueue`. With false, says that the list of failed alarms has changed. With the key of a
+ * task, says that its call was withdrawn.
+ */
 export const alarmsTopic = 'schedules/alarms';
 
 export const { accepted, refused } = defineRefusals({

@@ -69,7 +69,11 @@ export class ScheduleDriver {
       // A subscription to validators begins with a gap, so this also finds the calls that were open before.
       store.client.subscribe(callsTopic, { onEvent: () => caller.wake(), onGap: () => void caller.check() }),
       store.client.subscribe(alarmsTopic, {
-        onEvent: (key) => (typeof key === 'string' ? alarmCaller.withdraw(key) : alarmCaller.wake()),
+        onEvent: (event) => {
+          if (typeof event === 'string') alarmCaller.withdraw(event);
+          else if (event === false) alarmCaller.checkSoon();
+          else alarmCaller.wake();
+        },
         onGap: () => void alarmCaller.check(),
       }),
     ];

@@ -24,16 +24,18 @@ export function stateOfCall(rows: RowReader, call: Pick<StartedCall, 'id' | 'run
   return run && (run.rerunAs === undefined ? (run.ended ?? 'running') : 'cancelled');
 }
 
-export function noteFailure({ rows, emit }: RowContext, token: number, call: StartedCall): void {
+export function noteFailure({ rows, emit, features }: RowContext, token: number, call: StartedCall): void {
   if ((rows.get(failed, [call.name])?.[0] ?? 0) > token) return;
   rows.put(failed, [call.name], [token, call.id, call.run], payerOf(call));
-  emit(alarmsTopic, true);
+  emit(alarmsTopic, !features.alarmEvents);
 }
 
 /** Forgets the failure of this call, or of an earlier one. */
-export function forgetFailure({ rows }: RowContext, token: number, name: string): void {
+export function forgetFailure({ rows, emit, features }: RowContext, token: number, name: string): void {
   const [failedCall] = rows.get(failed, [name]) ?? [];
-  if (failedCall !== undefined && failedCall <= token) rows.delete(failed, [name]);
+  if (failedCall === undefined || failedCall > token) return;
+  rows.delete(failed, [name]);
+  if (features.alarmEvents) emit(alarmsTopic, false);
 }
 
 export function failedAlarms(rows: RowReader): FailedAlarms {

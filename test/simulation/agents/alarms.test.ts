@@ -190,6 +190,25 @@ it.each([
   expect(findings()).toEqual([]);
 });
 
+it('an alarm whose durable method throws enters health within seconds, and leaves it as soon', async () => {
+  await using mesh = await simulateMesh({ nodes: [{ logger: quiet }] });
+  const [node] = mesh.nodes;
+  const clock = ({ alarms }: AgentContext) => ({
+    set: () => alarms.set('ring', { delayMs: 0 }),
+    delete: () => alarms.delete('ring'),
+    ring: durable(() => Promise.reject(new Error('confused'))),
+  });
+  const ada = node.agents.define('clock', clock, { idleMs: 5_000, initialState: {} }).get('ada');
+  const checks = () => node.health().findings.map(({ check }) => check);
+  expect(checks()).toEqual([]);
+  await ada.set();
+  await mesh.advance(10_000);
+  expect(checks()).toEqual(['alarms']);
+  await ada.delete();
+  await mesh.advance(10_000);
+  expect(checks()).toEqual([]);
+});
+
 it('a call that has used up its attempts is logged, begins again, and stays in health', async () => {
   const logger = { debug() {}, info() {}, warn: vi.fn(), error: vi.fn() };
   await using scene = await clocks({ nodes: [{ logger }, {}] });

@@ -56,6 +56,8 @@ export interface Features {
   readonly dueRecords: boolean;
   /** The node that holds the record of an agent votes and bids for it. */
   readonly voices: boolean;
+  /** A change in the list of failed alarms has an event of its own. */
+  readonly alarmEvents: boolean;
 }
 
 const inFormat6: Features = {
@@ -75,6 +77,7 @@ const inFormat6: Features = {
   patches: false,
   dueRecords: false,
   voices: false,
+  alarmEvents: false,
 };
 const inFormat7: Features = {
   ...inFormat6,
@@ -97,6 +100,7 @@ const inFormat8: Features = {
   patches: true,
   dueRecords: true,
   voices: true,
+  alarmEvents: true,
 };
 
 export const featuresOf = (format: number): Features => (format >= 8 ? inFormat8 : format >= 7 ? inFormat7 : inFormat6);
