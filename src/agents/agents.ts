@@ -544,8 +544,17 @@ export interface Agents {
   move(id: AgentId, options?: { readonly to?: NodeId } & Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<void>;
   /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. Of those with `idleMs`, it has the awake ones. */
   list(): readonly AgentStatus[];
-  /** Returns the agent of a definition for a key. This process need not host it. */
-  get<Api>(definition: AgentDefinition<Api>, key: string): StartedAgent<Api>;
+  /**
+   * Returns the agent of a definition: for a key, or the one that a search, a vote or an auction has named. This process
+   * need not host it.
+   *
+   * @example
+   * await agents.get(reviewer, sale.winner).review(document);
+   */
+  get<Api>(
+    definition: AgentDefinition<Api>,
+    key: string | { readonly id: AgentId } | { readonly agent: AgentId },
+  ): StartedAgent<Api>;
   /** Returns the agent for a key, typed by a definition that is imported as a type: `get<typeof account>('account', key)`. */
   get<Definition extends AgentDefinition = never>(
     kind: [Definition] extends [never] ? never : 0 extends 1 & Definition ? never : string,

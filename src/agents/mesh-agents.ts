@@ -50,6 +50,7 @@ import {
   deleteArguments,
   getArguments,
   inspectArguments,
+  keyIn,
   moveArguments,
   rebalanceArguments,
   savedArguments,
@@ -401,8 +402,9 @@ export class MeshAgents implements Agents {
     await (this.#sleep.has(id) ? this.#sleep.move(id, options.to, options) : this.#supervised.move(id, options));
   }
 
-  get<Api = AnyApi>(of: string | AgentDefinition<Api>, key: string): StartedAgent<Api> {
+  get<Api = AnyApi>(of: string | AgentDefinition<Api>, which: string | object): StartedAgent<Api> {
     const kind = isAgentDefinition(of) ? of.name : of;
+    const key = isAgentDefinition(of) ? keyIn(kind, which) : which;
     checked(getArguments, { kind, key }, 'agents.get needs a key and a kind');
     const id = `${kind}/${key}`;
     checkStart(id, undefined);

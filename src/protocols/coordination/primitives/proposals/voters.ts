@@ -5,15 +5,15 @@
  */
 import * as v from 'valibot';
 import { checked } from '../../../../base/checks/arguments.ts';
-import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { noNode } from '../../../../base/identity/node-id.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import { OwnContext } from '../../../../base/runtime/own-context.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
+import { maxValueBytes } from '../../../store/declare.ts';
 import type { Store } from '../../../store/store.ts';
-import { type Following, isExpected, type RetryOptions } from '../../../store/store.ts';
+import { encodedWithin, type Following, isExpected, type RetryOptions } from '../../../store/store.ts';
 import { fetchVoice, roams } from '../voices.ts';
 import { maxReasonLength, nodeTopic, type ProposalRecord } from './commands.ts';
 import { toProposal } from './decisions.ts';
@@ -191,7 +191,10 @@ export async function castBallot(
   options: RetryOptions,
 ): Promise<void> {
   const { accept } = ballot;
-  const value = accept && ballot.value !== undefined ? encodeValue(ballot.value) : undefined;
+  const value =
+    accept && ballot.value !== undefined
+      ? encodedWithin(maxValueBytes, 'The value of a vote', ballot.value)
+      : undefined;
   const reason = ballot.reason?.slice(0, maxReasonLength).toWellFormed();
   const command = {
     kind: 'proposals.vote',
