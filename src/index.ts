@@ -64,7 +64,6 @@ export type {
 export { type DurableCalls, type DurableMethod, durable, type StartCallOptions } from './agents/durable/durable.ts';
 export type { AgentList, AgentLists } from './agents/lists/lists.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
-export type { FindOptions, FoundAgent, FoundAgents } from './agents/search/search.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
 export type {
   Access,
@@ -96,6 +95,7 @@ export type {
   MethodMetadata,
   StrongClaim,
 } from './crdt/registry/record.ts';
+export type { FindOptions, FoundAgent, FoundAgents } from './crdt/registry/search.ts';
 export * from './deprecated/exports.ts';
 export { createMesh, type Mesh, type MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';

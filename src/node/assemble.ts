@@ -237,7 +237,7 @@ export async function assemble<Custom>(
   keepCapacityFresh(of('capacity'), membership);
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const streams = streamsOver(of('coordination'), coordination);
-  const services: FlowServices = { observe: variables.observe };
+  const services: FlowServices = { observe: variables.observe, find: (...search) => supervised.find(...search) };
   const runStore = { ...coordination.store, agents: agentFactsIn(stores.entries), services };
   const workflows = new MeshWorkflows(runStore, (text) => of('coordination').options.logger.warn(text));
   const warn = warnOnce(of('coordination').options.logger);

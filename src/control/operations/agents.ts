@@ -43,7 +43,7 @@ export const agents = operation({
   access: 'local',
   isReading: true,
   summary: 'list, find, start, stop and move agents',
-  help: "\nThese are the agents that are awake. 'quorate agents search TERMS' also finds those that sleep.",
+  help: "\nTo find agents that sleep as well, use 'quorate agents search TERMS'.",
   input: {
     criteria: argument(
       '[terms...]',

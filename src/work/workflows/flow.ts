@@ -13,6 +13,7 @@ import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './c
 import { Coordinator } from './coordinating.ts';
 import type { Execution } from './execution.ts';
 import { decoded, notApproved, replaysForever, stepFailed } from './failures.ts';
+import { flowFind } from './flow-find.ts';
 import { flowVariable } from './flow-variable.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { Call } from './open-calls.ts';
@@ -149,6 +150,7 @@ export function flowOver(
       })) as never;
     }),
     patched: (name: string): boolean => execution.patched(checked(patchArguments, { name }).name),
+    find: handedOut((criteria, options) => flowFind(flow, execution.tenure.run.store.services, criteria, options)),
     variable: (name) => flowVariable(flow, execution.tenure.run.store.services, name),
     lock: handedOut((name, options) => coordinator.lock(name, options), true),
     semaphore: handedOut((name, options) => coordinator.semaphore(name, options), true),

@@ -1,5 +1,7 @@
 /** What the code of an action or workflow can do together with the rest of the mesh. */
 import type { Value } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
+import type { FindOptions, FoundAgent, FoundAgents } from '../../crdt/registry/search.ts';
 import type { AuctionOptions, AuctionResult } from '../../protocols/coordination/primitives/auctions/auctions.ts';
 import type { BarrierOptions, BarrierPassage } from '../../protocols/coordination/primitives/barrier/barrier.ts';
 import type { SemaphoreOptions } from '../../protocols/coordination/primitives/grants/grants.ts';
@@ -12,6 +14,15 @@ import type { Flow, WaitOptions } from './calls.ts';
 /** The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have. */
 export interface MeshFlow extends Flow {
   patched(name: string): boolean;
+  /**
+   * Resolves with all agents that match, awake or asleep, ordered by id. It is one step over `agents.find`, so a replay
+   * gets the same agents. It wakes none, and waits while a new `metadata` is being indexed.
+   * Throws `LIMIT_EXCEEDED` if more than 1,000 match, unless you ask for only the `first` so many.
+   *
+   * @example
+   * const team = await flow.find({ capabilities: 'review', custom: { language: 'ts' } });
+   */
+  find(criteria: Criteria, options?: { readonly first?: number }): Promise<readonly FoundAgent[]>;
   /**
    * Opens a vote, wakes the agents that take part, and resolves with the decision. That stays in the journal with its
    * certificate. If this run ends or is cancelled first, the proposal is withdrawn. It rejects like `coordination.propose`.
@@ -106,5 +117,6 @@ export interface FlowVariable<T> {
 
 /** @internal What flows need of their node besides the store: `execution.tenure.run.store.services`. */
 export interface FlowServices {
+  find(criteria: Criteria, options: FindOptions): Promise<FoundAgents>;
   observe(variable: string): Promise<ObservedVariable>;
 }

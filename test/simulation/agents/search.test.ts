@@ -172,3 +172,25 @@ it('keeps the members of a kind of agents.define as children, unless it has dura
   await using team = await scene.caller.agents.team('t', { roles: { a: { kind: 'plain' }, b: { kind: 'steady' } } });
   expect(await team.members()).toEqual({ a: ['t/a-1'], b: ['steady/t/b-1'] });
 });
+
+it('gives a replay the agents that flow.find has found, and never cuts them unasked', async () => {
+  await using scene = await office(byLanguage);
+  const { sim, caller, get, sleep } = scene;
+  await Promise.all(['ada', 'bob'].map((key) => get(key).set({ credits: 1 })));
+  await sleep();
+  const workflow = caller.workflows.define('pick', async (flow, criteria: Criteria) => {
+    const found = [
+      await flow.find(criteria, { first: 1 }),
+      await flow.find(criteria).catch(({ code }) => [{ id: code }]),
+    ];
+    await flow.sleep(600_000);
+    return found.map((agents) => agents.map(({ id }) => id));
+  });
+  const run = await workflow.start({ custom: { language: 'ts' } });
+  await sim.advance(1_000);
+  await get('ada').set({ language: 'py' });
+  expect(await run.result()).toEqual([['reviewer/ada'], ['reviewer/ada', 'reviewer/bob']]);
+
+  for (let at = 0; at <= 1_000; at++) await caller.registry.register(`many-${at}`, () => 1, { kind: 'many' });
+  expect(await (await workflow.start({ kind: 'many' })).result()).toEqual([['many-0'], ['LIMIT_EXCEEDED']]);
+});

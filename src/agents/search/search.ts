@@ -1,1 +1,0 @@
-export type { FindOptions, FoundAgent, FoundAgents } from '../../crdt/registry/search.ts';

@@ -1,0 +1,63 @@
+/** `flow.find`: a search of agents as one step, so that a replay gets the agents that the first execution got. */
+
+import * as v from 'valibot';
+import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
+import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { NonRetryableError } from '../../base/thrown.ts';
+import { type Criteria, compileCriteria } from '../../crdt/registry/criteria.ts';
+import { type FoundAgent, type FoundAgents, maxFound } from '../../crdt/registry/search.ts';
+import type { Flow } from './calls.ts';
+import type { FlowServices, MeshFlow } from './mesh-flow.ts';
+import { inRun } from './tenure.ts';
+
+const findArguments = v.object({ first: v.optional(wholeFrom(1, maxFound)) });
+/** With pauses that grow to a minute, these outlast the indexing of a million agents, or an upgrade of the validators. */
+const retries = 120;
+
+export async function flowFind(
+  flow: Pick<Flow, 'step'>,
+  services: FlowServices | undefined,
+  ...[given, options]: Parameters<MeshFlow['find']>
+): Promise<readonly FoundAgent[]> {
+  const { first } = checkCall('flow.find', findArguments, options);
+  const criteria = defensiveCopy(given);
+  compileCriteria(criteria); // A mistake is thrown at once, and not retried.
+  // A dry run has no services, but begins no step either.
+  const run = ({ signal }: { readonly signal?: AbortSignal }) =>
+    search(services as FlowServices, criteria, first, signal);
+  const found = await (inRun.getStore()?.step === undefined ? flow.step('find agents', run, { retries }) : run({}));
+  if (found !== undefined) return found;
+  const text = `More than ${maxFound} agents match the criteria of flow.find. Narrow them, ask for some with { first: 10 }, or read the pages of agents.find in steps.`;
+  throw new QuorateError('LIMIT_EXCEEDED', text, { limit: maxFound });
+}
+
+/** Resolves with undefined if all matches are wanted, and they are too many. */
+async function search(
+  services: FlowServices,
+  criteria: Criteria,
+  first: number | undefined,
+  signal: AbortSignal | undefined,
+): Promise<FoundAgent[] | undefined> {
+  const wanted = first ?? maxFound + 1;
+  const found: FoundAgent[] = [];
+  let after: string | undefined;
+  do {
+    const limit = Math.min(wanted - found.length, maxFound);
+    const page: FoundAgents = await services.find(criteria, { limit, after, signal }).catch(finalIfForbidden);
+    const [kind] = page.indexing;
+    // The journal would keep a wrong result for good.
+    if (kind !== undefined) {
+      const text = `The metadata of the agents of '${kind}' is still being indexed after a deploy. That needs a running host of the kind.`;
+      throw new QuorateError('NOT_SETTLED', text, { kind });
+    }
+    found.push(...page.agents);
+    after = page.next;
+  } while (after !== undefined && found.length < wanted);
+  return found.length > maxFound ? undefined : found;
+}
+
+/** A node that holds only its zone can never search. */
+function finalIfForbidden(error: unknown): never {
+  throw isQuorateError(error, 'NOT_PERMITTED') ? new NonRetryableError(error.message, { cause: error }) : error;
+}
