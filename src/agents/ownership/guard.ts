@@ -15,12 +15,13 @@ import type { StreamCommand } from '../../work/streams/commands.ts';
 import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
 import { agentOf, findRun } from '../../work/workflows/journal/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
-import type { Command as StatesCommand } from '../states/commands.ts';
+import type { IndexCommand, Command as StatesCommand } from '../states/commands.ts';
 import { type HostsCommand, refused } from './commands.ts';
 
 type Guarded =
   | DocumentCommand
   | HostsCommand
+  | IndexCommand
   | JournalCommand
   | NameCommand
   | ScheduleCommand
@@ -78,6 +79,7 @@ const unlessValidator = ({ client, validators }: GuardContext, refusal: Answer |
 /** The command touches nothing of an agent, or only what a fence keeps for its rightful holder. */
 const open = (): undefined => undefined;
 const byId: Check<{ readonly id: string }> = ({ id }, sender) => ofName(id, sender);
+const byKind: Check<{ readonly of: string }> = ({ of }, sender) => ofKind(of, sender);
 const byName: Check<{ readonly name: string }> = ({ name }, sender) => ofName(name, sender);
 const byAgent: Check<{ readonly agent: string }> = ({ agent }, sender) => ofName(agent, sender);
 const byRun: Check<{ readonly id: string }> = ({ id }, sender) => ofRun(id, sender);
@@ -106,13 +108,15 @@ type OfKind<Command, Kind> = Command extends { readonly kind: infer Kinds }
   : never;
 
 const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>> } = {
-  'hosts.set': ({ of }, sender) => ofKind(of, sender),
+  'hosts.set': byKind,
   'hosts.vote': open,
 
   'states.take': byRecord,
   'states.keep': byRecord,
   'states.save': ({ id, save }, sender) => byRecord({ id, of: save.kind }, sender),
   'states.delete': byId,
+  'states.describe': byKind,
+  'states.relist': byKind,
   'states.clear': ({ of, prefix }, sender) => byRecord({ id: prefix, of }, sender),
   // A rule takes records from the nodes that it does not name, so their tokens are stale.
   'states.write': open,

@@ -88,12 +88,15 @@ const failed = (error: unknown): Ballot => ({ accept: false, reason: `Its vote f
 const raise = 0.05;
 const mostSchema = v.object({ bid: v.optional(amountSchema) });
 
-/** `value` returns the most that the agent would pay. An agent whose code throws passes. */
+/**
+ * `value` returns the most that the agent would pay. An agent whose code throws passes. The run has no result, because
+ * every member could read the amount there.
+ */
 export async function answerAuction(
   { store, coordinator, agent }: Answering,
   view: AuctionView,
   value: (auction: AuctionState) => unknown,
-): Promise<number | undefined> {
+): Promise<void> {
   const { id, opening, terms } = view;
   const bidding = { id, opening, agent };
   const bid = async (amount: number, signal: AbortSignal): Promise<void> => {
@@ -118,8 +121,7 @@ export async function answerAuction(
   }
   const isTooLow = most === undefined || most < terms.reserve;
   if (isTooLow || (terms.mechanism !== 'english' && terms.mechanism !== 'dutch')) {
-    await finish(isTooLow ? undefined : most);
-    return most;
+    return finish(isTooLow ? undefined : most);
   }
   const [limit, command] = [most as number, { kind: 'auction.await', ...bidding, most }];
   for (;;) {
@@ -130,5 +132,4 @@ export async function answerAuction(
     await coordinator.step('place the bid', (signal) => bid(amount, signal));
   }
   await finish();
-  return most;
 }

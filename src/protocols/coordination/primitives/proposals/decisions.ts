@@ -1,5 +1,6 @@
 /** Converts records to the public types, with decoded values and tallied votes. Also verifies decision certificates. */
 import * as v from 'valibot';
+import { invalid } from '../../../../base/checks/arguments.ts';
 import { decodeValue } from '../../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
@@ -94,12 +95,17 @@ const querySchema = v.strictObject({ kind: v.literal('proposals.decision'), id: 
  * Throws `CERTIFICATE_INVALID` if the certificate is invalid (`data.reason` as for `verifyCertificate`), or if it is
  * not the certificate of a decision (`not-a-decision`).
  *
+ * With `trust.hosts`, it also proves who has spoken. That gives the nodes which you expect for each kind, or for the id
+ * of a participant that has no kind with `hosts`. It throws `other-host` if a participant is not listed, if a vote came
+ * from another node, or if any other node could host the voter's kind at that time.
+ *
  * @example
- * const { id, accepted, value } = verifyDecision(certificate, { mesh: 'prod', validators: founders, f: 1 });
+ * const trust = { mesh: 'prod', validators: founders, f: 1, hosts: { acme: [acmeNode], bolt: [boltNode] } };
+ * const { id, accepted, value } = verifyDecision(certificate, trust);
  */
 export function verifyDecision<Chosen = Value>(
   certificate: Certificate,
-  trust: CertificateTrust,
+  trust: CertificateTrust & { readonly hosts?: Readonly<Record<string, readonly string[]>> | undefined },
 ): CertifiedDecision<Chosen> {
   const { query, statement, signers, epoch } = verifyCertificate(certificate, trust);
   const asked = v.safeParse(querySchema, query);
@@ -112,7 +118,23 @@ export function verifyDecision<Chosen = Value>(
       { reason: 'not-a-decision' },
     );
   }
+  if (trust.hosts !== undefined) requireHosts(record, new Map(Object.entries(trust.hosts)));
   const proposal = toProposal(record);
   // The application must validate the type of the values, as with any remote value.
   return { ...decided, proposal, signers, epoch } as CertifiedDecision<Chosen>;
+}
+
+function requireHosts({ participants }: ProposalRecord, expected: ReadonlyMap<string, readonly string[]>): void {
+  for (const { agent, node, vote } of participants) {
+    const own = expected.get(agent);
+    const nodes = own ?? (agent.includes('/') ? expected.get(agent.slice(0, agent.indexOf('/'))) : undefined);
+    if (nodes !== undefined && !Array.isArray(nodes))
+      throw invalid('No decision was verified', { hosts: 'must have a list of node ids for each kind' });
+    // Without a rule, any member could have changed the state from which an agent of the kind has voted.
+    const speakers = vote === undefined ? [] : (vote.hosts ?? (own && [node]));
+    if (nodes !== undefined && speakers?.every((one) => nodes.includes(one)) === true) continue;
+    const why = nodes === undefined ? 'is not among those' : 'could be spoken for by a node other than those';
+    const text = `The certificate is valid, but the participant '${agent}' ${why} that you expect. Do not act on it.`;
+    throw new QuorateError('CERTIFICATE_INVALID', text, { reason: 'other-host', agent });
+  }
 }
