@@ -14,6 +14,9 @@ const short = (text: string): string => (/^[\w.@-]{1,40}$/.test(text) ? text : d
 export const agentInIds = (agent: AgentId): string =>
   agent.length <= maxAgentLength ? agent : agent.slice(0, 100).toWellFormed() + digestOf(agent);
 
+/** The id of a person is this and a subject. Any node that serves them may speak for them. */
+export const personPrefix = 'subject:';
+
 /** The method `NAME.start` stores a durable call, and answers with the id of its run. */
 export const startSuffix = '.start';
 

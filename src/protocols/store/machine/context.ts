@@ -23,8 +23,7 @@ export type Details<Reason extends string, Limit extends string> = { readonly [k
 /** Returns a refusal of the machine itself. Reducers use the function of that name from `defineRefusals`. */
 export const refused = (code: ErrorCode, data: Details<never, CommonLimit> = {}): Answer => ({ ok: false, code, data });
 
-/** The id of a person is this and a subject. Any node that serves them may speak for them. */
-export const personPrefix = 'subject:';
+export { personPrefix } from '../../../base/access/owned-ids.ts';
 
 /** Who may speak for a person, or for an agent that the validators keep. */
 export interface Voice {

@@ -115,13 +115,15 @@ interface Request {
   readonly participants?: readonly object[];
 }
 
-/** The requests with which runs and sleeping agents take part in coordination. */
+/** The requests with which runs, sleeping agents and people take part in coordination. */
 const kindsForRuns: ReadonlySet<string> = new Set([
   'journal.hold',
   'grant.hold',
   'grant.free',
   'barrier.hold',
   'barrier.free',
+  'barrier.enter',
+  'barrier.terms',
   'proposals.attend',
   'proposals.free',
   'auction.attend',
@@ -135,6 +137,7 @@ const isForRuns = (request: Request): boolean =>
   kindsForRuns.has(request.kind) ||
   'runs' in request ||
   'attends' in request ||
+  (request.kind === 'auction.list' && 'agent' in request) ||
   (request.kind === 'proposals.open' && request.participants?.some((one) => 'follows' in one) === true);
 
 /** Like `isKnownIn`, for the reducers in memory. */

@@ -37,8 +37,10 @@ export interface Auctions {
    * read.
    */
   inspectAuction(id: string, options?: OrderingOptions & InScope): Promise<AuctionState>;
-  /** Lists the auctions that are not over, oldest first. Rejects like any read. */
-  openAuctions(options?: OrderingOptions & InScope): Promise<readonly AuctionSummary[]>;
+  /** Lists the auctions that are not over, oldest first. With `agent`, only those in which it may bid. */
+  openAuctions(
+    options?: OrderingOptions & InScope & { readonly agent?: AgentId | undefined },
+  ): Promise<readonly AuctionSummary[]>;
   /**
    * Bids automatically for an agent of this node in every auction that invites it. With `open: true` it also bids in
    * auctions that name no bidders. Returns a function that stops the bidding.

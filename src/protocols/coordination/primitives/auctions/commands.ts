@@ -40,8 +40,13 @@ export const querySchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('auction.inspect'), id: idSchema, opening: v.exactOptional(countSchema) }),
   /** Returns a node's commitments that are not revealed yet. */
   v.strictObject({ kind: v.literal('auction.sealed'), id: idSchema, opening: countSchema, node }),
-  /** Returns one page of unfinished auctions in opening order. With `node`, only those in which that node may bid. */
-  v.strictObject({ kind: v.literal('auction.list'), after: countSchema, node: v.exactOptional(node) }),
+  /** Returns one page of unfinished auctions in opening order. With `node` or `agent`, only those open to it. */
+  v.strictObject({
+    kind: v.literal('auction.list'),
+    after: countSchema,
+    node: v.exactOptional(node),
+    agent: v.exactOptional(agentSchema),
+  }),
 ]);
 export type AuctionQuery = v.InferOutput<typeof querySchema>;
 

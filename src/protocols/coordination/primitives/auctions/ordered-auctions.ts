@@ -30,6 +30,8 @@ const bidderArguments = v.object({
   open: v.optional(v.boolean('must be true or false'), false),
 });
 
+const listArguments = v.object({ agent: v.optional(agentSchema), ...orderingArguments.entries });
+
 const pageSchema = v.array(
   v.object({
     id: v.string(),
@@ -85,9 +87,12 @@ export class OrderedAuctions implements Auctions {
     return stateFrom(await this.#view(id, options));
   }
 
-  async openAuctions(options: OrderingOptions = {}, prefix = ''): Promise<readonly AuctionSummary[]> {
-    checkCall('openAuctions', orderingArguments, options);
-    return (await this.#list({}, options)).filter(({ id }) => id.startsWith(prefix));
+  async openAuctions(
+    options: OrderingOptions & { readonly agent?: AgentId | undefined } = {},
+    prefix = '',
+  ): Promise<readonly AuctionSummary[]> {
+    const { agent, ...how } = checkCall('openAuctions', listArguments, options);
+    return (await this.#list(agent === undefined ? {} : { agent }, how)).filter(({ id }) => id.startsWith(prefix));
   }
 
   bidder(agent: AgentId, answer: BidAnswer, options: { readonly open?: boolean } = {}): () => void {
@@ -123,7 +128,10 @@ export class OrderedAuctions implements Auctions {
     return viewFrom(await this.#store.client.query({ kind: 'auction.inspect', id }, options));
   }
 
-  async #list(which: { readonly node?: string }, options: OrderingOptions): Promise<AuctionSummary[]> {
+  async #list(
+    which: { readonly node?: string; readonly agent?: AgentId },
+    options: OrderingOptions,
+  ): Promise<AuctionSummary[]> {
     const query = { kind: 'auction.list', after: 0, ...which };
     const next = (page: v.InferOutput<typeof pageSchema>): number | undefined =>
       page.length < pageSize ? undefined : page.at(-1)?.opening;

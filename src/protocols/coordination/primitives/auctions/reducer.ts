@@ -98,7 +98,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   }
 
   query(query: AuctionQuery): Answer {
-    if (query.kind === 'auction.list') return done(this.#list(query.after, query.node));
+    if (query.kind === 'auction.list') return done(this.#list(query));
     const record = this.#records.get(query.id);
     if (record === undefined || (query.opening !== undefined && query.opening !== record.opening)) {
       return refused('NOT_FOUND', { id: query.id });
@@ -429,12 +429,14 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     context.schedule(forgetKey, next);
   }
 
-  #list(after: number, node: NodeId | undefined): Value {
+  #list({ after, node, agent }: Extract<AuctionQuery, { kind: 'auction.list' }>): Value {
+    const matches = (bidder: Bidder): boolean =>
+      bidder.node === (node ?? bidder.node) && bidder.agent === (agent ?? bidder.agent);
     const page: Value[] = [];
     for (const { id, opening, phase, endsAt, terms } of this.#records.values()) {
       if (opening <= after || phase === 'closed') continue;
       const { mechanism, bidders } = terms;
-      const wanted = node === undefined || bidders === undefined || bidders.some((bidder) => bidder.node === node);
+      const wanted = bidders?.some(matches) ?? true;
       if (wanted) page.push({ id, opening, mechanism, phase, endsAt, named: bidders !== undefined });
       if (page.length === limits.pageSize) break;
     }

@@ -87,6 +87,11 @@ export class BarrierView {
     this.begin(generation);
   }
 
+  /** Starts from what a query has told. That costs no command until a participant with a lease arrives. */
+  join({ epoch, generation }: GenerationRef): void {
+    [this.#epoch, this.#generation, this.#isStale] = [epoch, generation, true];
+  }
+
   /** Waits until the validators have the same location as the local registry for each participant that it knows. */
   async agreeOnLocations(signal: AbortSignal): Promise<void> {
     const { client, clock, rng } = this.#store;

@@ -1,6 +1,7 @@
 /** The public interface of barriers: no participant continues until all have arrived. */
 import type { AgentId } from '../../../../base/value.ts';
 import type { InScope, OrderingOptions } from '../../../store/options.ts';
+import type { Invitee } from '../invitee.ts';
 
 /**
  * What happens to a generation when a participant is lost.
@@ -17,12 +18,14 @@ export interface BarrierOptions extends OrderingOptions {
   /** Unique in the mesh. Callers that give the same id and terms share one barrier. 1 to 256 bytes of UTF-8. */
   readonly id: string;
   /**
-   * The participants: a list of agents, or a count. With a count, the barrier cannot name the missing participants, or
+   * The participants: a list of agents and people, or a count. With a count, the barrier cannot name the missing participants, or
    * detect the loss of one that never arrived. Give either this or `perZone`.
    *
    * Only its own node can arrive for a registered agent. Any node can arrive under a name that is not registered.
    */
-  readonly participants?: readonly AgentId[] | number;
+  readonly participants?: readonly Invitee[] | number;
+  /** With `false`, give no terms: the barrier must exist, and has its own. Otherwise this rejects with `NOT_FOUND`. */
+  readonly create?: boolean;
   /** The number of participants expected from each zone. */
   readonly perZone?: Readonly<Record<string, number>>;
   /**
@@ -85,8 +88,13 @@ export interface ArriveOptions extends OrderingOptions {
   /**
    * The name of the arriving participant. If the terms name the participants, it defaults to the one that lives on this
    * node; otherwise to the node's id. Two participants in one process need different names.
+   *
+   * A person whom the terms name, `subject:SUBJECT`, arrives through any node. That arrival has no lease, and is not
+   * withdrawn when the call ends. So give such a barrier a `deadlineMs`.
    */
   readonly as?: string;
+  /** Only for a person: the generation to arrive at, from `status`. If that has ended, the call gets its outcome. */
+  readonly generation?: number;
 }
 
 /**
@@ -99,6 +107,8 @@ export interface ArriveOptions extends OrderingOptions {
  */
 export interface Barrier {
   readonly id: string;
+  /** The ids of the participants, if the terms name them. */
+  readonly participants?: readonly string[] | undefined;
   /**
    * Arrives at the barrier and waits for the other participants. The next call belongs to the next generation.
    *

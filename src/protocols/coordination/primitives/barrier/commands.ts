@@ -77,6 +77,8 @@ export const commandSchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('barrier.renew'), ...attemptFields, lost: lostSchema, nonce: knownNonce }),
   v.strictObject({ kind: v.literal('barrier.report'), at: atSchema, lost: lostSchema }),
   v.strictObject({ kind: v.literal('barrier.withdraw'), ...attemptFields }),
+  /** For a person, from any node: arrives without a lease, unless the person has. */
+  v.strictObject({ kind: v.literal('barrier.enter'), at: atSchema, as: nameSchema }),
   /** For a run, from the journal: opens the barrier, and arrives without a lease. It is answered with the outcome. */
   v.strictObject({
     kind: v.literal('barrier.hold'),
@@ -95,6 +97,7 @@ export type RelayedArrival = Extract<BarrierCommand, { kind: 'barrier.relay' }>[
 
 export const querySchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('barrier.status'), id: nameSchema }),
+  v.strictObject({ kind: v.literal('barrier.terms'), id: nameSchema }),
   v.strictObject({ kind: v.literal('barrier.outcome'), at: atSchema }),
   v.strictObject({ kind: v.literal('barrier.counted'), at: atSchema }),
 ]);

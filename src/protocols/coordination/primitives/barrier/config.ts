@@ -4,7 +4,6 @@ import { checked } from '../../../../base/checks/arguments.ts';
 import { byKey } from '../../../../base/collections/sorted.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { maxNameLength, whole } from '../../../store/declare.ts';
-import type { Invitee } from '../invitee.ts';
 import { idOf } from '../voices.ts';
 import type { BarrierOptions } from './barrier.ts';
 
@@ -82,9 +81,7 @@ export function shareOf(who: ExpectedParticipants, zone: string): number | undef
   return who.kind === 'zones' ? who.zones.find(([name]) => name === zone)?.[1] : undefined;
 }
 
-export function configFromOptions(
-  options: Omit<BarrierOptions, 'participants'> & { readonly participants?: readonly Invitee[] | number },
-): BarrierConfig {
+export function configFromOptions(options: BarrierOptions): BarrierConfig {
   const { participants, perZone } = options;
   if ((participants === undefined) === (perZone === undefined)) {
     throw invalid(options.id, 'give either participants (names, or how many) or perZone');

@@ -10,6 +10,7 @@ import type { MutableCounters } from './barrier.ts';
 import {
   type Announcement,
   announcementSchema,
+  atSchema,
   attemptSchema,
   type Counted,
   countedSchema,
@@ -19,7 +20,7 @@ import {
   type RelayedArrival,
   topicOf,
 } from './commands.ts';
-import type { BarrierConfig } from './config.ts';
+import { type BarrierConfig, configSchema } from './config.ts';
 import { accepted, reasonIn, refusalError } from './refusals.ts';
 
 const standingSchema = v.variant('state', [
@@ -62,6 +63,7 @@ const openedSchema = v.object({
   time: v.number(),
   disputed: v.number(),
 });
+const termsSchema = v.object({ terms: configSchema, at: atSchema });
 const relayedSchema = v.object({ refused: v.array(v.number()) });
 const statusSchema = v.object({
   epoch: v.number(),
@@ -173,6 +175,13 @@ export class GroupClient {
     return isGone(answer) ? undefined : parseReply(statusSchema, accepted(answer, errorMessages));
   }
 
+  /** Resolves with the config of a barrier and its present generation, or undefined if there is no such barrier. */
+  async terms(id: string, options: OrderingOptions): Promise<v.InferOutput<typeof termsSchema> | undefined> {
+    this.#counters.toGroup += 1;
+    const answer = await this.#store.client.query({ kind: 'barrier.terms', id }, options);
+    return isGone(answer) ? undefined : parseReply(termsSchema, accepted(answer, errorMessages));
+  }
+
   certify(at: GenerationRef): Promise<Certificate> {
     this.#counters.toGroup += 1;
     return this.#store.client.certify({ kind: 'barrier.counted', at });
@@ -191,8 +200,7 @@ export class GroupClient {
   }
 
   async #submitForState(command: Sent, options: OrderingOptions): Promise<ArrivalState> {
-    const answer = await this.#submit(command, options);
-    return isGone(answer) ? { state: 'forgotten' } : parseReply(standingSchema, accepted(answer, errorMessages));
+    return standingIn(await this.#submit(command, options));
   }
 
   #submit(command: Sent, options: OrderingOptions): Promise<Answer> {
@@ -200,6 +208,9 @@ export class GroupClient {
     return this.#store.client.submit(command, options);
   }
 }
+
+export const standingIn = (answer: Answer): ArrivalState =>
+  isGone(answer) ? { state: 'forgotten' } : parseReply(standingSchema, accepted(answer, errorMessages));
 
 /** Returns whether the barrier was removed. That happens only while no participant is waiting. */
 const isGone = (answer: Answer): boolean => !answer.ok && answer.code === 'NOT_FOUND';

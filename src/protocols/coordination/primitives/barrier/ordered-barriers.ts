@@ -2,13 +2,14 @@
  * Implements `Barriers` on top of any ordering. In a single-process mesh, hierarchical barriers behave as flat ones.
  */
 import * as v from 'valibot';
-import { checkCall } from '../../../../base/checks/arguments.ts';
+import { checkCall, invalid, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { type OptionNames, refuseUnknown } from '../../../../base/checks/known-names.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { neverUnhandled } from '../../../../base/runtime/emitter.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';
 import { orderingArguments, orderingOptions } from '../../../store/store.ts';
+import { isPerson, roams } from '../voices.ts';
 import type {
   ArriveOptions,
   Barrier,
@@ -22,11 +23,17 @@ import { BarrierView } from './barrier-view.ts';
 import type { Outcome } from './commands.ts';
 import { checkId, configFromOptions, nameSchema } from './config.ts';
 import { GroupClient } from './group-client.ts';
+import { arriveAsPerson } from './person.ts';
 import { BarrierWaiter } from './waiter.ts';
 import { type ZoneParts, ZoneRelay } from './zone-relay.ts';
 
-const arriveArguments = v.object({ as: v.optional(v.unknown()), ...orderingOptions });
-export const barrierNames: OptionNames<BarrierOptions> = {
+const arriveArguments = v.object({
+  as: v.optional(v.unknown()),
+  generation: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
+  ...orderingOptions,
+});
+const joinArguments = v.object({ id: v.unknown(), create: v.literal(false), ...orderingOptions });
+export const barrierNames: OptionNames<Omit<BarrierOptions, 'create'>> = {
   id: true,
   participants: true,
   perZone: true,
@@ -64,19 +71,40 @@ export class OrderedBarriers implements Barriers {
   }
 
   async barrier(options: BarrierOptions): Promise<Barrier> {
-    refuseUnknown('barrier', options, barrierNames);
+    const known = await (options?.create === false ? this.#join(options) : this.#open(options));
+    const { who } = known.config;
+    return {
+      id: known.id,
+      participants: who.kind === 'list' ? who.agents : undefined,
+      arrive: (arriveOptions) => this.#arrive(known, arriveOptions ?? {}),
+      reportLost: neverUnhandled((agent) => this.#reportLost(known, agent)),
+      status: (call) => this.#status(known, call ?? {}),
+    };
+  }
+
+  async #join(options: Pick<BarrierOptions, 'id' | 'create' | keyof OrderingOptions>): Promise<BarrierView> {
+    const { id, timeoutMs, signal } = checkCall('barrier with create: false', joinArguments, options);
+    checkId(id);
+    const found = await this.#group.terms(id, { timeoutMs, signal });
+    if (found === undefined) {
+      const text = `The barrier '${id}' does not exist, or has had no arrival for an hour. Create it with its terms.`;
+      throw new QuorateError('NOT_FOUND', text, { id });
+    }
+    const known = new BarrierView(id, found.terms, this.#group, this.#store);
+    known.vanished(); // Records which agents are registered now.
+    known.join(found.at);
+    return known;
+  }
+
+  async #open(options: BarrierOptions): Promise<BarrierView> {
+    refuseUnknown('barrier', options, { ...barrierNames, create: true });
     const how = { timeoutMs: options.timeoutMs, signal: options.signal };
     checkCall('barrier', orderingArguments, how);
     checkId(options.id);
     const known = new BarrierView(options.id, configFromOptions(options), this.#group, this.#store);
     known.vanished(); // Records which agents are registered now.
     await known.reopen(how);
-    return {
-      id: known.id,
-      arrive: (arriveOptions) => this.#arrive(known, arriveOptions ?? {}),
-      reportLost: neverUnhandled((agent) => this.#reportLost(known, agent)),
-      status: (call) => this.#status(known, call ?? {}),
-    };
+    return known;
   }
 
   stop(): void {
@@ -87,6 +115,15 @@ export class OrderedBarriers implements Barriers {
   async #arrive(barrier: BarrierView, options: ArriveOptions): Promise<BarrierPassage> {
     checkCall('arrive', arriveArguments, options);
     const as = this.#nameFor(barrier, options.as);
+    const { generation, timeoutMs, signal } = options;
+    const { who } = barrier.config;
+    if (isPerson(as) && roams(this.#store, as) && who.kind === 'list') {
+      const wanted = generation ?? (await this.#status(barrier, { signal })).generation;
+      const at = { ...barrier.at, generation: wanted };
+      return passageOf(barrier, await arriveAsPerson(this.#store, at, as, { timeoutMs, signal }));
+    }
+    if (generation !== undefined)
+      throw invalid('Invalid arguments', { generation: 'is only for a person whom the barrier names' });
     const key = `${as}\0${barrier.id}`;
     if (this.#waiting.has(key)) {
       throw new QuorateError(

@@ -4,9 +4,10 @@
  * the participant's node has signed for this exact generation, and only around the time of signing.
  */
 import { encodeValue } from '../../../../base/encoding/codec.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, type Context, done } from '../../../store/declare.ts';
+import { isPerson } from '../voices.ts';
 import {
   arrivalBytes,
   arrivalTag,
@@ -69,6 +70,8 @@ export abstract class BarrierRules<Stored extends Generations> {
     switch (command.kind) {
       case 'barrier.arrive':
         return this.#arrive(barrier, command, client);
+      case 'barrier.enter':
+        return this.#enter(barrier, command);
       case 'barrier.relay':
         return this.#relay(barrier, command, client);
       case 'barrier.witness':
@@ -176,6 +179,19 @@ export abstract class BarrierRules<Stored extends Generations> {
     return stateOf(barrier, at.generation);
   }
 
+  #enter(barrier: Stored, { at, as }: CommandOf<'barrier.enter'>): Answer {
+    // A name with a location belongs to an agent, whatever it looks like.
+    if (!isPerson(as) || !barrier.isNamed(as) || barrier.locations.has(as))
+      return refused('NOT_PERMITTED', { id: at.id, agent: as, reason: 'not-a-participant' });
+    if (at.generation === barrier.header.generation && barrier.arrivalOf(noNode, as) === undefined) {
+      // Only a barrier that names nobody counts by zones.
+      const refusal = this.admit(barrier, { node: noNode, as, zone: 'default', attempt: this.context.nextToken() });
+      if (refusal !== undefined) return refusal;
+      this.endOrSchedule(barrier);
+    }
+    return stateOf(barrier, at.generation);
+  }
+
   #relay(barrier: Stored, command: CommandOf<'barrier.relay'>, client: NodeId): Answer {
     const { at, zone, arrivals } = command;
     if (at.generation < barrier.header.generation) {
@@ -269,10 +285,11 @@ export abstract class BarrierRules<Stored extends Generations> {
 type Find = (id: string) => Generations | undefined;
 
 export function answerQuery(query: BarrierQuery, find: Find): Answer {
-  const id = query.kind === 'barrier.status' ? query.id : query.at.id;
-  const barrier = query.kind === 'barrier.status' ? find(id) : inEpoch(find(id), query.at);
+  const id = 'id' in query ? query.id : query.at.id;
+  const barrier = 'id' in query ? find(id) : inEpoch(find(id), query.at);
   if (barrier === undefined) return refused('NOT_FOUND', { id });
   if (query.kind === 'barrier.status') return done(statusOf(barrier));
+  if (query.kind === 'barrier.terms') return done({ terms: barrier.config(), at: barrier.at });
   return query.kind === 'barrier.counted' ? done(finalResult(query, find)) : stateOf(barrier, query.at.generation);
 }
 

@@ -112,8 +112,9 @@ export class OrderedProposals implements Proposals {
     checkCall('decision', decisionArguments, options, { id });
     const timeoutMs = this.#store.client.timeoutOf(options.timeoutMs);
     if (wait) return this.#decided<Chosen>(id, timeoutMs, signal, () => stillOpen(id));
-    const decision = await this.#readDecision<Chosen>(id, signal);
-    if (decision === undefined) throw stillOpen(id);
+    const record = await requireRecord(this.#store, id, { signal });
+    const decision = this.#decision<Chosen>(record);
+    if (decision === undefined) throw stillOpen(id, { participants: record.participants.map(({ agent }) => agent) });
     return decision;
   }
 
@@ -176,6 +177,7 @@ function outcomeUnknown(id: string, cause?: unknown): QuorateError {
   );
 }
 
-function stillOpen(id: string): QuorateError {
-  return new QuorateError('NOT_SETTLED', `Proposal '${id}' is not decided yet. Wait for it, or ask again.`, { id });
+function stillOpen(id: string, more: { readonly participants?: AgentId[] } = {}): QuorateError {
+  const text = `Proposal '${id}' is not decided yet. Wait for it, or ask again.`;
+  return new QuorateError('NOT_SETTLED', text, { id, ...more });
 }

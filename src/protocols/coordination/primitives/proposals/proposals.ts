@@ -196,7 +196,8 @@ export interface Proposals {
    * Waits for the decision on a proposal from any node. With `wait: false` it returns or throws immediately. Decisions
    * are kept for ten minutes, or for one minute above 75 % of the storage quota.
    *
-   * Throws `NOT_FOUND` (unknown or no longer stored), `NOT_SETTLED` (still open after `timeoutMs`), or `NO_QUORUM`.
+   * Throws `NOT_FOUND` (unknown or no longer stored), `NOT_SETTLED` (still open after `timeoutMs`; with `wait: false`,
+   * `data.participants` has their ids), or `NO_QUORUM`.
    */
   decision<Chosen = Value>(
     id: string,
