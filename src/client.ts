@@ -10,6 +10,8 @@ export { isQuorateError, QuorateError } from './base/errors.ts';
 export type {
   Client,
   ClientAgent,
+  ClientAuction,
+  ClientBarrier,
   ClientCallOptions,
   ClientMap,
   ClientOptions,
@@ -19,7 +21,9 @@ export type {
   ClientStream,
   ClientVariable,
   LoopOptions,
+  OutcomeOptions,
   Published,
   RequestOptions,
+  TakingPart,
 } from './client/client.ts';
 export { connect } from './client/connect.ts';

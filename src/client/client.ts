@@ -4,7 +4,28 @@ import type { Arrived } from '../base/arrived.ts';
 import type { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { MapChange, MapEntry, Versioned } from '../protocols/coordination/primitives/atoms/atoms.ts';
+import type {
+  AuctionOptions,
+  AuctionResult,
+  AuctionState,
+  AuctionSummary,
+  AuctionTerms,
+  BidReceipt,
+} from '../protocols/coordination/primitives/auctions/auctions.ts';
+import type {
+  BarrierOptions,
+  BarrierPassage,
+  BarrierStatus,
+} from '../protocols/coordination/primitives/barrier/barrier.ts';
+import type { Invitee } from '../protocols/coordination/primitives/invitee.ts';
+import type {
+  Ballot,
+  Decision,
+  Proposal,
+  ProposeOptions,
+} from '../protocols/coordination/primitives/proposals/proposals.ts';
 import type { NewTask, TaskInfo } from '../protocols/coordination/primitives/tasks/tasks.ts';
+import type { Certificate } from '../protocols/store/certificates/certificate.ts';
 import type { ReadStreamOptions, StreamEntry, StreamItem, StreamStatus } from '../work/streams/streams.ts';
 import type { WorkflowStatus } from '../work/workflows/workflows.ts';
 
@@ -159,6 +180,61 @@ export interface ClientVariable<T = Value> {
   watch(options?: LoopOptions): AsyncIterable<Versioned<T>>;
 }
 
+export interface OutcomeOptions extends RequestOptions {
+  /** Adds the proof, which `quorate/certificates` can verify. */
+  readonly certificate?: boolean | undefined;
+}
+
+type Proved<Outcome> = Omit<Outcome, 'certificate'> & { readonly certificate?: Certificate };
+
+export interface ClientAuction {
+  readonly id: string;
+  readonly terms: AuctionTerms;
+  /**
+   * Bids as the token's subject. Once this resolves, the bid counts without this client, also if it is sealed. Rejects
+   * with `CONFLICT` if it is below `data.minimum`. Bids keep their order without being awaited.
+   */
+  bid(amount: number, options?: RequestOptions): Promise<BidReceipt>;
+  result(options?: OutcomeOptions): Promise<Proved<AuctionResult>>;
+  /** Yields the state, and each change until the auction is over. */
+  watch(options?: LoopOptions): AsyncIterable<AuctionState>;
+}
+
+export interface ClientBarrier {
+  readonly id: string;
+  /** Arrives as the token's subject, and waits for the others, by default for an hour. The arrival stays if the wait ends. */
+  arrive(options?: RequestOptions): Promise<BarrierPassage>;
+  status(options?: RequestOptions): Promise<BarrierStatus>;
+}
+
+/**
+ * A client takes part as the subject of its token, whose id among participants is `subject:NAME`. Whatever does not
+ * invite it is `NOT_FOUND`. `propose`, `auction` and `barrier` need `manage`, and the first two also `invite` on each
+ * agent that they name.
+ */
+export interface TakingPart {
+  /** Lists the open votes that invite the subject, oldest first. That includes those in which it has voted. */
+  openProposals<Proposed = Value>(options?: RequestOptions): Promise<Proposal<Proposed>[]>;
+  /** Casts the subject's vote, which is final. */
+  vote(id: string, ballot: boolean | Ballot, options?: RequestOptions): Promise<void>;
+  /** Waits for the decision, through any outage. */
+  decision<Chosen = Value>(id: string, options?: OutcomeOptions): Promise<Proved<Decision<Chosen>>>;
+  /** Opens a vote, and waits for its decision. Unlike on a node, `signal` only ends the wait. */
+  propose<Chosen = Value>(options: ProposeOptions & OutcomeOptions): Promise<Proved<Decision<Chosen>>>;
+
+  /** Lists the open auctions in which the subject may bid, oldest first. */
+  openAuctions(options?: RequestOptions): Promise<AuctionSummary[]>;
+  joinAuction(id: string, options?: RequestOptions): Promise<ClientAuction>;
+  auction(options: AuctionOptions): Promise<ClientAuction>;
+
+  /** Returns a handle. Its methods reject with `NOT_FOUND` until somebody has created the barrier. */
+  joinBarrier(id: string): ClientBarrier;
+  barrier(
+    options: Pick<BarrierOptions, 'id' | 'onLost' | 'minimum' | 'deadlineMs'> &
+      RequestOptions & { readonly participants: readonly Invitee[] },
+  ): Promise<ClientBarrier>;
+}
+
 /**
  * A connection to a mesh, limited by a grant. Values travel as JSON, extended with bytes, dates, bigints and Maps. A
  * slow loop holds back only its own source.
@@ -169,7 +245,7 @@ export interface ClientVariable<T = Value> {
  * or runs if it had not arrived, or fails with `UNKNOWN_OUTCOME` if its node died in the middle of it. Plain calls and
  * streamed replies fail with `UNKNOWN_OUTCOME`, and never run twice.
  */
-export interface Client extends Disposable {
+export interface Client extends TakingPart, Disposable {
   readonly status: ClientStatus;
   /** Why the client is not connected, once an attempt has failed. */
   readonly error: QuorateError | undefined;

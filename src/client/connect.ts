@@ -3,6 +3,7 @@ import { QuorateError, readable } from '../base/errors.ts';
 import type { Client, ClientOptions, ClientRun } from './client.ts';
 import { Connection, isToken } from './connection.ts';
 import { agentOf, callsOf, fieldsOf, loopOf, mapOf, queueOf, runOf, streamOf, variableOf } from './handles.ts';
+import { takingPart } from './participant.ts';
 import { Requests } from './requests.ts';
 
 const invalid = (text: string): QuorateError => new QuorateError('INVALID_ARGUMENT', text);
@@ -63,6 +64,7 @@ export function connect(addresses: string | URL | readonly (string | URL)[], opt
     close,
     [Symbol.dispose]: close,
     ...callsOf(requests),
+    ...takingPart(requests),
     ref: (id) => agentOf(requests, id, {}),
     agents: {
       get(kind, key) {

@@ -56,4 +56,5 @@ export const positions = new Map<string, (args: Item) => Position>([
   ['agents/watch', () => byState('state')],
   ['variables/watch', () => byState('value')],
   ['workflows/watch', () => byState()],
+  ['auction/watch', () => byState()],
 ]);

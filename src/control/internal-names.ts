@@ -17,7 +17,7 @@ export function isInternal(name: unknown): boolean {
 
 /** The fields whose texts name nothing in the mesh. All others are checked, so a new operation needs no care. */
 const freeTexts: ReadonlySet<string> = new Set([
-  ...['value', 'input', 'message', 'result', 'note', 'answer', 'proposal', 'error', 'reason', 'purpose'],
+  ...['value', 'input', 'message', 'result', 'note', 'answer', 'proposal', 'resource', 'error', 'reason', 'purpose'],
   ...['key', 'keys', 'after', 'group', 'paths', 'overlapping', 'owner', 'method', 'event', 'from', 'by'],
 ]);
 

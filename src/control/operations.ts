@@ -12,6 +12,7 @@ import { readState } from './operations/agreed-state.ts';
 import { atoms } from './operations/atoms.ts';
 import { auctions } from './operations/auctions.ts';
 import { barrier } from './operations/barrier.ts';
+import { barriers } from './operations/barriers.ts';
 import { call, calls } from './operations/call.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
@@ -37,6 +38,7 @@ import { tasks } from './operations/tasks.ts';
 import { top } from './operations/top.ts';
 import { validators } from './operations/validators.ts';
 import { variables } from './operations/variables.ts';
+import { votes } from './operations/votes.ts';
 import { watch } from './operations/watch.ts';
 import { workflows } from './operations/workflows.ts';
 
@@ -68,7 +70,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...locks,
     ...claims,
     ...leases,
-    ...[...atoms, barrier, ...proposals, ...auctions].map(scoped),
+    ...[...atoms, barrier, ...barriers, ...proposals, ...votes, ...auctions].map(scoped),
     ...workflows,
     ...schedules,
     ...streams,
@@ -84,6 +86,8 @@ export const groups: Readonly<Record<string, string>> = {
   tasks: 'add, inspect and manage tasks and their queues',
   validators: 'show and change the validators',
   map: 'read and write shared key-value maps',
+  votes: 'votes, for clients',
+  barriers: 'barriers, for clients',
   auction: 'run auctions among agents',
   workflows: 'start, inspect, approve and manage workflow runs',
   schedules: 'start work at set times, like cron',

@@ -16,7 +16,7 @@ export const text = v.string();
 export const whole = v.pipe(v.number(), v.integer());
 /** A value of the application. */
 export const value = v.optional(v.any());
-const time = v.pipe(v.number(), v.description('Milliseconds since 1970.'));
+export const time = v.pipe(v.number(), v.description('Milliseconds since 1970.'));
 const maybeText = v.optional(text);
 const omittedBytes = v.optional(v.pipe(whole, v.description('The size of values that were too large to include.')));
 const fields = v.record(text, v.any());

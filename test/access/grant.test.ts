@@ -47,6 +47,8 @@ it.each([
   [false, 'write', 'maps', 'news/today', ''],
   [false, 'read', 'maps', '', ''],
   [false, 'read', 'counters', 'news/today', ''],
+  [false, 'invite', 'agents', 'answers', ''],
+  [false, 'vote', 'votes', 'answers', ''],
   [false, 'add', 'tasks', 'a2a', ''],
   [false, 'work', 'tasks', 'jobs', ''],
 ])('%s: %s on %s %s %s', (isAllowed, verb, resource, name, part) => {

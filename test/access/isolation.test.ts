@@ -10,8 +10,8 @@ import { type Answer, type Transport, transports } from './transports.ts';
 import { giveThings, grantOf, inputsFor, meshOfUsers, stateOf, type Things } from './users.ts';
 
 const granted = servedRoutes(false);
-/** They name nothing, so they need a grant for all names. */
-const ofAllNames = ['agents/call-all', 'tasks/questions', 'lock/list'];
+/** They name nothing, so they need a grant for all names, or for a prefix. */
+const ofAllNames = ['agents/call-all', 'agents/search', 'tasks/questions', 'lock/list'];
 
 async function worldOf(transport: Transport, users: string[]) {
   const mesh = await meshOfUsers();
@@ -39,6 +39,7 @@ function essence({ status, body }: Answer): string {
   const varying = [
     'node',
     'addedBy',
+    'proposer',
     'lease',
     'offset',
     'firstOffset',
@@ -53,8 +54,8 @@ function essence({ status, body }: Answer): string {
   return `${status} ${text.replace(/[\da-f-]{32,}/g, '')}`;
 }
 
-/** These would wait for Ada's own task or run. */
-const brief = (route: string, input: object) => (route.endsWith('/result') ? { ...input, timeoutMs: 5 } : input);
+/** These would wait for Ada's own task, run or vote, or for those who are invited with her. */
+const brief = (route: string, input: object) => (/\/(result|arrive)$/.test(route) ? { ...input, timeoutMs: 5 } : input);
 
 describe.each(Object.entries(transports))('over %s', async (_, transport) => {
   const [full, alone] = [await worldOf(transport, [...others, 'ada']), await worldOf(transport, ['ada'])];
@@ -85,6 +86,24 @@ describe.each(Object.entries(transports))('over %s', async (_, transport) => {
       await full.ada('workflows/approve', { id, name: 'go', by: 'bob' });
       expect((await full.ada('workflows/result', { id })).body).toEqual({ result: 'ada' });
     }
+  });
+
+  it('Ada takes part as herself, and never as Bob or as an agent', async () => {
+    const { coordination } = full.mesh;
+    const [id, invited] = ['all', [{ subject: 'ada' }, { subject: 'bob' }, 'chat/ada']];
+    const decided = coordination.propose({ id, participants: invited, proposal: 1, rule: 'unanimous' });
+    await coordination.auction({ id, bidders: invited, resource: 1, mechanism: 'english', bidMs: 600_000 });
+    const barrier = await coordination.barrier({ id, participants: invited });
+    const acts = { 'votes/cast': { accept: false }, 'auction/bid': { amount: 1 }, 'barriers/arrive': {} };
+    for (const [route, input] of Object.entries(acts)) {
+      for (const as of ['subject:bob', 'chat/ada', 'ada'])
+        expect([route, as, (await full.ada(route, { id, as, ...input })).status]).toEqual([route, as, 403]);
+    }
+    expect((await barrier.status()).arrived).toEqual([]);
+    await full.ada('votes/cast', { id, accept: false });
+    await full.ada('auction/bid', { id, amount: 1 });
+    expect((await decided).votes).toMatchObject([{ agent: 'subject:ada' }]);
+    expect((await coordination.inspectAuction(id)).bids).toMatchObject([{ agent: 'subject:ada' }]);
   });
 
   it.each(granted)("%s is allowed on Ada's own things, and with no other grant", async (route, declared) => {

@@ -1,5 +1,6 @@
 /** A mesh in which each user has one of everything, and the requests that name a user's things. */
 import * as Y from 'yjs';
+import { ignoring } from '../../src/base/catching.ts';
 import type { Operation } from '../../src/control/operation.ts';
 import { type AccessGrant, createMesh, durable, type Flow, type Mesh } from '../../src/index.ts';
 
@@ -23,9 +24,12 @@ export function grantOf(user: string): AccessGrant {
     limits: { requestsPerSecond: 1e6 },
     agents: [{ ...own, name: `chat/${user}` }],
     rateLimits: [own],
+    variables: [own, { ...own, name: `learns/${user}` }],
     workflows: [own, { ...own, name: 'shared' }],
     tasks: [own, { name: 'shared', can: ['add', 'read', 'cancel', 'approve'] }],
-    ...{ streams: [own], maps: [own], counters: [own], variables: [own], documents: [own], locks: [own] },
+    ...{ streams: [own], maps: [own], counters: [own], documents: [own], locks: [own] },
+    // Only the invitations keep her from those of others.
+    ...{ votes: [own, { prefix: '' }], auctions: [own, { prefix: '' }], barriers: [own, { prefix: '' }] },
   };
 }
 
@@ -44,6 +48,7 @@ export async function giveThings(mesh: Mesh, user: string, secret: string, ask: 
   const [name, agent] = [`own/${user}`, `chat/${user}`];
   const held = { leaseMs: 1_000_000 };
   mesh.variables.float(name, { min: 0, max: 9, default: 7 });
+  mesh.variables.float(`learns/${user}`, { min: 0, max: 9, default: 7, learn: true });
   mesh.workflows.define(name, () => secret);
   await mesh.streams.get(`${agent}/log`).append(secret);
   await ask('streams/append', { name, value: secret });
@@ -61,12 +66,17 @@ export async function giveThings(mesh: Mesh, user: string, secret: string, ask: 
     for await (const { waitsFor } of mesh.workflows.get(id).watch()) if (waitsFor.length > 0) break;
   const task: string = await ask('tasks/add', { queue: 'shared', key: 'k', input: secret });
   const lease: string = (await ask('tasks/take', { queue: name, ...held })).lease;
-  return { name, agent, runs, task, lease };
+  const invited = [{ subject: user }, { subject: 'absent' }];
+  const vote = { id: name, participants: invited, proposal: secret, deadlineMs: held.leaseMs };
+  mesh.coordination.propose(vote).catch(ignoring('STOPPED'));
+  await ask('auction/open', { id: name, resource: secret, bidders: invited, bidMs: held.leaseMs });
+  await mesh.coordination.barrier({ id: name, participants: invited });
+  return { user, name, agent, runs, task, lease };
 }
 
 export function stateOf(
   { coordination, streams, workflows, variables, documents }: Mesh,
-  { name, agent, runs, task }: Things,
+  { user, name, agent, runs, task }: Things,
 ) {
   return Promise.all([
     Array.fromAsync(coordination.map(name).entries()),
@@ -76,9 +86,13 @@ export function stateOf(
     coordination.tasks('shared').get(task),
     ...[name, `${agent}/log`].map((stream) => streams.get(stream).info()),
     ...runs.map((id) => workflows.get(id).history()),
+    coordination.openProposals({ agent: `subject:${user}` }),
+    coordination.inspectAuction(name),
+    coordination.barrier({ id: name, create: false }).then((barrier) => barrier.status()),
     workflows.list({ agent }),
     workflows.list({ workflow: name }),
     variables.observe(name).value,
+    variables.observe(`learns/${user}`).get(),
     documents.open(name).then((doc) => doc.close().then(() => doc.getText().toString())),
   ]);
 }
@@ -86,10 +100,13 @@ export function stateOf(
 /** Fields that name nothing, with a value where a request needs one. */
 const neutral: Record<string, unknown> = {
   ...{ value: 1, input: 1, answer: 1, note: 'n', error: 'e', event: 'e', purpose: 'p', method: 'who', add: 1 },
+  ...{ accept: true, amount: 1, score: 1, proposal: 1, resource: 1 },
   ...{ requestsPerSecond: 1e6, ms: 0 },
   ...{ wait: false, limit: 1, update: typed('x'), awareness: { $bytes: 'AA==' }, visit: 'v' },
 };
 const unused = [
+  ...['certificate', 'rule', 'zones', 'deadlineMs', 'reason', 'onLost', 'minimum', 'mechanism', 'reserve', 'bidMs'],
+  ...['revealMs', 'startPrice', 'increment', 'quietMs', 'hardEndMs', 'stepBy', 'stepMs'],
   ...['tokens', 'burst', 'total', 'per'],
   ...[
     'message',
@@ -123,7 +140,8 @@ const unused = [
 ];
 
 /** Returns every combination of the ways to name these things, and of leaving names out. */
-export function inputsFor(route: string, { input }: Operation, { name, agent, runs, task, lease }: Things): object[] {
+export function inputsFor(route: string, { input }: Operation, things: Things): object[] {
+  const { user, name, agent, runs, task, lease } = things;
   const isOfStreams = route.startsWith('streams');
   const naming: Record<string, unknown[]> = {
     name: route === 'workflows/approve' ? ['go'] : isOfStreams ? [name, `${agent}/log`] : [name],
@@ -139,6 +157,9 @@ export function inputsFor(route: string, { input }: Operation, { name, agent, ru
     ...{ agent: [agent], map: [name], overlapping: [name], paths: [[name]], lease: [lease], ended: [true] },
     ...{ queue: [name, 'shared'], key: ['k', task], keys: [['k'], [task], []] },
     ...{ workflow: [name, 'shared'], id: runs, ids: [runs, []], as: runs },
+    ...(route === 'variables/report' && { name: [`learns/${user}`] }),
+    ...(/^(votes|auction|barriers)\//.test(route) && { id: [name], as: [`subject:${user}`, agent] }),
+    ...{ participants: [[{ subject: user }], [agent]], bidders: [[{ subject: user }], [agent]] },
   };
   let all: object[] = [{}];
   for (const [field, { isRequired }] of Object.entries(input)) {

@@ -1,9 +1,12 @@
 """Call and host the agents, tasks and workflows of a Quorate mesh. Begin with `connect`."""
 
 from .agents import AgentInfo, AgentRef, Agents, Answer, Method
+from .auctions import Auction, AuctionResult, AuctionState, AuctionSummary
+from .barriers import Barrier, BarrierStatus, Passage
 from .errors import (
     AlreadyExistsError,
     ArchiveUnavailableError,
+    BarrierBrokenError,
     ConflictError,
     GrantLostError,
     HandlerFailedError,
@@ -34,6 +37,7 @@ from .serving import Agent, Approval, Flow, NonRetryableError, Work, current, du
 from .settings import RateLimit, Variable
 from .streams import Stream, StreamEntry, StreamInfo, Streams
 from .tasks import Queue, TaskStatus
+from .votes import Ballot, Decision, Proposal, Subject, Vote
 
 # isort: split
 from . import sync  # It derives its classes from those above.
@@ -47,8 +51,17 @@ __all__ = [
     "Answer",
     "Approval",
     "ArchiveUnavailableError",
+    "Auction",
+    "AuctionResult",
+    "AuctionState",
+    "AuctionSummary",
+    "Ballot",
+    "Barrier",
+    "BarrierBrokenError",
+    "BarrierStatus",
     "Change",
     "ConflictError",
+    "Decision",
     "Delay",
     "Entry",
     "Flow",
@@ -67,7 +80,9 @@ __all__ = [
     "NotFoundError",
     "NotPermittedError",
     "OutOfRangeError",
+    "Passage",
     "PayloadTooLargeError",
+    "Proposal",
     "Queue",
     "QuorateError",
     "RateLimit",
@@ -81,11 +96,13 @@ __all__ = [
     "StreamEntry",
     "StreamInfo",
     "Streams",
+    "Subject",
     "TaskStatus",
     "TimedOutError",
     "UnknownOutcomeError",
     "UnsupportedValueError",
     "Variable",
+    "Vote",
     "Wait",
     "Work",
     "WorkflowFailedError",

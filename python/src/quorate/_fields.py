@@ -2,7 +2,7 @@
 
 import inspect
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
 from functools import wraps
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, cast
@@ -59,6 +59,14 @@ def moment(since_1970_ms: float) -> datetime:
 def given(**options: object) -> dict[str, Any]:
     """Leave out the options that are None. Not for the user's values, of which None is one."""
     return {name: value for name, value in options.items() if value is not None}
+
+
+def refuse_unknown(method: str, options: Mapping[str, object], declared: Any) -> None:
+    """Check keyword arguments against their `TypedDict`, as Python does for those that a function names."""
+    if unknown := options.keys() - declared.__annotations__.keys():
+        raise TypeError(f"{method} has no option '{min(unknown)}'. It has {', '.join(declared.__annotations__)}.")
+    if missing := declared.__required_keys__ - options.keys():
+        raise TypeError(f"{method} needs the option '{min(missing)}'.")
 
 
 def typed(value: Any, annotation: type[T] | None) -> T:

@@ -71,4 +71,5 @@ POSITIONS: dict[str, Callable[[Fields], Position]] = {
     "agents/watch": partial(_ByState, "state"),
     "variables/watch": partial(_ByState, "value"),
     "workflows/watch": partial(_ByState, None),
+    "auction/watch": partial(_ByState, None),
 }

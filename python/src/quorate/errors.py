@@ -148,6 +148,12 @@ class GrantLostError(QuorateError):
     code = "GRANT_LOST"
 
 
+class BarrierBrokenError(QuorateError):
+    """A generation of a barrier has ended without opening."""
+
+    code = "BARRIER_BROKEN"
+
+
 class ConflictError(QuorateError):
     """The value has changed since you read it."""
 

@@ -5,15 +5,17 @@ import os
 import re
 from collections.abc import AsyncGenerator, Generator, Sequence
 from ssl import SSLContext
-from typing import Any, Literal, Self
+from typing import Any, Literal, Self, Unpack
 
 from ._background import spawn
 from ._connection import Connection, Token
 from ._dialing import Addresses, Dialer
-from ._fields import Duration, T, given, seconds
+from ._fields import Duration, T, given, moment, seconds
 from ._local import LocalNodes
 from ._requests import Requests
 from .agents import Agents
+from .auctions import Auction, AuctionSummary, AuctionTerms, auction_fields
+from .barriers import Barrier, BarrierTerms, barrier_fields
 from .errors import InvalidArgumentError
 from .locks import Lock
 from .maps import Map
@@ -22,6 +24,18 @@ from .serving import Serving
 from .settings import RateLimit, Variable
 from .streams import Streams
 from .tasks import Queue
+from .votes import (
+    Ballot,
+    Decision,
+    Participant,
+    Proposal,
+    VoteTerms,
+    ballot_fields,
+    decision_of,
+    id_of,
+    proposal_of,
+    vote_fields,
+)
 
 
 class Mesh(Serving):
@@ -136,6 +150,64 @@ class Mesh(Serving):
     def map(self, name: str, of: type[T] | None = None) -> Map[T]:
         """Return a shared map, whose values are read as the type `of`."""
         return Map(self._requests, name, of)
+
+    async def open_proposals(self, of: type[T] | None = None, *, as_: Participant | None = None) -> list[Proposal[T]]:
+        """Return the open votes that invite the token's subject, oldest first.
+
+        A client with a grant takes part only as its subject, and does not find what invites only others. A connection
+        without a grant has no subject, and names the participant in `as_`.
+        """
+        return [proposal_of(one, of) for one in await self._requests.ask("votes/list", given(**{"as": id_of(as_)}))]
+
+    async def vote(self, id: str, ballot: bool | Ballot, *, as_: Participant | None = None) -> None:
+        """Cast the vote of the token's subject, which is final."""
+        await self._requests.ask("votes/cast", ballot_fields(ballot) | given(id=id, **{"as": id_of(as_)}))
+
+    async def decision(
+        self, id: str, of: type[T] | None = None, *, timeout: Duration | None = None, certificate: bool = False
+    ) -> Decision[T]:
+        """Wait for the end of a vote, through any outage."""
+        fields = {"id": id, "certificate": certificate}
+        return decision_of(await self._requests.ask("votes/result", fields, timeout=timeout), of)
+
+    async def propose(
+        self,
+        proposal: object,
+        *,
+        id: str | None = None,
+        returns: type[T] | None = None,
+        certificate: bool = False,
+        **terms: Unpack[VoteTerms],
+    ) -> Decision[T]:
+        """Open a vote, and wait for its decision. The vote goes on if this is cancelled.
+
+        The grant needs `manage` on the id, and `invite` on each agent. So do `auction` and `barrier`.
+        """
+        fields = vote_fields(proposal, terms) | given(id=id, certificate=certificate)
+        return decision_of(await self._requests.ask("votes/propose", fields), returns)
+
+    async def open_auctions(self, *, as_: Participant | None = None) -> list[AuctionSummary]:
+        """Return the open auctions in which the token's subject may bid, oldest first."""
+        found = await self._requests.ask("auction/list", given(**{"as": id_of(as_)}))
+        return [AuctionSummary(one["id"], one["mechanism"], one["phase"], moment(one["endsAt"])) for one in found]
+
+    def join_auction(self, id: str, of: type[T] | None = None) -> Auction[T]:
+        """Return an auction that somebody has opened."""
+        return Auction(self._requests, id, of)
+
+    async def auction(self, resource: object, *, id: str | None = None, **terms: Unpack[AuctionTerms]) -> Auction:
+        """Open an auction. The same `id` and terms refer to the same one."""
+        opened = await self._requests.ask("auction/open", auction_fields(resource, terms) | given(id=id))
+        return self.join_auction(opened["id"])
+
+    def join_barrier(self, id: str) -> Barrier:
+        """Return a barrier that somebody has created."""
+        return Barrier(self._requests, id)
+
+    async def barrier(self, id: str, **terms: Unpack[BarrierTerms]) -> Barrier:
+        """Create a barrier, unless it exists with these terms. It is removed after an hour without arrivals."""
+        await self._requests.ask("barriers/open", barrier_fields(terms) | {"id": id})
+        return self.join_barrier(id)
 
     async def request(
         self, route: str, /, *, timeout: Duration | None = None, idempotency_key: str | None = None, **fields: Any

@@ -25,6 +25,15 @@ class Variable(Generic[T]):
         """Raises `OutOfRangeError` if the definition does not allow the value."""
         await self._requests.ask("variables/set", {"name": self.name, "value": value}, lane=("variable", self.name))
 
+    async def suggest(self) -> T:
+        """Return a value worth trying, for a variable that learns: mostly near the best one, and sometimes another."""
+        reply = await self._requests.ask("variables/suggest", {"name": self.name})
+        return typed(reply.get("value"), self._of)
+
+    async def report(self, score: float, *, value: T, key: str | None = None) -> None:
+        """Report a trial of `value`, with a score from 0 to 1. A `key` counts once."""
+        await self._requests.ask("variables/report", given(name=self.name, score=score, key=key) | {"value": value})
+
     async def watch(self) -> AsyncGenerator[T, None]:
         """Yield the value, and each change."""
         async with aclosing(self._requests.loop("variables/watch", {"name": self.name})) as changes:

@@ -2,13 +2,15 @@
 
 from collections.abc import Generator, Sequence
 from ssl import SSLContext
-from typing import Self
+from typing import Self, Unpack
 
 import quorate as aio
 
 from ._blocking import Handle, blocking, giving, iterate, iterating, wait
 from ._connection import Token
 from ._fields import Duration, T, one_message
+from .auctions import AuctionTerms
+from .votes import Participant, VoteTerms
 
 # Methods that take a type are written out, since type checkers lose its default in a derived signature.
 
@@ -56,7 +58,29 @@ class Variable(Handle[aio.Variable[T]]):
 
     get = blocking(aio.Variable[T].get)
     set = blocking(aio.Variable[T].set)
+    suggest = blocking(aio.Variable[T].suggest)
+    report = blocking(aio.Variable[T].report)
     watch = iterating(aio.Variable[T].watch)
+
+
+class Auction(Handle[aio.Auction[T]]):
+    """The blocking `quorate.Auction`."""
+
+    bid = blocking(aio.Auction[T].bid)
+    result = blocking(aio.Auction[T].result)
+    status = blocking(aio.Auction[T].status)
+    watch = iterating(aio.Auction[T].watch)
+
+    @property
+    def id(self) -> str:
+        return self._inner.id
+
+
+class Barrier(Handle[aio.Barrier]):
+    """The blocking `quorate.Barrier`."""
+
+    arrive = blocking(aio.Barrier.arrive)
+    status = blocking(aio.Barrier.status)
 
 
 class RateLimit(Handle[aio.RateLimit]):
@@ -202,6 +226,35 @@ class Mesh(Handle[aio.Mesh]):
     subscribe = iterating(aio.Mesh.subscribe)
     lock = giving(Lock, aio.Mesh.lock)
     rate_limit = giving(RateLimit, aio.Mesh.rate_limit)
+    vote = blocking(aio.Mesh.vote)
+    open_auctions = blocking(aio.Mesh.open_auctions)
+    barrier = giving(Barrier, aio.Mesh.barrier)
+    join_barrier = giving(Barrier, aio.Mesh.join_barrier)
+
+    def open_proposals(self, of: type[T] | None = None, *, as_: Participant | None = None) -> list[aio.Proposal[T]]:
+        return wait(self._inner.open_proposals(of, as_=as_))
+
+    def decision(
+        self, id: str, of: type[T] | None = None, *, timeout: Duration | None = None, certificate: bool = False
+    ) -> aio.Decision[T]:
+        return wait(self._inner.decision(id, of, timeout=timeout, certificate=certificate))
+
+    def propose(
+        self,
+        proposal: object,
+        *,
+        id: str | None = None,
+        returns: type[T] | None = None,
+        certificate: bool = False,
+        **terms: Unpack[VoteTerms],
+    ) -> aio.Decision[T]:
+        return wait(self._inner.propose(proposal, id=id, returns=returns, certificate=certificate, **terms))
+
+    def auction(self, resource: object, *, id: str | None = None, **terms: Unpack[AuctionTerms]) -> Auction:
+        return Auction(wait(self._inner.auction(resource, id=id, **terms)))
+
+    def join_auction(self, id: str, of: type[T] | None = None) -> Auction[T]:
+        return Auction(self._inner.join_auction(id, of))
 
     def stream(
         self,

@@ -3,13 +3,14 @@
 type OfRuns = 'read' | 'approve' | 'signal' | 'cancel' | 'manage';
 type OfData = 'read' | 'write' | 'manage';
 
-/** What can be granted on each resource. `manage` includes all other verbs except `serve`. */
+/** What can be granted on each resource. `manage` includes all other verbs except `serve` and `invite`. */
 export interface Verbs {
   /**
    * For an agent `KIND/KEY`, `read` covers its published state and its streams. The verbs of runs apply to its durable
-   * calls. `serve` lets a Python process host the agent, and so see all of its calls.
+   * calls. `serve` lets a Python process host the agent, and so see all of its calls. `invite` lets a client name the
+   * agent in a vote or an auction, which wakes it.
    */
-  agents: 'call' | 'serve' | OfRuns;
+  agents: 'call' | 'serve' | 'invite' | OfRuns;
   /**
    * The verbs of runs apply to those that the subject has started. `list` shows only those. An `id` that the client
    * sends is only an idempotency key, so it must use the `id` of the run that it gets back.
@@ -36,6 +37,16 @@ export interface Verbs {
   locks: 'hold' | 'read' | 'manage';
   /** Defining and pausing one need `manage`. */
   rateLimits: 'use' | 'read' | 'manage';
+  /**
+   * By the id of the proposal. `read` and `vote` apply only to those that name the subject, as `{ subject }`, so
+   * `{ prefix: '' }` suits most users. A participant sees who the others are, and how they have voted. Proposing, and
+   * reading other votes, need `manage`. No verb lets a client speak for anyone but its subject.
+   */
+  votes: 'vote' | 'read' | 'manage';
+  /** Like `votes`. An auction that names no bidders is open to every subject whose grant covers its id. */
+  auctions: 'bid' | 'read' | 'manage';
+  /** Like `votes`. */
+  barriers: 'arrive' | 'read' | 'manage';
 }
 
 export type Resource = keyof Verbs;
@@ -49,8 +60,8 @@ export type Permission<Of extends Resource = Resource> =
   | string
   | (({ readonly name: string } | { readonly prefix: string }) & {
       /**
-       * Default: `read`, with the resource's `call`, `start`, `add`, `write`, `hold` or `use`. `approve` is left out,
-       * because a run may ask somebody other than its caller.
+       * Default: `read`, with the resource's `call`, `start`, `add`, `write`, `hold`, `use`, `vote`, `bid` or `arrive`.
+       * `approve` is left out, because a run may ask somebody other than its caller.
        */
       readonly can?: readonly Verbs[Of][];
       /** The methods that may be called. Default: the `clients` of `defineAgent`, and all methods of other agents. */

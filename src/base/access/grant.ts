@@ -8,7 +8,7 @@ const ofRuns = ['read', 'approve', 'signal', 'cancel', 'manage'] as const;
 const ofData = ['read', 'write', 'manage'] as const;
 
 const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
-  agents: ['call', 'serve', ...ofRuns],
+  agents: ['call', 'serve', 'invite', ...ofRuns],
   workflows: ['start', 'serve', ...ofRuns],
   runs: ['start', ...ofRuns],
   tasks: ['add', 'read', 'approve', 'cancel', 'work', 'manage'],
@@ -19,8 +19,25 @@ const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
   documents: ofData,
   locks: ['hold', 'read', 'manage'],
   rateLimits: ['use', 'read', 'manage'],
+  votes: ['vote', 'read', 'manage'],
+  auctions: ['bid', 'read', 'manage'],
+  barriers: ['arrive', 'read', 'manage'],
 };
-const usualVerbs: readonly string[] = ['read', 'call', 'start', 'add', 'write', 'report', 'hold', 'use'];
+const usualVerbs: readonly string[] = [
+  'read',
+  'call',
+  'start',
+  'add',
+  'write',
+  'report',
+  'hold',
+  'use',
+  'vote',
+  'bid',
+  'arrive',
+];
+/** `manage` does not include these. */
+const namedVerbs: readonly string[] = ['serve', 'invite'];
 
 export const defaultLimits: ClientLimits = {
   /**
@@ -96,7 +113,7 @@ function rulesFor(
   return permissions
     .map((given): Rule => (typeof given === 'string' ? { name: given } : given))
     .filter(({ name: exact = '', prefix, can = usualVerbs }) => {
-      if (!can.includes(verb) && (verb === 'serve' || !can.includes('manage'))) return false;
+      if (!can.includes(verb) && (namedVerbs.includes(verb) || !can.includes('manage'))) return false;
       return wanted === undefined || (prefix === undefined ? wanted === written(exact) : wanted.startsWith(prefix));
     });
 }

@@ -3,7 +3,7 @@ import type { Need, Principal } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { AccessRule, Fields, Input, Operation } from '../operation.ts';
 
-const notGranted = (text: string, need?: Need): QuorateError =>
+export const notGranted = (text: string, need?: Need): QuorateError =>
   new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted', ...(need && { need: { ...need } }) });
 
 /** Throws `NOT_PERMITTED`. The error is the same whether or not the thing exists. */

@@ -9,7 +9,8 @@ import { type ErrorCode, isQuorateError, QuorateError } from '../../base/errors.
 const ofTheRequest: ReadonlySet<string> = new Set([
   ...['INVALID_ARGUMENT', 'INVALID_CRITERIA', 'UNSUPPORTED_VALUE', 'PAYLOAD_TOO_LARGE', 'OUT_OF_RANGE', 'GRANT_LOST'],
   ...['not-granted', 'token', 'expired', 'revoked', 'client-limit', 'no-such-method', 'invalid-message', 'ended'],
-  'streamed-reply',
+  ...['streamed-reply', 'TOO_FEW_PARTICIPANTS', 'NOT_SETTLED', 'BARRIER_BROKEN'],
+  ...['voted-already', 'decided', 'bidding-is-over'],
 ]);
 const keptData = ['reason', 'retryAfterMs', 'afterMs', 'state', 'version'];
 const ofApplication: ReadonlySet<ErrorCode> = new Set(['HANDLER_FAILED', 'WORKFLOW_FAILED']);
@@ -37,7 +38,8 @@ export function redacted(error: unknown): Error {
     return new Error(texts.HANDLER_FAILED);
   }
   const { code, data, message } = error;
-  const isSafe = ofTheRequest.has(code) || ofTheRequest.has(`${data['reason']}`);
+  const isBidTooLow = code === 'CONFLICT' && 'minimum' in data;
+  const isSafe = isBidTooLow || ofTheRequest.has(code) || ofTheRequest.has(`${data['reason']}`);
   if (isSafe) return new QuorateError(code, message, data);
   const kept = Object.fromEntries(keptData.flatMap((name) => (data[name] === undefined ? [] : [[name, data[name]]])));
   // It decides the status of HTTP.

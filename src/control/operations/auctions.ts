@@ -3,19 +3,19 @@ import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import {
-  argument,
-  certificate,
-  json,
-  type Kind,
-  names,
-  option,
-  requiredOption,
-  text,
-  timeout,
-  wholeFrom,
-} from '../field.ts';
+  guestOf,
+  invited,
+  listingInvitations,
+  notInvited,
+  opening,
+  speakerOf,
+  takingPart,
+} from '../access/participants.ts';
+import { argument, certificate, json, type Kind, names, option, overHttp, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
-import { type Operation, operation, type Reader } from '../operation.ts';
+import { needs, type Operation, type OperationContext, operation, type Reader } from '../operation.ts';
+import * as replies from '../participant-replies.ts';
+import { list } from '../replies.ts';
 import { paint, table, until } from '../text.ts';
 import { sameScope } from './scope.ts';
 
@@ -38,16 +38,26 @@ const mechanism: Kind<Options['mechanism']> = {
   schema: v.picklist(Object.values(mechanisms), `must be one of ${typedMechanisms}`),
   parse: (typed) => mechanisms[typed as keyof typeof mechanisms] ?? typed,
 };
+const bidders = { ...names, schema: v.array(invited, 'must be a list') };
 const defaultBidMs = 60_000;
 
 const id = argument('<id>', 'the id of the auction', text);
 const amount = wholeFrom(0);
 const whole = wholeFrom(1);
 
+/** Throws `NOT_FOUND` for a client that the auction excludes. */
+function shown<Found extends Pick<Auction, 'id' | 'terms'>>(found: Found, { client }: OperationContext): Found {
+  const guest = guestOf(client, 'auctions', found.id);
+  if (guest !== undefined && found.terms.bidders?.every(({ agent }) => agent !== guest)) throw notInvited();
+  return found;
+}
+
 export const auctions: readonly Operation[] = [
   operation({
     name: 'auction open',
-    access: 'administration',
+    access: opening('auctions', 'bidders'),
+    reply: replies.auction,
+    repeatable: (asked, chosen) => ({ id: chosen, ...asked }),
     summary: 'open an auction and print its id; amounts are whole numbers of the smallest unit',
     input: {
       resource: argument('<resource>', 'what is sold: JSON, or plain text', json),
@@ -59,7 +69,7 @@ export const auctions: readonly Operation[] = [
         () => 'sealedBidSecondPrice',
       ),
       reserve: option('--reserve <amount>', 'the lowest price to sell at (default 0)', amount),
-      bidders: option('--bidders <agents>', 'only these may bid: a,b,c (default: every agent)', names),
+      bidders: option('--bidders <agents>', 'only these may bid: a,b,c (default: every agent)', bidders),
       id: option('--id <id>', 'the id of the auction (default: random)', text),
       bidMs: option(
         '--bid <ms>',
@@ -77,6 +87,8 @@ export const auctions: readonly Operation[] = [
         'in an English auction, the minimum raise over the previous bid (default 1)',
         whole,
       ),
+      quietMs: option('--quiet <ms>', 'in an English auction, the least time left after each bid', whole),
+      hardEndMs: option('--hard-end <ms>', 'in an English auction, the longest that it may last', whole),
       stepBy: option('--step <amount>', 'in a Dutch auction, the price reduction per step', whole),
       stepMs: option('--every <ms>', 'in a Dutch auction, the time between steps', whole),
     },
@@ -95,44 +107,63 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction bid',
-    access: 'administration',
-    summary: 'bid for an agent on this node; a sealed bid is revealed automatically',
+    access: takingPart('bid', 'auctions'),
+    reply: replies.bid,
+    repeatable: (input) => input,
+    summary: 'bid for a person, or for an agent on this node; a sealed bid is revealed automatically',
     input: {
       id,
       amount: argument('<amount>', 'the amount to bid', amount),
-      as: requiredOption('--as <agent>', 'the agent that bids', text),
+      as: option('--as <agent>', "the agent that bids, or 'subject:NAME' (default: the token's subject)", text),
       timeoutMs: timeout(),
     },
-    async run(mesh, { id: wanted, amount: bid, as, ...rest }, { signal }) {
-      const options = { ...rest, signal };
-      const auction = await mesh.coordination.joinAuction(wanted, options);
-      return auction.bid(bid, { as, ...options });
+    async run(mesh, { id: wanted, amount: bid, as, ...rest }, context) {
+      const [speaker, options] = [speakerOf(as), { ...rest, signal: context.signal }];
+      const auction = shown(await mesh.coordination.joinAuction(wanted, options), context);
+      return auction.bid(bid, { as: speaker, ...options });
     },
     text: ({ agent, amount: stands }, _, { id: wanted, ...input }) =>
       `${agent} bids ${stands} in ${wanted}. The outcome: quorate auction result ${wanted}${sameScope(input)}\n`,
   }),
   operation({
     name: 'auction show',
-    access: 'administration',
+    access: needs('read', 'auctions', 'id'),
+    reply: replies.auctionState,
     isReading: true,
     summary: 'show the phase, the bids and the minimum useful bid',
     input: { id, timeoutMs: timeout() },
-    run: (mesh, { id: wanted, ...options }, { signal }) =>
-      mesh.coordination.inspectAuction(wanted, { ...options, signal }),
+    run: async (mesh, { id: wanted, ...options }, context) =>
+      shown(await mesh.coordination.inspectAuction(wanted, { ...options, signal: context.signal }), context),
     text: describeState,
   }),
   operation({
+    name: 'auction watch',
+    access: needs('read', 'auctions', 'id'),
+    reply: replies.auctionState,
+    isReading: true,
+    summary: 'read the state of an auction, and then each change until it is over',
+    input: { id },
+    async *run(mesh, { id: wanted }, context) {
+      const { signal } = context;
+      yield* shown(await mesh.coordination.joinAuction(wanted, { signal }), context).watch({ signal });
+    },
+  }),
+  operation({
     name: 'auction result',
-    access: 'administration',
+    access: needs('read', 'auctions', 'id'),
+    reply: replies.auctionResult,
     isReading: true,
     summary: 'wait for the end and print the winner; exit code 7 when nothing was sold',
     input: {
       id,
       timeoutMs: timeout('until it is over'),
-      certificate: certificate("write the result and its proof to this file, for 'quorate verify'"),
+      certificate: overHttp(certificate("write the result and its proof to this file, for 'quorate verify'"), {
+        help: 'add the proof of the result',
+      }),
     },
-    async run(mesh, { id: wanted, certificate: isProofWanted, ...options }, { signal }) {
-      const auction = await mesh.coordination.joinAuction(wanted, { signal });
+    async run(mesh, { id: wanted, certificate: isProofWanted, ...options }, context) {
+      const { signal } = context;
+      const auction = shown(await mesh.coordination.joinAuction(wanted, { signal }), context);
       const result = { id: wanted, ...(await auction.result({ ...options, signal })) };
       return isProofWanted ? { ...result, certificate: await auction.certificate({ signal }) } : result;
     },
@@ -141,12 +172,16 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction list',
-    access: 'administration',
+    access: listingInvitations('auctions'),
+    reply: list(replies.auctionSummary),
     isReading: true,
     summary: 'list the auctions in the bidding or reveal phase',
     isDefault: true,
-    input: { timeoutMs: timeout() },
-    run: (mesh, options, { signal }) => mesh.coordination.openAuctions({ ...options, signal }),
+    input: {
+      as: option('--as <agent>', "only those in which it may bid (default: the token's subject, or all)", text),
+      timeoutMs: timeout(),
+    },
+    run: (mesh, { as: agent, ...options }, { signal }) => mesh.coordination.openAuctions({ agent, ...options, signal }),
     text: describeList,
   }),
 ];

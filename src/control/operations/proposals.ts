@@ -30,7 +30,7 @@ type Decided = Omit<Decision, 'certificate'> & { readonly certificate?: unknown 
 
 const rules = 'majority, unanimous, quorum=2, weighted=5 or byzantine=1';
 const count = wholeFrom(1).schema;
-const rule: Kind<Rule> = {
+export const rule: Kind<Rule> = {
   schema: v.union(
     [
       v.picklist(['majority', 'unanimous']),
@@ -47,7 +47,7 @@ const rule: Kind<Rule> = {
 };
 const outcome = (answer: Decided): 'notAccepted' | undefined => (answer.accepted ? undefined : 'notAccepted');
 
-async function plain({ certificate: prove, ...decided }: Decision, isProofWanted?: boolean): Promise<Decided> {
+export async function plain({ certificate: prove, ...decided }: Decision, isProofWanted?: boolean): Promise<Decided> {
   return isProofWanted ? { ...decided, certificate: await prove() } : decided;
 }
 

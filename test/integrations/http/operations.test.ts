@@ -179,6 +179,27 @@ it('edits and watches documents', async () => {
   await lines?.cancel();
 });
 
+it('holds votes, auctions and barriers for people', async () => {
+  const [id, as, invited] = ['lunch', 'subject:ada', [{ subject: 'ada' }]];
+  const decided = api.ok('votes/propose', { id, participants: invited, proposal: 'soup' });
+  await expect.poll(() => api.ok('votes/list', { as })).toMatchObject([{ id, proposal: 'soup' }]);
+  expect((await api.ask('votes/cast', { id, accept: true })).body.detail).toContain('`as` must name');
+  await api.ok('votes/cast', { id, as, accept: true, value: 'salad', reason: 'summer' });
+  expect(await decided).toMatchObject({ accepted: true, value: 'salad' });
+  expect(await api.ok('votes/result', { id })).toEqual(await decided);
+
+  const dutch = { mechanism: 'dutch', startPrice: 9, stepBy: 1, stepMs: 60_000 };
+  await api.ok('auction/open', { id, resource: 'seat', bidders: invited, ...dutch });
+  expect(await api.ok('auction/list', { as })).toMatchObject([{ id }]);
+  expect(await api.ok('auction/bid', { id, as, amount: 12 })).toMatchObject({ agent: as, amount: 9 });
+  expect(await api.ok('auction/result', { id })).toMatchObject({ winner: { agent: as }, price: 9 });
+  expect(items(await api.ok('auction/watch', { id }))).toEqual([await api.ok('auction/show', { id })]);
+
+  await api.ok('barriers/open', { id, participants: invited });
+  expect(await api.ok('barriers/arrive', { id, as })).toMatchObject({ generation: 1, arrived: 1 });
+  expect(await api.ok('barriers/status', { id })).toMatchObject({ generation: 2, missing: [as] });
+});
+
 it('forwards a call to the client that serves the agent', async () => {
   const offers = [{ type: 'agent', name: 'outside', methods: { '': {} } }];
   await api.ok('serving/open', { offers }, {}, 1);

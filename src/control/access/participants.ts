@@ -1,0 +1,78 @@
+/** The rules for votes, auctions and barriers. A client takes part as its subject, and sees only what invites it. */
+import * as v from 'valibot';
+import type { Need, Principal, Verbs } from '../../base/access/access.ts';
+import { personPrefix } from '../../base/access/owned-ids.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { text, wholeFrom } from '../field.ts';
+import { allNames, needs } from '../operation.ts';
+import { notGranted } from './guard.ts';
+
+type Gathering = 'votes' | 'auctions' | 'barriers';
+
+const zone = v.exactOptional(text.schema);
+/** What a search has found may have further fields, which are dropped. */
+export const invited = v.union(
+  [text.schema, v.strictObject({ subject: text.schema }), v.object({ id: text.schema, zone })],
+  'must be the id of an agent, or { subject }',
+);
+/** A client cannot name the node of a voter. */
+export const voter = v.union(
+  [...invited.options, v.strictObject({ agent: text.schema, weight: v.exactOptional(wholeFrom(1).schema), zone })],
+  "must be the id of an agent, { subject }, or { agent, weight }, where a person is 'subject:NAME'",
+);
+type Invited = v.InferOutput<typeof voter>;
+
+const idOfSubject = (subject: string): string => personPrefix + subject;
+
+function idOf(one: Invited): string {
+  if (typeof one === 'string') return one;
+  return 'subject' in one ? idOfSubject(one.subject) : 'id' in one ? one.id : one.agent;
+}
+
+function asItself<Input extends { readonly as?: string }>(input: Input, { subject }: Principal): Input {
+  const own = idOfSubject(subject);
+  if (input.as === undefined || input.as === own) return { ...input, as: own };
+  throw notGranted(`This token speaks only for its subject, as '${own}'. Leave out 'as'.`);
+}
+
+export const takingPart = <Of extends Gathering>(verb: Verbs[Of], resource: Of) => ({
+  ...needs(verb, resource, 'id'),
+  confine: asItself,
+});
+
+/** A client lists its own invitations, unless it manages all. */
+export const listingInvitations = (resource: Gathering) => ({
+  confine: <Input extends { readonly as?: string }>(input: Input, client: Principal): Input =>
+    client.may({ verb: 'manage', resource, name: allNames }) ? input : asItself(input, client),
+  needs: (): [Need] => [{ verb: 'read', resource, name: undefined }],
+  needsFor: needs('read', resource, 'id').needs,
+});
+
+/** An invitation wakes an agent and runs its code, so each one needs a grant. Any subject may be invited. */
+export const invitationsOf = (all: readonly Invited[]): Need[] =>
+  all
+    .map(idOf)
+    .filter((name) => !name.startsWith(personPrefix))
+    .map((name) => ({ verb: 'invite', resource: 'agents', name }));
+
+export const opening = <Field extends string>(resource: Gathering, field: Field) => ({
+  help: `\`manage\` on \`${resource}\` for \`id\`, and \`invite\` on \`agents\` for each of \`${field}\``,
+  needs: (input: { readonly id?: string } & { readonly [Name in Field]?: readonly Invited[] }): [Need, ...Need[]] => [
+    { verb: 'manage', resource, name: input.id ?? allNames },
+    ...invitationsOf(input[field] ?? []),
+  ],
+});
+
+/** Returns the participant that a request must be invited as, or undefined if it may see `id` anyway. */
+export const guestOf = (client: Principal | undefined, resource: Gathering, id: string): string | undefined =>
+  client === undefined || client.may({ verb: 'manage', resource, name: id }) ? undefined : idOfSubject(client.subject);
+
+/** A client gets this error without its message, so it cannot tell what excludes it from what does not exist. */
+export const notInvited = (): QuorateError => new QuorateError('NOT_FOUND', 'The subject is not invited.');
+
+/** Only the node's own token and the command line have no subject, and must say for whom they speak. */
+export function speakerOf(as: string | undefined): string {
+  if (as !== undefined) return as;
+  const why = "must name an agent of this node, or a person as 'subject:NAME'";
+  throw new QuorateError('INVALID_ARGUMENT', `It is not clear who takes part: --as ${why}.`, { fields: { as: why } });
+}
