@@ -3,6 +3,7 @@
  * `npm run bench -- agents [--sleeping 1000000] [--wakes 5000] [--kills 3] [--streams 5000] [--json]`
  * A quick run: `--sleeping 10000 --wakes 1000 --kills 1 --streams 500`.
  */
+import { join } from 'node:path';
 import { failoverFigures } from './agents/failover.ts';
 import { Hosts } from './agents/hosts.ts';
 import { sleepFigures } from './agents/sleep.ts';
@@ -17,7 +18,7 @@ if (!Object.values(sizes).every((size) => Number.isInteger(size) && size > 0) ||
 }
 
 await using group = await Group.start(0);
-const hosts = await Hosts.start(group, sizes.streams);
+const hosts = await Hosts.start(group, join(import.meta.dirname, 'agents/host.ts'), String(sizes.streams));
 const parts = {
   sleep: () => sleepFigures(group, hosts, sizes.sleeping, sizes.wakes),
   failover: () => failoverFigures(group.mesh, hosts, sizes.kills),

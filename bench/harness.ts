@@ -90,6 +90,25 @@ export function quantile(samples: readonly number[], share: number): number | nu
   return sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? null;
 }
 
+/** Returns a size as it stands in the name of a figure: `10k`. */
+export const labelOf = (size: number): string => (size >= 1e6 ? `${size / 1e6}M` : `${size / 1e3}k`);
+
+/** Returns how long `work` takes, in milliseconds. */
+export async function timed(work: () => Promise<unknown>): Promise<number> {
+  const began = performance.now();
+  await work();
+  return performance.now() - began;
+}
+
+/** Runs `work` for each number from `from` up to `to`, so many at once, and returns how many that were in a second. */
+export async function perSecond(from: number, to: number, atOnce: number, work: (n: number) => Promise<unknown>) {
+  let next = from;
+  const loop = async (): Promise<void> => {
+    while (next < to) await work(next++);
+  };
+  return ((to - from) * 1_000) / (await timed(() => Promise.all(Array.from({ length: atOnce }, loop))));
+}
+
 /** Measures three times, and returns the median of each figure. */
 export async function mediansOfThree(measure: () => Promise<Figures>): Promise<Figures> {
   const rounds = [await measure(), await measure(), await measure()] as const;

@@ -1,11 +1,11 @@
-/** The two processes that host the agents of `bench/agents.ts`. */
+/** The two processes that host the agents of `bench/agents.ts` or `bench/teams.ts`. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { buildSync } from 'esbuild';
-import type { MeshOptions } from '../../src/index.ts';
+import type { Mesh, MeshOptions } from '../../src/index.ts';
 import { common, type Group } from '../storage/group.ts';
 
 async function answerOf(child: ChildProcess): Promise<unknown> {
@@ -15,20 +15,30 @@ async function answerOf(child: ChildProcess): Promise<unknown> {
   return answer;
 }
 
+export async function untilAllSleep(mesh: Mesh, kind: string): Promise<void> {
+  await delay(1_000);
+  const lastAt = performance.now() + 60_000;
+  while (mesh.registry.count({ kind }) > 0) {
+    assert.ok(performance.now() < lastAt, 'Some agents do not fall asleep.');
+    await delay(100);
+  }
+}
+
 export class Hosts {
   readonly #group: Group;
-  readonly #streams: number;
+  readonly #words: readonly string[];
   readonly #processes = new Map<string, ChildProcess>();
   #started = 0;
 
-  private constructor(group: Group, streams: number) {
+  private constructor(group: Group, words: readonly string[]) {
     this.#group = group;
-    this.#streams = streams;
+    this.#words = words;
   }
 
-  static async start(group: Group, streams: number): Promise<Hosts> {
-    buildSync({ entryPoints: [join(import.meta.dirname, 'host.ts')], outdir: group.folder });
-    const hosts = new Hosts(group, streams);
+  /** `program` gets the options of its mesh, and then `words`. */
+  static async start(group: Group, program: string, ...words: string[]): Promise<Hosts> {
+    buildSync({ entryPoints: [program], outfile: join(group.folder, 'host.js') });
+    const hosts = new Hosts(group, words);
     await Promise.all([hosts.add(), hosts.add()]);
     return hosts;
   }
@@ -40,7 +50,7 @@ export class Hosts {
       dataDir: join(folder, `host-${++this.#started}`),
       bootstrap: founders.map(({ address }) => address),
     };
-    const child = fork(join(folder, 'host.js'), [JSON.stringify(options), String(this.#streams)], { execArgv: [] });
+    const child = fork(join(folder, 'host.js'), [JSON.stringify(options), ...this.#words], { execArgv: [] });
     this.#processes.set(String(await answerOf(child)), child);
     await delay(2_000); // The others learn which kinds it hosts.
   }

@@ -1,11 +1,10 @@
 /** Measures memory and wakes while the number of sleeping agents grows. */
 import assert from 'node:assert/strict';
 import { hash, randomInt } from 'node:crypto';
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Mesh } from '../../src/index.ts';
-import { mediansOfThree, quantile } from '../harness.ts';
+import { labelOf, mediansOfThree, perSecond, quantile, timed } from '../harness.ts';
 import type { Group } from '../storage/group.ts';
-import type { Hosts } from './hosts.ts';
+import { type Hosts, untilAllSleep } from './hosts.ts';
 
 const callers = 128;
 /** Fewer leave the batches of the validators small. */
@@ -16,31 +15,6 @@ const patience = { timeoutMs: 60_000 };
 const idOf = (n: number): string => `user/${String(n).padStart(8, '0')}`;
 /** 200 bytes, which differ for each agent. */
 const stateOf = (n: number): string => hash('sha512', String(n)).repeat(2).slice(0, 200);
-const labelOf = (size: number): string => (size >= 1e6 ? `${size / 1e6}M` : `${size / 1e3}k`);
-
-async function timed(work: () => Promise<unknown>): Promise<number> {
-  const began = performance.now();
-  await work();
-  return performance.now() - began;
-}
-
-/** Runs `work` for each number from `from` up to `to`, so many at once, and returns how many that were in a second. */
-async function perSecond(from: number, to: number, atOnce: number, work: (n: number) => Promise<unknown>) {
-  let next = from;
-  const loop = async (): Promise<void> => {
-    while (next < to) await work(next++);
-  };
-  return ((to - from) * 1_000) / (await timed(() => Promise.all(Array.from({ length: atOnce }, loop))));
-}
-
-async function untilAllSleep(mesh: Mesh): Promise<void> {
-  await delay(1_000);
-  const lastAt = performance.now() + patience.timeoutMs;
-  while (mesh.registry.query({ kind: 'user' }).length > 0) {
-    assert.ok(performance.now() < lastAt, 'Some agents do not fall asleep.');
-    await delay(100);
-  }
-}
 
 /** Wakes different agents, drawn from all that there are, and checks the state of each. */
 async function wakeFigures(mesh: Mesh, size: number, wakes: number) {
@@ -52,14 +26,14 @@ async function wakeFigures(mesh: Mesh, size: number, wakes: number) {
     assert.equal(await mesh.call(idOf(n), null, { method: 'read', ...patience }), stateOf(n));
   };
   const wakesPerSec = await perSecond(0, wakes, callers, wake);
-  await untilAllSleep(mesh);
+  await untilAllSleep(mesh, 'user');
   // In turns, so that both meet the same machine.
   const [wakeMs, commitMs]: [number[], number[]] = [[], []];
   for (let round = 0; round < Math.min(timedWakes, wakes); round++) {
     wakeMs.push(await timed(wake));
     commitMs.push(await timed(() => mesh.coordination.counter('commits').add(1)));
   }
-  await untilAllSleep(mesh);
+  await untilAllSleep(mesh, 'user');
   return {
     wakesPerSec,
     wakeP50Ms: quantile(wakeMs, 0.5),
@@ -83,7 +57,7 @@ export async function sleepFigures(
   let filled = 0;
   for (const size of [...[100_000, 1_000_000].filter((one) => one < sleeping && one >= 2 * wakes), sleeping]) {
     figures['createsPerSec'] = await perSecond(filled, size, creators, create);
-    await untilAllSleep(mesh);
+    await untilAllSleep(mesh, 'user');
     filled = size;
     Object.assign(figures, await mediansOfThree(() => wakeFigures(mesh, size, wakes)));
     const validators = await Promise.all(founders.map((one) => one.ask('measure')));

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import type { Tasks } from '../../src/index.ts';
-import { mediansOfThree } from '../harness.ts';
+import { labelOf, mediansOfThree } from '../harness.ts';
 import type { Group } from './group.ts';
 
 export const inputBytes = 200;
@@ -65,8 +65,6 @@ export async function addAndWork({ mesh }: Group, count: number): Promise<void> 
   await add(queue, count, new Pauses());
   await work(queue, count, new Pauses());
 }
-
-const labelOf = (size: number): string => (size >= 1e6 ? `${size / 1e6}M` : `${size / 1e3}k`);
 
 /** At each size, more tasks are added, and then worked off in three rounds of `tasks`. */
 export async function backlogFigures(

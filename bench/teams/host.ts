@@ -1,0 +1,29 @@
+/** A host of `bench/teams.ts`. It runs beside a build of the package. */
+import type * as Quorate from '../../src/index.ts';
+
+process.on('disconnect', () => process.exit());
+const { createMesh, defineAgent }: typeof Quorate = await import(new URL('dist/index.js', import.meta.url).href);
+const mesh = await createMesh(JSON.parse(process.argv[2] ?? '') as Quorate.MeshOptions);
+
+// A plain save fills the store sooner than an action, which also leaves a run.
+mesh.agents.define('reviewer', ({ save }) => ({ learn: (language: string) => save({ language }) }), {
+  idleMs: 1_000,
+  capabilities: ['review'],
+  initialState: { language: 'none' },
+  metadata: ({ language }) => ({ language }),
+});
+
+const voter = defineAgent({
+  name: 'voter',
+  idleMs: 200,
+  state: { most: 0 },
+  actions: {
+    allow({ state }, most: number) {
+      state.most = most;
+    },
+  },
+  vote: ({ state }, amount: number) => amount <= state.most,
+});
+mesh.agents.host(voter);
+
+process.send?.(mesh.id);
