@@ -209,6 +209,16 @@ it('reads as many rows for ten matches among 2,500 agents as among 250, and boun
   expect(subject.reducer.reads).toBeLessThan(4_000);
 });
 
+it('ends a page early when its filter refuses many agents, and goes on behind them', async () => {
+  const subject = scene();
+  // Large metadata makes the answers of the validators short.
+  for (let at = 100; at <= 500; at++)
+    await subject.save('judge-2', `${at}`, { text: 'x'.repeat(4_000), isLast: at === 500 });
+  const criteria = { 'custom.isLast': { neq: false } };
+  expect(await subject.search.find(criteria)).toMatchObject({ agents: [], next: expect.any(String) });
+  expect(await subject.all(criteria)).toEqual(['judge-2/500']);
+});
+
 it('saves without a listing in format 7, and says why it cannot search', async () => {
   const subject = scene(7);
   await subject.save('judge', 'ada', { a: 1 }, 'eu');
