@@ -50,6 +50,7 @@ import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
 import { agentsOver } from './wiring/agents.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
+import { revealWhileNamed } from './wiring/ownership.ts';
 import { sleepersOver } from './wiring/sleepers.ts';
 import type { Directory } from './wiring/store.ts';
 import { agentFactsIn, watchStuckWork } from './wiring/stuck-work.ts';
@@ -204,6 +205,7 @@ export async function assemble<Custom>(
   messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.store.client, from);
   await documents.start();
   await platform.join();
+  lifecycle.add('sealed bids', revealWhileNamed(rules, coordination.store));
   rules.start(platform.former);
   lifecycle.add('hosts of kinds', () => rules.stop());
   updateLog.onJoined();

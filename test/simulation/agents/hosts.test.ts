@@ -1,7 +1,12 @@
 /** The option `hosts` through the life of a kind, and the ids of stored agents. `organisations.test.ts` attacks them. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { StoredIds } from '../../../src/agents/ownership/stored-ids.ts';
+import { MeshWaker } from '../../../src/agents/sleep/waker.ts';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import { verifyDecision } from '../../../src/certificates.ts';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
+import { Dispatcher } from '../../../src/protocols/messaging/dispatcher.ts';
+import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 
 let sim: SimulatedMesh;
@@ -18,6 +23,8 @@ const vault = defineAgent({
   state: { coins: 0 },
   idleMs: 1_000,
   actions: { add: ({ state }, coins: number) => (state.coins += coins) },
+  vote: () => true,
+  bid: ({ state }) => 7_000_000 + state.coins,
   queries: { who: ({ subject }) => subject },
 });
 
@@ -160,6 +167,19 @@ describe('a kind with hosts', () => {
     await expect(b.access.verify(await c.access.grant(grant))).rejects.toMatchObject(notAHost);
   });
 
+  it('is called only at a named node by one that holds only its zone, whatever other nodes tell that', async () => {
+    sim = await simulateMesh({ nodes: [{}, {}, { mode: 'hybrid', zone: 'edge', replicate: 'zone' }], validators: 1 });
+    const [a, liar, edge] = sim.nodes as [Mesh, Mesh, Mesh];
+    host(a, [a]);
+    await sim.advance(1_000);
+    using find = vi.spyOn(MeshWaker.prototype, 'findForOther');
+    find.mockResolvedValueOnce({ spot: { node: liar.id, claim: undefined } });
+    using delivered = vi.spyOn(Dispatcher.prototype, 'submit');
+    expect(await edge.call('vault/main', 1, { method: 'add' })).toBe(1);
+    expect(find).toHaveBeenCalledTimes(2);
+    expect(delivered.mock.calls.filter(([{ agent }]) => agent === 'vault/main')).toHaveLength(1);
+  });
+
   it('is checked where it is defined', async () => {
     sim = await simulateMesh({ nodes: 1 });
     const [{ id, agents, access }] = sim.nodes as [Mesh];
@@ -170,6 +190,61 @@ describe('a kind with hosts', () => {
     expect(define('k#', { idleMs: 1, hosts: [id] })).toThrow('in order to have hosts');
     await expect(access.assignHosts('k', ['node-1'])).rejects.toThrow('whole node ids');
   });
+});
+
+describe('the voice of an agent with hosts', () => {
+  it('is in the certificate, where a third party checks it against the nodes that it expects', async () => {
+    const [a, b, c, d] = await start();
+    await d.registry.register('plain', () => 1);
+    d.coordination.voter('plain', () => true);
+    const propose = async () => {
+      await sim.advance(1_000);
+      const decision = await c.coordination.propose({
+        participants: ['vault/main', 'plain'],
+        proposal: 1,
+        rule: 'unanimous',
+      });
+      const certificate = await decision.certificate();
+      const trust = { mesh: 'default', validators: [a.id, b.id, c.id], f: 0 };
+      return (hosts: Record<string, string[]>) => () => verifyDecision(certificate, { ...trust, hosts }).accepted;
+    };
+    const rightful = { vault: [b.id, a.id], plain: [d.id] };
+    const refusal = (agent: string) =>
+      expect.objectContaining({ code: 'CERTIFICATE_INVALID', data: { reason: 'other-host', agent } });
+    host(a);
+    expect((await propose())(rightful)).toThrow(refusal('vault/main'));
+    host(a, [a, b]);
+    const verifying = await propose();
+    expect(verifying(rightful)()).toBe(true);
+    expect(verifying({ ...rightful, vault: [a.id] })).toThrow(refusal('vault/main'));
+    expect(verifying({ ...rightful, plain: [a.id] })).toThrow(refusal('plain'));
+    expect(verifying({ vault: rightful.vault })).toThrow(refusal('plain'));
+  });
+
+  it.each(['another host', 'its restarted node'])(
+    'keeps a sealed bid from the validators, and %s reveals it',
+    async (by) => {
+      sim = await simulateMesh({ nodes: 3, validators: 1 });
+      const [validator, bidder, other] = sim.nodes as [Mesh, Mesh, Mesh];
+      host(bidder, by === 'another host' ? [bidder, other] : [bidder]);
+      await add(bidder);
+      await sim.advance(1_000);
+      await validator.registry.register('slow', () => 1);
+      using applied = vi.spyOn(CoordinationMachine.prototype, 'apply');
+      const terms = { resource: 'gpu', mechanism: 'sealedBidFirstPrice', bidMs: 10_000 } as const;
+      const auction = await validator.coordination.auction({ ...terms, bidders: ['vault/main', 'slow'] });
+      await sim.advance(1_000);
+      const commands = applied.mock.calls.map(([command]) => Buffer.from(command));
+      expect(commands.some((one) => one.includes('auction.commit'))).toBe(true);
+      expect(commands.filter((one) => one.includes(Buffer.from(encodeValue(7_000_001)))).map(String)).toEqual([]);
+      sim.crash(bidder);
+      if (by !== 'another host') await sim.restart(bidder);
+      expect(await auction.result()).toMatchObject({
+        winner: { agent: 'vault/main', node: bidder.id },
+        price: 7_000_001,
+      });
+    },
+  );
 });
 
 describe('the id of a stored agent', () => {

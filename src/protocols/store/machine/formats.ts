@@ -128,6 +128,7 @@ const kindsForRuns: ReadonlySet<string> = new Set([
   'proposals.free',
   'auction.attend',
   'auction.await',
+  'auction.copies',
   'auction.deposit',
   'auction.pass',
   'auction.free',
@@ -137,6 +138,7 @@ const isForRuns = (request: Request): boolean =>
   kindsForRuns.has(request.kind) ||
   'runs' in request ||
   'attends' in request ||
+  'copies' in request ||
   (request.kind === 'auction.list' && 'agent' in request) ||
   (request.kind === 'proposals.open' && request.participants?.some((one) => 'follows' in one) === true);
 

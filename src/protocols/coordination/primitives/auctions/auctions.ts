@@ -144,7 +144,8 @@ type Agreed<Options> = Required<Omit<Options, keyof CommonOptions>>;
  * @remarks
  * Sealed bids are secret until bidding is over, even from the validators. But the bid of a person, or of a sleeping kind
  * that names no `hosts`, must outlive its node, and any member could act for that bidder. So the validators keep it, and
- * whoever runs one can read it. A bidder that does not reveal its bid is
+ * whoever runs one can read it. The bid of a kind with `hosts` is sealed for all of those, and any of them reveals it.
+ * A bidder that does not reveal its bid is
  * excluded. With `sealedBidSecondPrice`, colluding bidders can exploit that, so penalise the `unrevealed` bidders in
  * your application. A malicious validator can influence the order of last-moment bids.
  */

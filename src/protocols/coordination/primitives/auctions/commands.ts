@@ -9,6 +9,10 @@ const digestSchema = bytesOf(32);
 /** Size of a sealed bid: the AES-GCM IV, the amount and nonce, and the tag. It is the same for every amount. */
 export const sealedBytes = 12 + 40 + 16;
 
+/** No kind has more hosts. */
+const maxCopies = 32;
+export const copiesSchema = v.pipe(v.array(v.strictTuple([node, bytesOf(sealedBytes)])), v.maxLength(maxCopies));
+
 const bidding = { id: idSchema, opening: countSchema, agent: agentSchema };
 
 export const commandSchema = v.variant('kind', [
@@ -19,6 +23,8 @@ export const commandSchema = v.variant('kind', [
     commitment: digestSchema,
     /** The amount and nonce, encrypted for the bidder's own node, so that it can reveal them after a restart. */
     sealed: bytesOf(sealedBytes),
+    /** For an agent whose kind names its hosts: the same for each of those, so that any can reveal it. */
+    copies: v.exactOptional(copiesSchema),
     /** Increases with each bid of the agent, so that a delayed bid cannot replace a newer one. */
     number: countSchema,
   }),
@@ -40,6 +46,12 @@ export const querySchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('auction.inspect'), id: idSchema, opening: v.exactOptional(countSchema) }),
   /** Returns a node's commitments that are not revealed yet. */
   v.strictObject({ kind: v.literal('auction.sealed'), id: idSchema, opening: countSchema, node }),
+  /** Returns a page of the bids that are due to be revealed, and of which a node has a copy. `after` is a `next`. */
+  v.strictObject({
+    kind: v.literal('auction.copies'),
+    node,
+    after: v.optional(v.strictTuple([countSchema, countSchema])),
+  }),
   /** Returns one page of unfinished auctions in opening order. With `node` or `agent`, only those open to it. */
   v.strictObject({
     kind: v.literal('auction.list'),
@@ -55,6 +67,8 @@ export const topics = {
   auction: (id: string): string => `auction/id/${id}`,
   invited: (node: string): string => `auction/invited/${node}`,
   open: 'auction/open',
+  /** Tells a node that it has a copy of a bid that is due to be revealed. */
+  copies: (node: string): string => `auction/copies/${node}`,
 };
 
 /** Why a bid is refused with `NOT_PERMITTED`. */

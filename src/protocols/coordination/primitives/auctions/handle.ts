@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import { closable } from '../../../../base/runtime/closable.ts';
 import type { Certificate } from '../../../store/certificates/certificate.ts';
@@ -17,7 +18,7 @@ import { agentSchema, amountSchema, longestMs } from './config.ts';
 import { type AuctionView, resultSchema } from './record.ts';
 import { accepted, refusalError } from './refusals.ts';
 import type { Revealer } from './revealer.ts';
-import { commitmentOf, sealBid } from './sealing.ts';
+import { commitmentOf, sealBid, sharedBy } from './sealing.ts';
 
 const bidArguments = v.object({ amount: amountSchema, as: agentSchema, ...orderingOptions });
 const takenSchema = v.object({ amount: amountSchema });
@@ -116,7 +117,7 @@ export class AuctionHandle implements Auction {
     const isKeptByValidators = voice !== undefined && voice.hosts === undefined;
     const command = isKeptByValidators
       ? { kind: 'auction.deposit', ...this.#auction, agent, amount }
-      : this.#seal(agent, amount);
+      : this.#seal(agent, amount, voice?.hosts);
     for (;;) {
       const number = Math.max(Math.floor(clock.wallNow()), (this.#numbers.get(agent) ?? 0) + 1);
       this.#numbers.set(agent, number);
@@ -132,14 +133,18 @@ export class AuctionHandle implements Auction {
     }
   }
 
-  #seal(agent: string, amount: number): Sent {
-    const { rng, sign, self } = this.#store;
-    // Start watching first, so that the bid is revealed even if the reply is lost.
-    this.#revealer.watch(this.#auction);
+  #seal(agent: string, amount: number, hosts: readonly NodeId[] | undefined): Sent {
+    const { rng, sign, secretWith, self } = this.#store;
+    // Start watching first, so that the bid is revealed even if the reply is lost. Hosts always watch for their copies.
+    if (hosts === undefined) this.#revealer.watch(this.#auction);
     const binding = { ...this.#auction, agent, node: self };
     const opened = { amount, nonce: rng.bytes(32) };
     const secret = { commitment: commitmentOf(binding, opened), sealed: sealBid(sign, rng, binding, opened) };
-    return Object.assign({ kind: 'auction.commit', ...this.#auction, agent }, secret);
+    const copies = hosts?.flatMap((host) => {
+      const shared = secretWith(host);
+      return shared === undefined ? [] : [[host, sealBid(sharedBy(shared), rng, binding, opened)]];
+    });
+    return Object.assign({ kind: 'auction.commit', ...this.#auction, agent }, secret, copies && { copies });
   }
 
   async #inspect(signal: AbortSignal): Promise<AuctionView> {

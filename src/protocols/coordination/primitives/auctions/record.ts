@@ -4,7 +4,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { bytes, node, whole as wholeFrom } from '../../../store/declare.ts';
 import type { Bidder, BidReceipt } from './auctions.ts';
-import { idSchema } from './commands.ts';
+import { copiesSchema, idSchema } from './commands.ts';
 import { agentSchema, amountSchema, configSchema } from './config.ts';
 import { ranked, type StandingBid } from './outcome.ts';
 
@@ -21,6 +21,7 @@ const entrySchema = v.strictObject({
   /** Only for a sealed bid. */
   commitment: v.exactOptional(bytes()),
   sealed: v.exactOptional(bytes()),
+  copies: v.exactOptional(copiesSchema),
   /** Absent until a sealed bid is revealed. */
   amount: v.exactOptional(amountSchema),
   /** The amount of a sealed bid that the validators keep. No query shows it. */

@@ -31,6 +31,7 @@ import {
   topics,
 } from './commands.ts';
 import { type AuctionConfig, dutchPrice, longestMs } from './config.ts';
+import { copiesIn, holdersOfCopies, pageOfCopies } from './copies.ts';
 import * as limits from './limits.ts';
 import { decide, ranked, type Sale } from './outcome.ts';
 import {
@@ -99,6 +100,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
 
   query(query: AuctionQuery): Answer {
     if (query.kind === 'auction.list') return done(this.#list(query));
+    if (query.kind === 'auction.copies') return done(pageOfCopies(this.#records.values(), query));
     const record = this.#records.get(query.id);
     if (record === undefined || (query.opening !== undefined && query.opening !== record.opening)) {
       return refused('NOT_FOUND', { id: query.id });
@@ -139,6 +141,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       record.phase = 'revealing';
       // Count from now, not from the scheduled time, so that a stalled group does not shorten the reveal phase.
       this.#endAt(record, context.time + terms.revealMs, context);
+      for (const node of holdersOfCopies(record)) context.emit(topics.copies(node), true);
       this.#emitChange(record, context);
     } else this.#close(record, undefined, context);
   }
@@ -268,27 +271,31 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     if (again) return done();
     if (record.phase !== 'bidding') return forbidden('bidding-is-over', record.id, agent);
     if (entry !== undefined && number <= entry.number) return refused('CONFLICT', { number: entry.number });
-    const secret = isDeposit ? { deposit: command.amount } : { commitment: command.commitment, sealed: command.sealed };
+    const secret = isDeposit
+      ? { deposit: command.amount }
+      : { commitment: command.commitment, sealed: command.sealed, ...copiesIn(command, context) };
     this.#put(record, { agent, node: client, number, ...secret }, context);
     this.#emitChange(record, context);
     return done();
   }
 
   #onReveal(record: AuctionRecord, command: CommandOf<'auction.reveal'>, context: CommandContext): Answer {
-    const { client } = context;
     const { agent, amount, nonce } = command;
-    const revealed = record.result?.bids.find((bid) => bid.agent === agent && bid.node === client);
+    // The hosts of an agent reveal each other's bids.
+    const isHost = context.voiceOf(agent)?.hosts?.includes(context.client) === true;
+    const isMeant = (bid: Bidder): boolean => bid.agent === agent && (isHost || bid.node === context.client);
+    const revealed = record.result?.bids.find(isMeant);
     if (revealed?.amount === amount) return done();
     if (record.phase === 'closed') return forbidden('bidding-is-over', record.id, agent);
     if (record.phase === 'bidding') return forbidden('still-bidding', record.id, agent);
-    const entry = record.entries.get(bidderKey(client, agent));
+    const entry = record.entries.values().find(isMeant);
     if (entry?.commitment === undefined) return forbidden('bidding-is-over', record.id, agent);
-    const binding = { id: record.id, opening: record.opening, agent, node: client };
+    const binding = { id: record.id, opening: record.opening, agent, node: entry.node };
     if (!sameBytes(commitmentOf(binding, { amount, nonce }), entry.commitment)) {
       return refused('INVALID_ARGUMENT', { reason: 'wrong-reveal', id: record.id, agent });
     }
     if (entry.amount !== undefined) return done();
-    record.entries.set(bidderKey(client, agent), { ...entry, amount }); // The entry keeps its position.
+    record.entries.set(bidderKey(entry.node, agent), { ...entry, amount }); // The entry keeps its position.
     if (standing(record).length === record.entries.size) this.#close(record, undefined, context);
     else this.#emitChange(record, context);
     return done();

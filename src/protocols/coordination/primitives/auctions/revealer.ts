@@ -3,13 +3,14 @@
  * the encrypted amounts are in the ordered state.
  */
 import * as v from 'valibot';
-import type { Store } from '../../../store/store.ts';
-import { isRetryable, parseReply } from '../../../store/store.ts';
+import { knownNode } from '../../../store/declare.ts';
+import type { Following, Store } from '../../../store/store.ts';
+import { isExpected, isRetryable, parseReply } from '../../../store/store.ts';
 import { errorMessages, viewFrom } from './answers.ts';
 import { topics } from './commands.ts';
 import type { AuctionView } from './record.ts';
 import { accepted } from './refusals.ts';
-import { unsealBid } from './sealing.ts';
+import { sharedBy, unsealBid } from './sealing.ts';
 
 const sealedSchema = v.array(
   v.strictObject({ agent: v.string(), commitment: v.instance(Uint8Array), sealed: v.instance(Uint8Array) }),
@@ -71,6 +72,37 @@ export class Revealer {
     if (opened === undefined) return;
     accepted(await client.repeat({ kind: 'auction.reveal', id, opening, agent, ...opened }), errorMessages);
   }
+}
+
+const copiesPage = v.object({
+  bids: v.array(v.object({ ...sealedSchema.item.entries, id: v.string(), opening: v.number(), node: knownNode })),
+  next: v.optional(v.tuple([v.number(), v.number()])),
+});
+/** Events announce the copies that are due. This interval only makes up for a lost one. Milliseconds. */
+const copiesMs = 5_000;
+
+/** Reveals the sealed bids of the agents that this node may host, whichever of their hosts has placed them. */
+export function revealCopies({ client, self, secretWith, onError }: Store): Following {
+  type Copy = v.InferOutput<typeof copiesPage>['bids'][number];
+  const reveal = async ({ sealed, commitment, ...binding }: Copy, signal: AbortSignal): Promise<void> => {
+    const shared = secretWith(binding.node);
+    const opened = shared && unsealBid(sharedBy(shared), binding, sealed, commitment);
+    if (opened === undefined) return;
+    const { id, opening, agent } = binding;
+    const answer = await client.repeat({ kind: 'auction.reveal', id, opening, agent, ...opened }, { signal });
+    // The auction may have ended, or the hosts have changed.
+    if (!answer.ok && answer.code !== 'NOT_PERMITTED' && answer.code !== 'NOT_FOUND') accepted(answer, errorMessages);
+  };
+  return client.follow({
+    topics: [topics.copies(self)],
+    everyMs: copiesMs,
+    async read(signal) {
+      const query = { kind: 'auction.copies', node: self };
+      for await (const { bids } of client.pages(query, copiesPage, ({ next }) => next, { signal }))
+        await Promise.all(bids.map((bid) => reveal(bid, signal)));
+    },
+    onError: (error) => isExpected(error) || onError(error, 'revealing sealed bids'),
+  });
 }
 
 interface AuctionListener {

@@ -6,8 +6,11 @@
  * encrypted opening is stored with it. Only the node can derive the key, by signing a message that it signs for no
  * other purpose (Ed25519 signatures are deterministic, RFC 8032). The log therefore preserves the secret across a
  * restart.
+ *
+ * An agent whose kind names its hosts may outlive its node. So each host gets a copy, under a key that comes from the
+ * secret which it shares with the bidding node.
  */
-import { createCipheriv, createDecipheriv, createHash } from 'node:crypto';
+import { createCipheriv, createDecipheriv, createHash, createHmac } from 'node:crypto';
 import { sameBytes, Writer } from '../../../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Rng } from '../../../../base/runtime/clock.ts';
@@ -31,7 +34,14 @@ export interface Opening {
   readonly nonce: Uint8Array;
 }
 
+/** Derives a secret from a message. */
 export type Sign = (bytes: Uint8Array) => Uint8Array;
+
+/** Takes the place of a node's signature for a copy, so that both holders of `secret` derive the same key. */
+export const sharedBy =
+  (secret: Uint8Array): Sign =>
+  (bytes) =>
+    createHmac('sha256', secret).update(bytes).digest();
 
 const bindingBytes = (domain: Uint8Array, { id, opening, agent, node }: BidBinding): Writer =>
   new Writer().bytes(domain).bytes(text.encode(id)).uint(opening).bytes(text.encode(agent)).bytes(text.encode(node));
