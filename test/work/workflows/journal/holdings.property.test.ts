@@ -12,15 +12,31 @@ import { runs } from '../../../simulation/seeds.ts';
 import { day, Journals } from './journals.ts';
 
 const input = encodeValue(1);
-const newMachine = (format?: number) => new CoordinationMachine(createReducers(() => true, []), undefined, { format });
+const newMachine = (format?: number) =>
+  new CoordinationMachine(
+    createReducers(() => true, []),
+    undefined,
+    { format },
+  );
 const lock = { kind: 'grant.hold', id: 'gpu', sort: 'lock', permits: 1, count: 1, waits: true };
 const others = (id: string) => [
-  { kind: 'barrier.hold', id: 'meet', terms: configFromOptions({ id, participants: 3 }), nonce: new Uint8Array(16), as: id, zone: 'z' },
+  {
+    kind: 'barrier.hold',
+    id: 'meet',
+    terms: configFromOptions({ id, participants: 3 }),
+    nonce: new Uint8Array(16),
+    as: id,
+    zone: 'z',
+  },
   {
     ...{ kind: 'proposals.open', id: 'plan', proposal: input, rule: 'majority', zones: [], deadlineMs: 5_000 },
     participants: [{ agent: 'subject:ada', node: noNode, zone: 'z', weight: 1, follows: true }],
   },
-  { kind: 'auction.open', id: 'lot', terms: { mechanism: 'sealedBidFirstPrice', bidMs: 5_000, revealMs: 1, reserve: 0, resource: input } },
+  {
+    kind: 'auction.open',
+    id: 'lot',
+    terms: { mechanism: 'sealedBidFirstPrice', bidMs: 5_000, revealMs: 1, reserve: 0, resource: input },
+  },
 ];
 const verbs = ['lock', 'lock', 'lock', 'other', 'other', 'free', 'fail', 'end', 'repeat', 'wait', 'restore'] as const;
 const scripts = fc.array(fc.tuple(fc.constantFrom(...verbs), fc.nat(3), fc.nat(8)), { maxLength: 50, size: 'max' });
@@ -70,16 +86,22 @@ it('a lock goes to its claims in order, each once, and ended runs leave nothing 
       }
       type Listed = Record<'holders' | 'waiters', { run: string }[]> | undefined;
       const found = journals.ask({ kind: 'grant.inspect', name: 'gpu', runs: true }) as Listed;
-      expect([...(found?.holders ?? []), ...(found?.waiters ?? [])].map(({ run }) => run)).toEqual(queue.map(([run]) => run));
+      expect([...(found?.holders ?? []), ...(found?.waiters ?? [])].map(({ run }) => run)).toEqual(
+        queue.map(([run]) => run),
+      );
       for (const [at, [run, call]] of queue.entries()) {
         const entries = journals.all<Value[]>({ kind: 'journal.read', id: run }, 'entries');
-        expect(entries.filter((entry) => entry[4] === call).map(([kind]) => kind)).toEqual(at === 0 ? ['waits', 'done'] : ['waits']);
+        expect(entries.filter((entry) => entry[4] === call).map(([kind]) => kind)).toEqual(
+          at === 0 ? ['waits', 'done'] : ['waits'],
+        );
       }
     }
     open.forEach(end);
     for (const ms of [0, day, day, 7 * day]) journals.catchUp(ms);
     const lasting = /^(journal\.used|grant\.totals|proposals\.last)/;
-    expect(journals.keys().filter((key) => /^(journal|grant|barrier|proposals)\./.test(key) && !lasting.test(key))).toEqual([]);
+    expect(
+      journals.keys().filter((key) => /^(journal|grant|barrier|proposals)\./.test(key) && !lasting.test(key)),
+    ).toEqual([]);
     expect(journals.answer({ kind: 'auction.inspect', id: 'lot' })[0]).toBe('NOT_FOUND');
   });
   fc.assert(property, { numRuns: runs(200) });
