@@ -25,7 +25,7 @@ it.each([
   expect(projectName(join('parent', folder))).toBe(name);
 });
 
-it.each(['chat', 'worker', 'python'])(
+it.each(['chat', 'team', 'worker', 'python'])(
   'the %s project declares what it imports, and no Quorate of a registry',
   (template) => {
     const files = projectFiles(template, 'shop');
@@ -64,7 +64,7 @@ it('explains a wrong command line', async () => {
   for (const [words, why] of [
     [[], 'name a folder'],
     [[''], 'name a folder'],
-    [[newFolder(), '--template', 'shared'], 'chat, worker, python'],
+    [[newFolder(), '--template', 'shared'], 'chat, team, worker, python'],
   ] as const) {
     expect(await run('init', ...words)).toMatchObject({ code: exitCodes.usage, err: expect.stringContaining(why) });
   }

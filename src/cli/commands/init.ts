@@ -10,6 +10,7 @@ import { exitCodes } from '../exit-codes.ts';
 const help = `
 Templates:
   chat    a React chat with an agent for each user, and a tool to approve
+  team    agents that bid for work, vote on it, and tune a temperature
   worker  a worker that takes tasks from a queue
   python  a durable agent in Python
 
@@ -24,7 +25,11 @@ export const init = command({
   hint,
   input: {
     folder: argument('<folder>', "where to create it; '.' is the current folder", text),
-    template: option('--template <name>', 'chat (default), worker or python', oneOf('chat', 'worker', 'python')),
+    template: option(
+      '--template <name>',
+      'chat (default), team, worker or python',
+      oneOf('chat', 'team', 'worker', 'python'),
+    ),
   },
   help,
   isOffline: true,

@@ -1,0 +1,14 @@
+import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
+import { scriptedModel } from './scripted-model.ts';
+import type { Model } from './team.ts';
+
+/** Returns the model that .env names. Any other model of the AI SDK works here too. */
+export function chooseModel(): Model {
+  const { MODEL_KEY: apiKey = '', MODEL_URL, MODEL_NAME } = process.env;
+  if (!apiKey && !MODEL_URL) {
+    console.log('The model is scripted. For a real one, put your API key into .env.');
+    return scriptedModel();
+  }
+  const baseURL = MODEL_URL || 'https://api.openai.com/v1';
+  return createOpenAICompatible({ name: 'provider', baseURL, apiKey })(MODEL_NAME || 'gpt-5-mini');
+}
