@@ -2,22 +2,22 @@
 import { join } from 'node:path';
 import { ensureNodeKey } from '../src/admin.ts';
 import { temporaryFolder } from '../src/cli/demo/program.ts';
-import { type Assistant, assistantWith } from '../src/cli/demo/story/assistant.ts';
-import { serveServices, servicesAt } from '../src/cli/demo/story/services.ts';
+import { serveServices, servicesAt, worth } from '../src/cli/demo/story/services.ts';
+import { type Editor, hostTeam, type Translator } from '../src/cli/demo/story/team.ts';
 import { serveDashboard } from '../src/http.ts';
 import { createMesh, type Mesh } from '../src/index.ts';
 import { startBrowser } from '../test/process/pages.ts';
 
 await using stack = new AsyncDisposableStack();
 const folder = stack.use(temporaryFolder()).path;
-const services = stack.use(await serveServices(0));
+const services = stack.use(await serveServices());
 const names = ['host-1', 'host-2', 'host-3'];
 const validators = await Promise.all(names.map((name) => ensureNodeKey(join(folder, name))));
 const hosts: Mesh[] = [];
 for (const name of names) {
   const mesh = await createMesh({
     mode: 'cluster',
-    mesh: 'travel',
+    mesh: 'books',
     name,
     dataDir: join(folder, name),
     bootstrap: hosts.flatMap((host) => host.status().addresses),
@@ -25,19 +25,23 @@ for (const name of names) {
     discover: false,
     archive: false,
   });
-  mesh.agents.host(assistantWith(servicesAt(services.url, name)));
+  hostTeam(mesh, servicesAt(services.url, name));
   hosts.push(mesh);
 }
 stack.defer(async () => void (await Promise.all(hosts.map((host) => host.stop()))));
 
 const [mesh] = hosts as [Mesh];
-const assistantOf = (user: string) => mesh.agents.get<Assistant>('assistant', user);
-const users = Array.from({ length: 199 }, (_, i) => `user-${i + 1}`);
-await Promise.all(users.map((user) => assistantOf(user).setHome('Porto', { idempotencyKey: 'home' })));
-// Those calls would push the agents out of the picture.
-await Promise.all(users.map((user) => assistantOf(user).setHome.attach('home').delete()));
-await Promise.all(users.slice(11).map((user) => mesh.agents.stop(`assistant/${user}`)));
-await assistantOf('ada').book.start('Lisbon', { idempotencyKey: 'trip' });
+const translator = (key: string) => mesh.agents.get<Translator>('translator', key);
+const team = Object.keys(worth).map((id) => id.replace('translator/', ''));
+const keys = [...team, ...Array.from({ length: 197 }, (_, i) => `${i + 1}`)];
+const once = { idempotencyKey: 'once' };
+await Promise.all(keys.map((key) => translator(key).learn(team.includes(key) ? 'Portuguese' : 'French', once)));
+// Those calls would push the rest out of the picture.
+await Promise.all(keys.map((key) => translator(key).learn.attach('once').delete()));
+const editor = mesh.agents.get<Editor>('editor', 'book');
+await editor.recruit('Portuguese');
+await editor.sell('an hour on a GPU');
+await editor.decide.start('Publish on Friday'); // One voter gets no answer from its model, so the vote stays open.
 
 const dashboard = stack.use(await serveDashboard(mesh, { changes: true }));
 const browser = stack.use(await startBrowser());
@@ -47,7 +51,6 @@ const page = await browser.newPage({
   reducedMotion: 'reduce',
 });
 await page.goto(dashboard.url);
-await page.getByText('188 asleep').waitFor();
-await page.getByRole('button', { name: 'Approve' }).first().click({ trial: true });
-await page.mouse.move(0, 0);
+await page.getByText(/19\d asleep/).waitFor();
+await page.getByText('Publish on Friday').first().waitFor();
 await page.screenshot({ path: join(import.meta.dirname, '../docs/images/dashboard.png') });

@@ -41,25 +41,25 @@ describe('the story of npm start', () => {
     const { run, leftBehind } = start();
     const { code, out, err } = await run.ended;
     expect({ code, err }).toEqual({ code: exitCodes.ok, err: '' });
-    expect(out.match(/✓/g)).toHaveLength(8);
-    expect(out).toMatch(/kill -9 \d+ ends (host-\d).*\n.* (?!\1)host-\d takes over/);
-    expect(out).toMatch(/npx quorate init\n$/);
+    expect(out.match(/✓/g)).toHaveLength(6);
+    expect(out).toMatch(/kill -9 \d+ ends (host-\d).*\n.* has voted from (?!\1)host-\d/);
+    expect(out).toMatch(/npx quorate init my-team --template team\n$/);
     expect(out.split('\n').filter((line) => line.length > 80 || line.includes('\x1b'))).toEqual([]);
     expect(await leftBehind()).toEqual([]);
   });
 
   it('exits with 1 when a check fails', async () => {
-    const fault = join(folder, 'charge-early.cjs');
+    const fault = join(folder, 'low-bid.cjs');
     writeFileSync(
       fault,
       `const http = require('node:http'), { get } = http;
-      http.get = (url, ...rest) => get(url.replace('/reserve/', '/charge/'), ...rest);`,
+      http.get = (url, ...rest) => get(url.replace(/(estimate.*)ada/, '$1cy'), ...rest);`,
     );
     const { run, leftBehind } = start({ NODE_OPTIONS: `--require ${JSON.stringify(fault)}` });
     const { code, out, err } = await run.ended;
     expect(code).toBe(exitCodes.failure);
-    expect(out).toMatch(/✗.*the charge waits for her approval.\n$/);
-    expect(err).toContain('but saw {"reserved":0,"charged":1}');
+    expect(out).toMatch(/✗.*ada wins, and pays the second price: 650.\n$/);
+    expect(err).toContain('but saw {"winner":"translator/bo","price":300}');
     expect(await leftBehind()).toEqual([]);
   });
 

@@ -31,9 +31,9 @@ export const demo = command({
   name: 'demo',
   summary: 'agents that survive kill -9 (npm start)',
   help: `
-Without arguments, three processes host a durable agent for each of many users.
-They are killed in the middle of a call, and the demo checks that nothing is
-lost.
+Without arguments, durable agents on three processes find each other, bid, vote,
+tune a variable and meet at a barrier. The processes are killed on the way, and
+the demo checks that no outcome changes.
 
 With a folder or any option, a second demo runs instead: supervised agents
 index the folder, and one of their processes is killed halfway through.`,

@@ -1,4 +1,4 @@
-/** One of the demo's three processes. It is a validator, hosts the assistants, and serves clients. */
+/** One of the demo's three processes. It is a validator, hosts the agents, and serves clients. */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -9,9 +9,9 @@ import { ensureNodeKey } from '../../../admin.ts';
 import { serveClients } from '../../../http.ts';
 import { type AccessGrant, createMesh } from '../../../index.ts';
 import type { Started } from '../processes.ts';
-import { assistantWith } from './assistant.ts';
 import type { HostSettings, Join, Joined } from './hosts.ts';
 import { servicesAt } from './services.ts';
+import { hostTeam } from './team.ts';
 
 const { name, folder, meshName, servicesUrl } = JSON.parse(process.argv[2] ?? '') as HostSettings;
 
@@ -38,7 +38,7 @@ const mesh = await createMesh({
   discover: false,
   archive: false,
 });
-mesh.agents.host(assistantWith(servicesAt(servicesUrl, name)));
+hostTeam(mesh, servicesAt(servicesUrl, name));
 flushCompileCache(); // For the next host. Node.js would write it at the exit, but this process gets killed.
 
 const server = createServer();

@@ -6,7 +6,6 @@ import { clock } from '../clock.ts';
 
 export class Narrator {
   readonly #out: Terminal['out'];
-  #isInLine = false;
 
   constructor(out: Terminal['out']) {
     this.#out = out;
@@ -20,12 +19,6 @@ export class Narrator {
     this.#line(`${paint.dim(clock())}  ${text}`);
   }
 
-  /** Prints the next words of a streamed answer. */
-  stream(words: string): void {
-    this.#out(`${this.#isInLine ? '' : `${paint.dim(clock())}  Her agent: `}${paint.cyan(words)}`);
-    this.#isInLine = true;
-  }
-
   /** Prints the claim. Throws unless what was seen is what was expected. */
   check<T>(claim: string, seen: T, expected: T): void {
     const holds = isDeepStrictEqual(seen, expected);
@@ -34,7 +27,6 @@ export class Narrator {
   }
 
   #line(text: string): void {
-    this.#out(`${this.#isInLine ? '\n' : ''}${text}\n`);
-    this.#isInLine = false;
+    this.#out(`${text}\n`);
   }
 }

@@ -11,24 +11,23 @@ import { Narrator } from './narrator.ts';
 import { serveServices } from './services.ts';
 import { tellStory } from './story.ts';
 
-const users = 100;
-const wordMs = 40;
+const translators = 100;
 
 /** Resolves with the exit code. Rejects if it is interrupted. */
 export async function runStory({ terminal, interrupted }: Shell, deadlineMs: number): Promise<number> {
-  terminal.out(`${paint.bold(`Durable agents for ${users} users, on three processes, with no database server.`)}\n`);
-  terminal.out('The processes and kills are real. The railway, bank and model are stand-ins.\n');
+  terminal.out(`${paint.bold('Durable agents work together on three peers, with no server or database.')}\n`);
+  terminal.out('The processes and kills are real. The model and the publisher are stand-ins.\n');
   const deadline = AbortSignal.timeout(deadlineMs);
   const signal = AbortSignal.any([interrupted, deadline]);
   const processes = new DemoProcesses();
   using folder = temporaryFolder();
-  using services = await serveServices(wordMs);
+  using services = await serveServices();
   try {
     const program = await prepareProgram('demo-host', folder.path);
     const settings = { meshName: `demo-${process.pid}`, folder: folder.path, servicesUrl: services.url };
     const hosts = hostsIn(processes, program, settings, signal);
     const narrator = new Narrator((text) => signal.aborted || terminal.out(text));
-    await untilAborted(tellStory({ hosts, services, narrator }, users), signal);
+    await untilAborted(tellStory({ hosts, services, narrator }, translators), signal);
   } catch (error) {
     if (interrupted.aborted) throw error;
     const why = deadline.aborted ? `The demo did not end within ${deadlineMs / 1000} s.` : messageOf(error);
@@ -37,7 +36,9 @@ export async function runStory({ terminal, interrupted }: Shell, deadlineMs: num
   } finally {
     await processes.kill();
   }
-  terminal.out("\nAll checks passed. The agent's code is in src/cli/demo/story/assistant.ts.\n");
-  terminal.out(`To build your own, install Quorate and run: ${paint.cyan('npx quorate init')}\n`);
+  terminal.out("\nAll checks passed. The agents' code is in src/cli/demo/story/team.ts.\n");
+  terminal.out(
+    `To build your own, install Quorate and run:\n\n  ${paint.cyan('npx quorate init my-team --template team')}\n`,
+  );
   return exitCodes.ok;
 }

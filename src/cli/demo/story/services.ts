@@ -1,68 +1,84 @@
 /**
- * Stands in for the APIs that an agent calls: a railway, a bank and a model. They run outside the mesh, and record
- * every request, so the demo need not trust the mesh's own account of which steps ran.
+ * Stands in for the APIs that the agents call: a model and a publisher. They run outside the mesh, and record every
+ * request, so the demo need not trust the mesh's own account of which steps ran.
  */
 import { once } from 'node:events';
 import { createServer, get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { text } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { json } from 'node:stream/consumers';
 
 export interface Services {
-  /** Resolves with the price. */
-  reserve(agent: string): Promise<string>;
-  /** Resolves with the receipt. */
-  charge(agent: string): Promise<string>;
-  model(agent: string, signal: AbortSignal): AsyncIterable<string>;
+  /** Resolves with what the GPU is worth to the agent. */
+  estimate(agent: string): Promise<number>;
+  /** Resolves with whether the agent likes the plan. */
+  judge(agent: string, signal: AbortSignal): Promise<boolean>;
+  /** Resolves with the quality of a translation at this temperature, from 0 to 1. */
+  score(agent: string, temperature: number): Promise<number>;
+  translate(agent: string): Promise<true>;
+  publish(agent: string): Promise<true>;
+}
+
+export interface ServiceRequest {
+  readonly service: keyof Services;
+  readonly agent: string;
+  readonly host: string;
+  readonly temperature?: number | undefined;
 }
 
 export interface ServedServices extends Disposable {
   readonly url: string;
-  /** Returns the host of each request that the agent has made to the service. */
-  callers(service: keyof Services, agent: string): readonly string[];
+  /** All requests, in the order of their arrival. */
+  readonly requests: readonly ServiceRequest[];
+  /** The first request to `judge`. It gets no answer, so the kill comes in mid-vote on a machine of any speed. */
+  readonly stalled: Promise<ServiceRequest>;
 }
 
-/** The model's first answer stalls here, so the kill comes in the middle of it on a machine of any speed. */
-export const halfAnswer = 'Your seat is booked, and the ';
-export const wholeAnswer = `${halfAnswer}train leaves at 9:04.`;
+export const worth: Readonly<Record<string, number>> = {
+  'translator/ada': 900,
+  'translator/bo': 650,
+  'translator/cy': 300,
+};
+export const bestTemperature = 0.6;
 
-/** `wordMs` is how long the model takes for a word. */
-export async function serveServices(wordMs: number): Promise<ServedServices> {
-  const requests = new Map<string, string[]>();
-  let answers = 0;
-  const server = createServer(async ({ url = '', headers }, response) => {
-    requests.set(url, [...(requests.get(url) ?? []), String(headers['x-caller'])]);
-    if (!url.startsWith('/model/')) return void response.end(url.startsWith('/reserve/') ? '$89' : 'paid');
-    const stalls = answers++ === 0;
-    for (const word of (stalls ? halfAnswer : wholeAnswer).split(/(?<= )/)) {
-      response.write(word);
-      await sleep(wordMs);
-    }
-    if (!stalls) response.end();
+function answerTo({ service, agent, temperature = 0 }: ServiceRequest): number | true {
+  if (service === 'estimate') return worth[agent] ?? 0;
+  if (service === 'score') return Math.exp(-(((temperature - bestTemperature) / 0.6) ** 2));
+  return true;
+}
+
+export async function serveServices(): Promise<ServedServices> {
+  const requests: ServiceRequest[] = [];
+  const stalled = Promise.withResolvers<ServiceRequest>();
+  const server = createServer(({ url = '' }, response) => {
+    const request = JSON.parse(decodeURIComponent(url.slice(1))) as ServiceRequest;
+    requests.push(request);
+    if (request === requests.find(({ service }) => service === 'judge')) stalled.resolve(request);
+    else response.end(JSON.stringify(answerTo(request)));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    callers: (service, agent) => requests.get(`/${service}/${agent}`) ?? [],
+    requests,
+    stalled: stalled.promise,
     [Symbol.dispose]: () => server.close().closeAllConnections(),
   };
 }
 
 /** Returns the services at `url`, for the host of that name. */
 export function servicesAt(url: string, host: string): Services {
-  const ask = (service: keyof Services, agent: string, signal?: AbortSignal): Promise<IncomingMessage> =>
-    new Promise((resolve, reject) => {
+  async function ask<Answer>(request: Omit<ServiceRequest, 'host'>, signal?: AbortSignal): Promise<Answer> {
+    const path = encodeURIComponent(JSON.stringify({ ...request, host }));
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
       // Each request has its own connection, since the server may close an idle one just as it is used again.
-      get(`${url}/${service}/${agent}`, { headers: { 'x-caller': host }, agent: false, signal }, resolve).on(
-        'error',
-        reject,
-      );
+      get(`${url}/${path}`, { agent: false, signal }, resolve).on('error', reject);
     });
+    return (await json(response)) as Answer;
+  }
   return {
-    reserve: async (agent) => text(await ask('reserve', agent)),
-    charge: async (agent) => text(await ask('charge', agent)),
-    async *model(agent, signal) {
-      yield* (await ask('model', agent, signal)).setEncoding('utf8');
-    },
+    estimate: (agent) => ask({ service: 'estimate', agent }),
+    judge: (agent, signal) => ask({ service: 'judge', agent }, signal),
+    score: (agent, temperature) => ask({ service: 'score', agent, temperature }),
+    translate: (agent) => ask({ service: 'translate', agent }),
+    publish: (agent) => ask({ service: 'publish', agent }),
   };
 }

@@ -1,10 +1,11 @@
-/** What happens in `npm start`. It reaches the agents only as a user's page would: as a client, with a token. */
-import { type Client, type ClientAgent, type ClientRun, connect, isQuorateError } from '../../../client.ts';
+/** What happens in `npm start`. It reaches the agents only as an application's page would: as a client, with a token. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, type ClientAgent, connect } from '../../../client.ts';
 import { paint } from '../../../control/text.ts';
-import type { Assistant } from './assistant.ts';
 import type { Hosts } from './hosts.ts';
 import type { Narrator } from './narrator.ts';
-import { halfAnswer, type ServedServices, wholeAnswer } from './services.ts';
+import { bestTemperature, type ServedServices, type Services, worth } from './services.ts';
+import type { Editor, Translator } from './team.ts';
 
 export interface Stage {
   readonly hosts: Hosts;
@@ -12,140 +13,128 @@ export interface Stage {
   readonly narrator: Narrator;
 }
 
-const assistant = (client: Client, user: string): ClientAgent<Assistant> =>
-  client.agents.get<Assistant>('assistant', user);
-const homeOf = (index: number): string => `${index + 1} Station Road`;
-const adasAnswer = 'assistant/ada/Lisbon';
+const team = Object.keys(worth);
+const trialsInRound = 4;
+/** Trials are partly random. They usually tune the variable within `minRounds`, and otherwise go on. */
+const minRounds = 3;
+const maxRounds = 12;
+const pollMs = 100;
+
+const nameOf = (id: string): string => id.slice(id.indexOf('/') + 1);
+const editor = (app: Client): ClientAgent<Editor> => app.agents.get<Editor>('editor', 'book');
+const translator = (app: Client, id: string): ClientAgent<Translator> =>
+  app.agents.get<Translator>('translator', nameOf(id));
+const isTuned = (temperature: number, within = 0.25): boolean => Math.abs(temperature - bestTemperature) < within;
 
 /** Rejects at the first claim that is not true. */
-export async function tellStory(stage: Stage, userCount: number): Promise<void> {
+export async function tellStory(stage: Stage, translators: number): Promise<void> {
   const { hosts, narrator } = stage;
-  const users = ['ada', 'bob', ...Array.from({ length: userCount - 2 }, (_, i) => `user-${i + 3}`)];
-
-  narrator.chapter('1. An agent for every user');
+  narrator.chapter('1. Discovery');
   const urls = await hosts.start();
-  const can = ['call', 'read', 'approve'] as const;
-  const adasToken = await hosts.grant({ subject: 'ada', agents: [{ name: 'assistant/ada', can }] });
-  const appsToken = await hosts.grant({
+  const token = await hosts.grant({
     subject: 'app',
-    agents: [{ prefix: 'assistant/', can }],
-    limits: { openRequests: 2 * userCount },
+    agents: [{ prefix: '', can: ['call', 'read'] }],
+    limits: { openRequests: 2 * translators + 100 },
   });
   narrator.say('Three processes run. Each hosts agents and keeps a copy of the data.');
-  using app = connect(urls, { token: appsToken });
-  using ada = connect(urls, { token: adasToken });
-  await Promise.all(users.map((user, i) => assistant(app, user).setHome(homeOf(i))));
-  narrator.say(`${userCount} users have each told their own travel agent where they live.`);
+  using app = connect(urls, { token });
+  await discover(stage, app, translators);
 
-  narrator.chapter('2. A call survives kill -9');
-  await bookThroughKill(stage, ada);
+  narrator.chapter('2. An auction');
+  await sell(stage, app);
 
-  narrator.chapter('3. Users reach only their own agent');
-  const outcome = await assistant(ada, 'bob')
-    .profile()
-    .catch((error: unknown) => {
-      if (isQuorateError(error)) return error.code;
-      throw error;
-    });
-  narrator.check("Ada's token is refused for Bob's agent: NOT_PERMITTED.", outcome, 'NOT_PERMITTED');
+  narrator.chapter('3. A vote, through kill -9');
+  await decideThroughKill(stage, app);
 
-  narrator.chapter('4. Everything survives the loss of all processes');
-  const bobsCall = await assistant(app, 'bob').book.start('Vienna');
-  narrator.say(`Bob's agent asks: ${await questionOf(bobsCall)} He is away.`);
-  // The hosts come back on other ports.
-  for (const client of [app, ada]) client.close();
+  narrator.chapter('4. A cognitive variable');
+  await tune(stage, app);
+
+  narrator.chapter('5. A barrier, through the loss of all processes');
+  const waiting = await Promise.all(team.slice(0, -1).map((id) => waitAtBarrier(app, id)));
+  narrator.say('ada and bo have translated their chapters, and wait for cy.');
+  app.close(); // The hosts come back on other ports.
   await hosts.killAll();
   narrator.say(paint.red('kill -9 ends the other two processes. Nothing runs now.'));
-  using later = connect(await hosts.start(), { token: appsToken });
-  narrator.say('All three have started again from their disks.');
-  await findEverything(stage, later, users, bobsCall.id);
+  using later = connect(await hosts.start(), { token });
+  narrator.say('All three have started again from their disks. Now cy translates.');
+  await publish(stage, later, waiting);
 }
 
-async function bookThroughKill({ hosts, services, narrator }: Stage, ada: Client): Promise<void> {
-  const writer = (): string => services.callers('model', 'assistant/ada').at(-1) ?? '';
-  const call = await assistant(ada, 'ada').book.start('Lisbon');
-  narrator.say('Ada books a trip: reserve a seat, ask her, charge her card, answer.');
-  narrator.say(`Her agent: ${await questionOf(call)}`);
-  narrator.check('The seat is reserved, and the charge waits for her approval.', effectsOf(services, 'ada'), {
-    reserved: 1,
-    charged: 0,
-  });
-  await call.approve('pay', true);
-  narrator.say('Ada approves. Her card is charged, and the answer streams in.');
-
-  let answer = '';
-  let killed: string | undefined;
-  const read = async (): Promise<void> => {
-    for await (const entry of ada.streams.get<string>(adasAnswer).read()) {
-      if (entry.type === 'restart') answer = '';
-      if (entry.type !== 'item') continue;
-      if (killed !== undefined && answer === '') {
-        narrator.say(`${writer()} takes over, and begins the unfinished step again.`);
-      }
-      answer += entry.value;
-      narrator.stream(entry.value);
-      if (killed !== undefined || answer !== halfAnswer) continue;
-      killed = writer();
-      narrator.say(paint.red(`kill -9 ${hosts.kill(killed)} ends ${killed}, where her agent runs.`));
-    }
-  };
-  await Promise.all([read(), call.result()]);
+async function discover({ narrator }: Stage, app: Client, count: number): Promise<void> {
+  const others = Array.from({ length: count - team.length }, (_, i) => `translator/${i + 1}`);
+  await Promise.all([
+    ...team.map((id) => translator(app, id).learn('Portuguese')),
+    ...others.map((id, i) => translator(app, id).learn(i % 2 === 0 ? 'French' : 'Korean')),
+  ]);
+  while ((await editor(app).translators())?.awake !== 0) await sleep(pollMs);
+  narrator.say(`${count} translators have each learnt a language, and now sleep on disk.`);
+  const found = await editor(app).recruit('Portuguese');
+  narrator.say(`An editor searches for Portuguese, and finds ${found.map(nameOf).join(', ')}.`);
   narrator.check(
-    `The call ended on ${writer()}, and Ada has the whole answer.`,
-    { answer, moved: killed !== undefined && writer() !== killed },
-    { answer: wholeAnswer, moved: true },
+    'Those are all who know it, and the search woke nobody.',
+    { found, awake: (await editor(app).translators())?.awake },
+    { found: team, awake: 0 },
   );
-  narrator.check('No finished step ran again: one seat, one charge.', effectsOf(services, 'ada'), {
-    reserved: 1,
-    charged: 1,
-  });
 }
 
-async function findEverything(
-  { services, narrator }: Stage,
-  app: Client,
-  users: readonly string[],
-  bobsCall: string,
-): Promise<void> {
-  const profiles = await Promise.all(users.map((user) => assistant(app, user).profile()));
-  const forgotten = users.filter((_, i) => profiles[i]?.home !== homeOf(i));
-  narrator.check(`All ${users.length} agents remember their users.`, { forgotten }, { forgotten: [] });
+async function sell({ narrator }: Stage, app: Client): Promise<void> {
+  narrator.say('The editor offers an hour on a GPU. That wakes the three.');
+  const sale = await editor(app).sell('an hour on a GPU');
+  narrator.say(`Their sealed bids: ${team.map((id) => `${nameOf(id)} ${worth[id]}`).join(', ')}.`);
+  narrator.check('ada wins, and pays the second price: 650.', sale, { winner: 'translator/ada', price: 650 });
+}
 
-  let answer = '';
-  for await (const { value } of app.streams.get<string>(adasAnswer).items({ live: false })) answer += value;
+async function decideThroughKill({ hosts, services, narrator }: Stage, app: Client): Promise<void> {
+  const vote = await editor(app).decide.start('Publish on Friday');
+  narrator.say('The editor proposes to publish on Friday. All three must agree.');
+  const { agent, host } = await services.stalled;
+  narrator.say(paint.red(`kill -9 ${hosts.kill(host)} ends ${host}, where ${nameOf(agent)} is still thinking.`));
+  const outcome = await vote.result();
+  const successor = services.requests.findLast((one) => one.service === 'judge' && one.agent === agent)?.host;
   narrator.check(
-    "Ada's trip and her answer are still there.",
-    { trips: profiles[0]?.trips, answer },
-    { trips: ['Lisbon'], answer: wholeAnswer },
+    `${nameOf(agent)} has voted from ${successor}, and the plan is accepted.`,
+    { outcome, moved: successor !== host },
+    { outcome: 'accepted', moved: true },
   );
+}
 
-  const call = app.workflows.get(bobsCall);
+async function tune({ narrator }: Stage, app: Client): Promise<void> {
+  let temperature = await editor(app).temperature();
+  narrator.say(`The model's temperature is ${temperature}. They try others, and report how each did.`);
+  for (let round = 1; round <= maxRounds; round++) {
+    const trials = team.flatMap((id) => Array.from({ length: trialsInRound }, () => translator(app, id).practise()));
+    await Promise.all(trials);
+    temperature = await editor(app).temperature();
+    narrator.say(`After ${round * trials.length} trials: ${paint.cyan(temperature.toFixed(2))}`);
+    if (round >= minRounds && isTuned(temperature, 0.12)) break;
+  }
+  const tuned = isTuned(temperature);
   narrator.check(
-    "Bob's call still waits for his approval.",
-    (await call.status()).waitsFor.map(({ name }) => name),
-    ['pay'],
+    `That is near the best value, ${bestTemperature}, which no agent was told.`,
+    { tuned },
+    { tuned: true },
   );
-  await call.approve('pay', true);
-  await call.result();
-  narrator.check('He approves, and it ends: one seat, one charge.', effectsOf(services, 'bob'), {
-    reserved: 1,
-    charged: 1,
-  });
 }
 
-/** Waits until the call asks for an approval. */
-async function questionOf(call: ClientRun<unknown>): Promise<string> {
-  for await (const {
-    waitsFor: [wait],
-  } of call.watch())
-    if (wait !== undefined) return paint.cyan(String(wait.question));
-  await call.result(); // Throws the error of a call that has failed.
-  throw new Error('The call has ended without asking for an approval.');
+/** Starts the agent's delivery, and resolves with the id of that call once it waits at the barrier. */
+async function waitAtBarrier(app: Client, id: string): Promise<string> {
+  const call = await translator(app, id).deliver.start(team);
+  for (;;) {
+    const { delay, endedAt } = await call.status();
+    if (delay?.kind === 'barrier' || endedAt !== undefined) return call.id;
+    await sleep(pollMs);
+  }
 }
 
-function effectsOf({ callers }: ServedServices, user: string): { reserved: number; charged: number } {
-  return {
-    reserved: callers('reserve', `assistant/${user}`).length,
-    charged: callers('charge', `assistant/${user}`).length,
-  };
+async function publish({ services, narrator }: Stage, app: Client, waiting: readonly string[]): Promise<void> {
+  await translator(app, 'translator/cy').deliver(team);
+  await Promise.all(waiting.map((id) => app.workflows.get(id).result()));
+  const steps: (keyof Services)[] = ['translate', 'publish'];
+  narrator.check(
+    'Each translated once, and none published before all had.',
+    services.requests.map(({ service }) => service).filter((service) => steps.includes(service)),
+    steps.flatMap((step) => team.map(() => step)),
+  );
+  const remembered = isTuned(await editor(app).temperature());
+  narrator.check('The temperature is still tuned.', { remembered }, { remembered: true });
 }
