@@ -221,8 +221,8 @@ step('every entry point can be imported and required', () => {
 function runReadme(home: string): void {
   const [, program = ''] = /```js agent\.mjs\n(.*?)```/s.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
   writeFileSync(join(home, 'agent.mjs'), program);
-  for (const steps of ['plan\nresearch\nwrite\n', ''])
-    expectOutput(`${steps}Report 1 on tides is ready\n`, ['agent.mjs'], home);
+  for (const steps of ['planning tides\nwriting on tides for writer/ada, who pays 60\n', ''])
+    expectOutput(`${steps}accepted\n`, ['agent.mjs'], home);
 }
 step('the program of README.md runs in that application', () => runReadme(folder));
 

@@ -142,7 +142,7 @@ describe('a program', () => {
   test('the agent of the README continues with the step in which it was killed', async () => {
     const site = { QUORATE_STATE_DIR: join(directory, 'readme') };
     const killer = `const { log } = console;
-      console.log = (line) => (log(line), line === 'research' && process.kill(process.pid, 'SIGKILL'));
+      console.log = (line) => (log(line), line.startsWith('writing') && process.kill(process.pid, 'SIGKILL'));
       await import('./agent.mjs');`;
     writeFileSync(join(directory, 'killer.mjs'), killer);
     const first = await run('killer.mjs', [], site).rest();
