@@ -1,5 +1,5 @@
 // What the tests of calling find in the shared node.
-import { durable } from 'quorate';
+import { defineAgent, durable } from 'quorate';
 
 export default async function register(mesh) {
   mesh.agents.define(
@@ -15,6 +15,18 @@ export default async function register(mesh) {
     }),
     { idleMs: 30_000, initialState: { total: 0 }, publish: ({ total }) => total },
   );
+  mesh.agents.host(
+    defineAgent({
+      name: 'ts-reviewer',
+      capabilities: ['review'],
+      state: { team: '' },
+      metadata: ({ team }) => ({ team }),
+      actions: { join: ({ state }, team) => void Object.assign(state, { team }) },
+      vote: (_, plan) => plan.pages < 10,
+      bid: () => 600,
+    }),
+  );
+  mesh.variables.float('ts-boldness', { min: 0, max: 1, default: 0.5, learn: true });
   mesh.workflows.define('ts-review', async (flow, text) => (await flow.approve('go', text)).note);
   mesh.variables.float('ts-temperature', { min: 0, max: 2, default: 1, outOfRange: 'reject' });
   await mesh.registry.register('ts-grant', (grant) => mesh.access.grant(grant));

@@ -2,7 +2,7 @@ import { reportUnless } from '../base/catching.ts';
 import { checkCall, checked } from '../base/checks/arguments.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
-import { deploys } from '../base/forwarding.ts';
+import { deploys, type InvitedMethods, invitations } from '../base/forwarding.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { Rng } from '../base/runtime/clock.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
@@ -20,6 +20,7 @@ import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import { maxValueBytes } from '../protocols/store/declare.ts';
 import { orderingArguments } from '../protocols/store/store.ts';
 import type { OwnedResources } from '../work/owned-resources.ts';
+import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
 import { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
 import type {
   AgentDefinition,
@@ -62,6 +63,7 @@ import { isAgentDefinition, kindOf } from './definition/hosting.ts';
 import { Deploys } from './deploys/deploys.ts';
 import { CallCycles } from './durable/call-cycles.ts';
 import { DurableHost } from './durable/durable-host.ts';
+import { invitedMethods } from './durable/invited.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
 import { type HostedKind, kindConfig } from './kind-options.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
@@ -122,6 +124,7 @@ export class MeshAgents implements Agents {
   readonly hosts: KindHosts;
   readonly sleepingKinds: SleepingKinds;
   readonly [deploys]: Deploys;
+  readonly [invitations]: InvitedMethods<MeshFlow> = invitedMethods;
   readonly #parts: MeshAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;

@@ -60,6 +60,17 @@ export function deploysOf({ agents }: { readonly agents: object }): DeployContro
 /** `mesh.coordination` lists its latest votes and auctions under this key. */
 export const latest: unique symbol = Symbol.for('quorate.latest');
 
+/** `mesh.agents` has its `InvitedMethods` under this key. */
+export const invitations: unique symbol = Symbol.for('quorate.invitations');
+
+/** Makes the hidden methods with which an agent answers invitations. `question` is the proposal or the resource. */
+export type InvitedMethods<Flow> = (
+  code: Partial<Record<'vote' | 'bid', (flow: Flow, question: unknown, invitation: object) => unknown>>,
+) => object;
+
+export const invitedMethodsOf = <Flow>({ agents }: { readonly agents: object }): InvitedMethods<Flow> =>
+  Reflect.get(agents, invitations);
+
 /** A handler throws it if its process is gone. The caller gets the error for a lost host. */
 export class HostLost extends Error {
   override readonly name = 'HostLost';

@@ -7,7 +7,7 @@ import { read, write } from './json.ts';
 import { positions } from './resuming.ts';
 
 /** These routes only read, and need no idempotency key. An unlisted read gets a key, which the node ignores. */
-const reads = /\/(get|suggest|list|info|status|result|attach|show|steps|input|questions)$/;
+const reads = /\/(get|suggest|search|list|info|status|result|attach|show|steps|input|questions)$/;
 
 export class Requests {
   readonly #connection: Connection;

@@ -48,6 +48,31 @@ it('starts only the children that it is granted', async () => {
   expect((await worker.next('outcome')).error.code).toBe('NOT_PERMITTED');
 });
 
+it('coordinates only within its grant, and as its own run', async () => {
+  const worker = await serve({ type: 'workflow', name: 'planner' }, { barriers: ['door'], locks: [{ prefix: 'q' }] });
+  await mesh.workflows.start('planner');
+  const { id } = await worker.next('run');
+  const people = [{ subject: 'ada' }];
+  const refused = [
+    { type: 'find', criteria: {}, options: {} },
+    { type: 'propose', name: 'p', options: { participants: ['own'], proposal: 1 } },
+    { type: 'propose', name: 'p', options: { participants: people, proposal: 1, id: 'chosen' } },
+    { type: 'auction', name: 'a', options: { bidders: [{ id: 'own' }] } },
+    { type: 'arrive', name: 'gate', options: {} },
+    ...['lock', 'semaphore'].map((type) => ({ type, name: 'gpu', options: {} })),
+    ...['get', 'suggest', 'report'].map((type) => ({ type, name: 'heat', score: 1 })),
+  ];
+  const errorOf = async (call: object) => {
+    await worker.send({ type: 'turn', id, calls: [{ ...call, call: 0 }] });
+    return (await worker.next('outcome')).error?.code;
+  };
+  for (const call of refused) expect([call, await errorOf(call)]).toEqual([call, 'NOT_PERMITTED']);
+  expect(await errorOf({ type: 'lock', name: 'quorate/http/keys/k', options: {} })).toBe('INVALID_ARGUMENT');
+  expect(await errorOf({ type: 'release', lock: 0 })).toBe('INVALID_ARGUMENT');
+  const asAda = { type: 'arrive', name: 'door', options: { participants: people, as: 'subject:ada' } };
+  expect(await errorOf(asAda)).toBe('NOT_PERMITTED');
+});
+
 it('is exempt from the default limits, and not from chosen ones', async () => {
   const statuses = async (subject: string, limits: object, length: number) => {
     const worker = await serve(agent(subject), { subject, limits });

@@ -1,6 +1,6 @@
 """Call and host the agents, tasks and workflows of a Quorate mesh. Begin with `connect`."""
 
-from .agents import AgentInfo, AgentRef, Agents, Answer, Method
+from .agents import AgentInfo, AgentRef, Agents, Answer, FoundAgent, Method
 from .auctions import Auction, AuctionResult, AuctionState, AuctionSummary
 from .barriers import Barrier, BarrierStatus, Passage
 from .errors import (
@@ -33,7 +33,19 @@ from .locks import Lock
 from .maps import Change, Entry, Map
 from .mesh import Mesh, connect
 from .runs import Delay, Run, RunStatus, Wait, Workflows
-from .serving import Agent, Approval, Flow, NonRetryableError, Work, current, durable
+from .serving import (
+    Agent,
+    Approval,
+    Flow,
+    FlowVariable,
+    NonRetryableError,
+    RunLock,
+    Work,
+    bidder,
+    current,
+    durable,
+    voter,
+)
 from .settings import RateLimit, Variable
 from .streams import Stream, StreamEntry, StreamInfo, Streams
 from .tasks import Queue, TaskStatus
@@ -65,6 +77,8 @@ __all__ = [
     "Delay",
     "Entry",
     "Flow",
+    "FlowVariable",
+    "FoundAgent",
     "GrantLostError",
     "HandlerFailedError",
     "InvalidArgumentError",
@@ -90,6 +104,7 @@ __all__ = [
     "RejectedError",
     "RemoteError",
     "Run",
+    "RunLock",
     "RunStatus",
     "StoppedError",
     "Stream",
@@ -107,8 +122,10 @@ __all__ = [
     "Work",
     "WorkflowFailedError",
     "Workflows",
+    "bidder",
     "connect",
     "current",
     "durable",
     "sync",
+    "voter",
 ]

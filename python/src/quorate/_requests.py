@@ -32,7 +32,7 @@ from .errors import (
 )
 
 # A read that is missing here only gets a key, which the node ignores.
-_READS = re.compile(r"/(get|suggest|list|info|status|result|attach|show|steps|input|questions)$")
+_READS = re.compile(r"/(get|suggest|search|list|info|status|result|attach|show|steps|input|questions)$")
 _ids = itertools.count(1)
 
 

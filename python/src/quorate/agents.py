@@ -22,6 +22,21 @@ class AgentInfo:
 
 
 @dataclass(frozen=True)
+class FoundAgent:
+    """An agent that a search has found. `custom` has its metadata."""
+
+    id: str
+    capabilities: list[str]
+    zone: str
+    custom: dict[str, Any]
+    is_awake: bool
+
+
+def found_of(agent: dict[str, Any]) -> FoundAgent:
+    return FoundAgent(agent["id"], agent["capabilities"], agent["zone"], agent["custom"], bool(agent.get("node")))
+
+
+@dataclass(frozen=True)
 class Answer(Generic[T]):
     """The value or the error of one among several agents."""
 
@@ -129,6 +144,22 @@ class Agents:
         return [
             AgentInfo(one["id"], one["capabilities"], one.get("description"), one.get("inputSchema")) for one in found
         ]
+
+    async def search(
+        self, /, capability: str | None = None, *, prefix: str | None = None, **criteria: object
+    ) -> AsyncGenerator[FoundAgent, None]:
+        """Yield the agents that match, awake or asleep, in the order of their ids. It wakes none.
+
+        Criteria name metadata as in `custom={"language": "py"}`. The grant needs `read` on all ids with `prefix`.
+        """
+        fields = given(where=given(capabilities=capability, **criteria), prefix=prefix)
+        while True:
+            page = await self._requests.ask("agents/search", fields)
+            for one in page["agents"]:
+                yield found_of(one)
+            if not page.get("next"):
+                return
+            fields["after"] = page["next"]
 
     async def call_all(
         self,

@@ -8,7 +8,7 @@ from typing import Any, Generic, Literal, TypeAlias, TypedDict
 
 from ._fields import Duration, T, given, milliseconds, moment, refuse_unknown, typed
 from ._requests import Requests
-from .votes import Participant, id_of, invited
+from .votes import Participant, ids_of, speaker
 
 Mechanism: TypeAlias = Literal["sealedBidSecondPrice", "sealedBidFirstPrice", "english", "dutch"]
 
@@ -73,7 +73,7 @@ class AuctionSummary:
 def auction_fields(resource: object, terms: AuctionTerms) -> dict[str, Any]:
     refuse_unknown("auction", terms, AuctionTerms)
     return {"resource": resource} | given(
-        bidders=invited(terms["bidders"]) if "bidders" in terms else None,
+        bidders=ids_of(terms["bidders"]) if "bidders" in terms else None,
         mechanism=terms.get("mechanism", "sealedBidSecondPrice"),
         reserve=terms.get("reserve"),
         bidMs=milliseconds(terms.get("bid_time")),
@@ -99,6 +99,19 @@ def result_of(record: dict[str, Any]) -> AuctionResult:
     )
 
 
+def state_of(state: dict[str, Any], of: type[T] | None) -> AuctionState[T]:
+    return AuctionState(
+        state["id"],
+        typed(state["terms"].get("resource"), of),
+        state["terms"]["mechanism"],
+        state["phase"],
+        moment(state["endsAt"]),
+        {one["agent"]: one.get("amount") for one in state["bids"]},
+        state["minimum"],
+        result_of(state["result"]) if state.get("result") else None,
+    )
+
+
 class Auction(Generic[T]):
     """One auction, whose resource has the type `T`. Get one from `mesh.auction` or `mesh.join_auction`."""
 
@@ -109,7 +122,7 @@ class Auction(Generic[T]):
 
     async def bid(self, amount: int, *, as_: Participant | None = None) -> int:
         """Bid as the token's subject, and return the amount that stands. Raises `ConflictError` if it is too low."""
-        fields = given(id=self.id, amount=amount, **{"as": id_of(as_)})
+        fields = given(id=self.id, amount=amount) | speaker(as_)
         return int((await self._requests.ask("auction/bid", fields, lane=("auction", self.id)))["amount"])
 
     async def result(self, *, timeout: Duration | None = None, certificate: bool = False) -> AuctionResult:
@@ -119,22 +132,10 @@ class Auction(Generic[T]):
 
     async def status(self) -> AuctionState[T]:
         """Return the present state."""
-        return self._state_of(await self._requests.ask("auction/show", {"id": self.id}))
+        return state_of(await self._requests.ask("auction/show", {"id": self.id}), self._of)
 
     async def watch(self) -> AsyncGenerator[AuctionState[T], None]:
         """Yield the state, and each change until the auction is over."""
         async with aclosing(self._requests.loop("auction/watch", {"id": self.id})) as states:
             async for state in states:
-                yield self._state_of(state)
-
-    def _state_of(self, state: dict[str, Any]) -> AuctionState[T]:
-        return AuctionState(
-            self.id,
-            typed(state["terms"].get("resource"), self._of),
-            state["terms"]["mechanism"],
-            state["phase"],
-            moment(state["endsAt"]),
-            {one["agent"]: one.get("amount") for one in state["bids"]},
-            state["minimum"],
-            result_of(state["result"]) if state.get("result") else None,
-        )
+                yield state_of(state, self._of)

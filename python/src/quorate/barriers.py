@@ -6,13 +6,13 @@ from typing import Any, Literal, Required, TypedDict
 
 from ._fields import Duration, given, milliseconds, refuse_unknown
 from ._requests import Requests
-from .votes import Participant, id_of, invited
+from .votes import Participant, Subject, ids_of, speaker
 
 
 class BarrierTerms(TypedDict, total=False):
-    """Who is expected, or how many. `deadline` counts from the first arrival. `on_lost` defaults to "wait"."""
+    """Who is expected. `deadline` counts from the first arrival. `on_lost` defaults to "wait"."""
 
-    participants: Required[Sequence[Participant] | int]
+    participants: Required[Sequence[Participant]]
     on_lost: Literal["wait", "break", "proceed"]
     minimum: int
     deadline: Duration
@@ -40,9 +40,8 @@ class BarrierStatus:
 
 def barrier_fields(terms: BarrierTerms) -> dict[str, Any]:
     refuse_unknown("barrier", terms, BarrierTerms)
-    named = terms["participants"]
     return given(
-        participants=named if isinstance(named, int) else invited(named),
+        participants=ids_of(terms["participants"]),
         onLost=terms.get("on_lost"),
         minimum=terms.get("minimum"),
         deadlineMs=milliseconds(terms.get("deadline")),
@@ -60,11 +59,11 @@ class Barrier:
         self.id = id
         self._requests = requests
 
-    async def arrive(self, *, timeout: Duration | None = None, as_: Participant | None = None) -> Passage:
-        """Arrive as the token's subject, and wait for the others, by default for an hour."""
+    async def arrive(self, *, timeout: Duration | None = None, as_: Subject | None = None) -> Passage:
+        """Arrive as the token's subject, and wait for the others, by default for an hour. The arrival stays."""
         # The generation keeps a request that is sent again from arriving at the next one.
         generation = (await self.status()).generation
-        fields = given(id=self.id, generation=generation, timeoutMs=milliseconds(timeout), **{"as": id_of(as_)})
+        fields = given(id=self.id, generation=generation, timeoutMs=milliseconds(timeout)) | speaker(as_)
         return passage_of(await self._requests.ask("barriers/arrive", fields))
 
     async def status(self) -> BarrierStatus:

@@ -32,8 +32,8 @@ from .votes import (
     VoteTerms,
     ballot_fields,
     decision_of,
-    id_of,
     proposal_of,
+    speaker,
     vote_fields,
 )
 
@@ -157,11 +157,11 @@ class Mesh(Serving):
         A client with a grant takes part only as its subject, and does not find what invites only others. A connection
         without a grant has no subject, and names the participant in `as_`.
         """
-        return [proposal_of(one, of) for one in await self._requests.ask("votes/list", given(**{"as": id_of(as_)}))]
+        return [proposal_of(one, of) for one in await self._requests.ask("votes/list", speaker(as_))]
 
     async def vote(self, id: str, ballot: bool | Ballot, *, as_: Participant | None = None) -> None:
         """Cast the vote of the token's subject, which is final."""
-        await self._requests.ask("votes/cast", ballot_fields(ballot) | given(id=id, **{"as": id_of(as_)}))
+        await self._requests.ask("votes/cast", ballot_fields(ballot) | given(id=id) | speaker(as_))
 
     async def decision(
         self, id: str, of: type[T] | None = None, *, timeout: Duration | None = None, certificate: bool = False
@@ -181,14 +181,14 @@ class Mesh(Serving):
     ) -> Decision[T]:
         """Open a vote, and wait for its decision. The vote goes on if this is cancelled.
 
-        The grant needs `manage` on the id, and `invite` on each agent. So do `auction` and `barrier`.
+        The grant needs `manage` on the id, and `invite` on each agent. So does `auction`.
         """
         fields = vote_fields(proposal, terms) | given(id=id, certificate=certificate)
         return decision_of(await self._requests.ask("votes/propose", fields), returns)
 
     async def open_auctions(self, *, as_: Participant | None = None) -> list[AuctionSummary]:
         """Return the open auctions in which the token's subject may bid, oldest first."""
-        found = await self._requests.ask("auction/list", given(**{"as": id_of(as_)}))
+        found = await self._requests.ask("auction/list", speaker(as_))
         return [AuctionSummary(one["id"], one["mechanism"], one["phase"], moment(one["endsAt"])) for one in found]
 
     def join_auction(self, id: str, of: type[T] | None = None) -> Auction[T]:

@@ -173,6 +173,7 @@ class Agents(Handle[aio.Agents]):
     """The blocking `quorate.Agents`."""
 
     find = blocking(aio.Agents.find)
+    search = iterating(aio.Agents.search)
     get = giving(AgentRef, aio.Agents.get)
     with_capability = giving(AgentRef, aio.Agents.with_capability)
 

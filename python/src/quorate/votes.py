@@ -1,11 +1,13 @@
 """Votes of agents and people."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Generic, Literal, Required, TypeAlias, TypedDict
 
 from ._fields import Duration, T, given, milliseconds, moment, refuse_unknown, typed
+from .agents import FoundAgent
+from .errors import InvalidArgumentError
 
 
 @dataclass(frozen=True)
@@ -15,16 +17,17 @@ class Subject:
     name: str
 
 
-Participant: TypeAlias = str | Subject
-"""The id of an agent, or a subject."""
+Participant: TypeAlias = str | FoundAgent | Subject
+"""An agent or its id, or a subject."""
 
 Rule: TypeAlias = Literal["majority", "unanimous"] | Mapping[Literal["quorum", "weighted", "byzantine"], int]
 
 
 class VoteTerms(TypedDict, total=False):
-    """Who votes, and how that is counted. A mapping gives each participant a weight. `rule` defaults to "majority"."""
+    """Who votes, and how that is counted. A weight defaults to 1, and `rule` to "majority"."""
 
-    participants: Required[Sequence[Participant] | Mapping[Participant, int]]
+    participants: Required[Sequence[Participant]]
+    weights: Mapping[str | Subject, int]
     rule: Rule
     zones: Sequence[str]
     deadline: Duration
@@ -74,26 +77,32 @@ class Decision(Generic[T]):
     certificate: Any = None
 
 
-def id_of(participant: Participant | None) -> str | None:
-    return f"subject:{participant.name}" if isinstance(participant, Subject) else participant
+def id_of(participant: Participant) -> str:
+    if isinstance(participant, Subject):
+        return f"subject:{participant.name}"
+    return participant.id if isinstance(participant, FoundAgent) else participant
 
 
-def invited(participants: Sequence[Participant]) -> list[object]:
+def speaker(as_: Participant | None) -> dict[str, str]:
+    return {} if as_ is None else {"as": id_of(as_)}
+
+
+def ids_of(participants: Iterable[Participant]) -> list[str]:
     if isinstance(participants, str):
         raise TypeError("This takes several participants. Put the id into a list.")
-    return [{"subject": one.name} if isinstance(one, Subject) else one for one in participants]
+    return [id_of(one) for one in participants]
 
 
 def vote_fields(proposal: object, terms: VoteTerms) -> dict[str, Any]:
     refuse_unknown("propose", terms, VoteTerms)
-    named = terms["participants"]
-    if isinstance(named, Mapping):
-        participants: list[object] = [
-            {"subject": one.name, "weight": weight} if isinstance(one, Subject) else {"agent": one, "weight": weight}
-            for one, weight in named.items()
-        ]
-    else:
-        participants = invited(named)
+    named, weights = terms["participants"], {id_of(one): weight for one, weight in terms.get("weights", {}).items()}
+    ids = ids_of(named)
+    if strangers := weights.keys() - ids:
+        raise InvalidArgumentError(f"'{min(strangers)}' has a weight, but is no participant. Add it, or leave it out.")
+    participants = [
+        given(agent=id, weight=weights.get(id), zone=one.zone if isinstance(one, FoundAgent) else None)
+        for id, one in zip(ids, named, strict=True)
+    ]
     options = given(rule=terms.get("rule"), zones=terms.get("zones"), deadlineMs=milliseconds(terms.get("deadline")))
     return {"proposal": proposal, "participants": participants, **options}
 

@@ -1,12 +1,13 @@
 /** Forwards the calls of a kind's agents to serving clients. An agent keeps its worker while the worker serves. */
 import { warnUnless } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { durableCode, forwarded, HostLost } from '../../base/forwarding.ts';
+import { durableCode, forwarded, HostLost, type InvitedMethods, invitedMethodsOf } from '../../base/forwarding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { describedMethods, type Invoke, methodProxy, Running } from './agent-proxy.ts';
+import type { Flow } from './mesh-calls.ts';
 import type { Offer } from './messages.ts';
 import type { Undefine, Workers } from './pool.ts';
-import { type Flow, forwardRun } from './run-proxy.ts';
+import { forwardRun } from './run-proxy.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 
 type Context = Omit<Parameters<Parameters<Mesh['agents']['define']>[1]>[0], 'save'> & {
@@ -15,21 +16,33 @@ type Context = Omit<Parameters<Parameters<Mesh['agents']['define']>[1]>[0], 'sav
 type Writer = Awaited<ReturnType<ReturnType<Context['streams']['get']>['open']>>;
 type State = Record<string, unknown>;
 
-export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): Undefine {
-  const { type: _, name, methods, publish, initialState = {}, ...options } = offer;
-  const view = (state: State): State =>
+/** The node must make this of a stored state while no client serves. So it is a list of fields, and not code. */
+const fieldsIn =
+  (defaults: State) =>
+  (state: State): State =>
     Object.fromEntries(
-      Object.entries(publish ?? {}).map(([field, usual]) => [
-        field,
-        Object.hasOwn(state, field) ? state[field] : usual,
-      ]),
+      Object.entries(defaults).map(([field, usual]) => [field, Object.hasOwn(state, field) ? state[field] : usual]),
     );
-  const factory = (context: Context) => new Instance(offer, workers, context).handler();
+
+export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): Undefine {
+  const {
+    type: _,
+    votes: _votes,
+    bids: _bids,
+    name,
+    methods,
+    publish,
+    metadata,
+    initialState = {},
+    ...options
+  } = offer;
+  const factory = (context: Context) => new Instance(offer, workers, context).handler(invitedMethodsOf(mesh));
   const kind = mesh.agents.define(name, Object.assign(factory, { [forwarded]: true }), {
     ...options,
     initialState,
     methods: describedMethods(methods),
-    ...(publish && { publish: view }),
+    ...(publish && { publish: fieldsIn(publish) }),
+    ...(metadata && { metadata: fieldsIn(metadata) }),
   });
   return () => kind[Symbol.asyncDispose]();
 }
@@ -50,18 +63,24 @@ class Instance {
     this.#offer = offer;
     this.#workers = workers;
     this.#context = context;
-    this.#isDurable = Object.values(offer.methods).some(({ durable }) => durable);
+    this.#isDurable = offer.votes || offer.bids || Object.values(offer.methods).some(({ durable }) => durable);
     context.signal.addEventListener('abort', () => this.#worker?.send({ type: 'sleep', instance: this.#number }));
   }
 
-  handler() {
-    return Object.fromEntries(
+  handler(invitedMethods: InvitedMethods<Flow>) {
+    const { votes, bids } = this.#offer;
+    const invited = (method: string) => (flow: Flow, input: unknown, invitation: object) =>
+      this.#run(flow, { method, input, invitation });
+    const methods = Object.fromEntries(
       Object.entries(this.#offer.methods).map(([method, { durable }]) => {
         const proxy = methodProxy(this.#offer, method, this.#invoke);
-        const code = (flow: Flow, input: unknown) => this.#run(method, flow, input);
+        const code = (flow: Flow, input: unknown) => this.#run(flow, { method, input });
         return [method, durable ? Object.assign(proxy, { [durableCode]: code }) : proxy];
       }),
     );
+    // A language without undefined passes with null.
+    const bid = async (...given: [Flow, unknown, object]) => (await invited('$bid')(...given)) ?? undefined;
+    return { ...methods, ...invitedMethods({ ...(votes && { vote: invited('$vote') }), ...(bids && { bid }) }) };
   }
 
   get #mustMove(): boolean {
@@ -106,8 +125,8 @@ class Instance {
     this.#unsaved.clear();
   }
 
-  #run(method: string, flow: Flow, input: unknown): Promise<unknown> {
-    const start = { name: this.#offer.name, method, input, ...this.#place() };
+  #run(flow: Flow, call: object): Promise<unknown> {
+    const start = { name: this.#offer.name, ...call, ...this.#place() };
     return forwardRun(flow, this.#worker, {
       of: 'kind',
       start,

@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import type { Need } from '../../base/access/access.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { invited, voter } from '../access/participants.ts';
 
 const name = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
 const number = v.exactOptional(v.number());
@@ -43,6 +44,10 @@ export const offerSchema = v.variant('type', [
     initialState: v.exactOptional(fields),
     /** The state fields that watchers see, each with its default value. */
     publish: v.exactOptional(fields),
+    /** The state fields by which the agents are found, likewise. */
+    metadata: v.exactOptional(fields),
+    votes: flag,
+    bids: flag,
   }),
   v.strictObject({
     type: v.literal('workflow'),
@@ -64,7 +69,52 @@ export function needOf(type: string | undefined, name?: string): Need {
 }
 
 const call = v.number();
+const unchecked = <const Name extends string>(...names: Name[]) => v.entriesFromList(names, v.exactOptional(v.any()));
+/** Options that are not listed are dropped. So a run arrives only as itself, and binds no vote to a node. */
+const meshCall = v.variant('type', [
+  v.object({ type: v.literal('find'), call, criteria: v.any(), options: v.object(unchecked('first')) }),
+  v.object({
+    type: v.literal('propose'),
+    call,
+    name: v.string(),
+    options: v.object({
+      id: v.exactOptional(v.string()),
+      participants: v.array(voter),
+      proposal: v.any(),
+      ...unchecked('rule', 'zones', 'deadlineMs'),
+    }),
+  }),
+  v.object({
+    type: v.literal('auction'),
+    call,
+    name: v.string(),
+    options: v.object({
+      id: v.exactOptional(v.string()),
+      bidders: v.exactOptional(v.array(invited)),
+      ...unchecked('resource', 'mechanism', 'reserve', 'bidMs', 'revealMs', 'quietMs', 'hardEndMs'),
+      ...unchecked('startPrice', 'increment', 'stepBy', 'stepMs'),
+    }),
+  }),
+  v.object({
+    type: v.literal('arrive'),
+    call,
+    name: v.string(),
+    options: v.object(unchecked('participants', 'onLost', 'minimum', 'deadlineMs', 'timeoutMs')),
+  }),
+  v.object({
+    type: v.picklist(['lock', 'semaphore']),
+    call,
+    name: v.string(),
+    options: v.object(unchecked('permits', 'count', 'wait', 'timeoutMs')),
+  }),
+  v.object({ type: v.literal('release'), call, lock: call }),
+  v.object({ type: v.picklist(['get', 'suggest']), call, name: v.string() }),
+  v.object({ type: v.literal('report'), call, name: v.string(), score: v.any(), value }),
+]);
+export type MeshCall = v.InferOutput<typeof meshCall>;
+
 const flowCall = v.variant('type', [
+  ...meshCall.options,
   v.object({
     type: v.literal('step'),
     call,

@@ -6,13 +6,12 @@
 import { whenSettled } from '../../base/catching.ts';
 import { forwarded, HostLost, type RunControl } from '../../base/forwarding.ts';
 import { describeThrown } from '../../base/thrown.ts';
-import type { Mesh } from '../../node/mesh.ts';
 import { demand } from '../access/guard.ts';
 import { refuseInternal } from '../internal-names.ts';
+import { type Flow, MeshCalls } from './mesh-calls.ts';
 import { type FlowCall, needOf } from './messages.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 
-export type Flow = Parameters<Parameters<Mesh['workflows']['define']>[1]>[0];
 type StepContext = Parameters<Parameters<Flow['step']>[1]>[0];
 
 interface Target {
@@ -39,6 +38,7 @@ class RunProxy {
   readonly #control: RunControl;
   readonly #worker: Worker;
   readonly #target: Target;
+  readonly #meshCalls: MeshCalls;
   readonly #id: number;
   readonly #over = Promise.withResolvers<void>();
   /** The resolvers of the turns that the client has yet to send, oldest first. Turns arrive in that order. */
@@ -52,6 +52,7 @@ class RunProxy {
     this.#control = control;
     this.#worker = worker;
     this.#target = target;
+    this.#meshCalls = new MeshCalls(flow, (call, wait) => this.#withdrawable(call, wait));
     const { id: run, subject, version, now, token } = flow;
     const start = { type: 'run', of: target.of, ...target.start, run, subject, version, now, token };
     this.#id = worker.begin(target.of, start, {
@@ -130,15 +131,17 @@ class RunProxy {
           demand(client, { verb: 'start', resource: 'workflows', name });
         return flow.child(name, made.value, made.options);
       }
+      default:
+        return this.#meshCalls.perform(made, this.#worker.client);
     }
   }
 
   /** Lets the client withdraw a wait. The wait then loses a race, and so leaves its signal to the next wait. */
-  #withdrawable(call: number, wait: Promise<unknown>): Promise<unknown> {
-    const unwanted = Promise.withResolvers<void>();
+  #withdrawable<T>(call: number, wait: Promise<T>): Promise<T | undefined> {
+    const unwanted = Promise.withResolvers<undefined>();
     const race = this.#flow.race([wait, unwanted.promise]);
     this.#withdrawals.set(call, () => {
-      unwanted.resolve();
+      unwanted.resolve(undefined);
       return whenSettled(race);
     });
     return race;

@@ -5,9 +5,10 @@ import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { defineAgent } from './agent-proxy.ts';
 import { defineKind } from './kind-proxy.ts';
+import type { Flow } from './mesh-calls.ts';
 import type { Message, Offer } from './messages.ts';
 import { Pool, type Undefine, type Workers } from './pool.ts';
-import { type Flow, forwardRun } from './run-proxy.ts';
+import { forwardRun } from './run-proxy.ts';
 import type { Worker } from './worker.ts';
 
 /** Offers of a later stage tend to call those of an earlier one, so earlier stages start first and end last. */

@@ -21,9 +21,9 @@ class Agent(Generic[T]):
     unsaved changes, unless a higher `concurrency` lets another call run. A state or list item that does not fit its
     type fails the call, and the old state stays.
 
-    If the class has durable methods, only they may change the state, and only outside of steps. Any other change fails
-    its call. Each call fetches the state from the node, so keep large data in lists. Use alarms and streams inside
-    steps.
+    If the class has durable methods, a `voter` or a `bidder`, only durable methods may change the state, and only
+    outside of steps. Any other change fails its call. Each call fetches the state from the node, so keep large data in
+    lists. Use alarms and streams inside steps.
 
     A value of a `default_factory` such as `uuid4` is stored by the first call that may change the state, and can differ
     until then. A durable call journals it as the step `state defaults`, so let running calls end before you add such a
@@ -83,16 +83,37 @@ def durable(method: Coroutines) -> Coroutines:
     return method
 
 
+def voter(method: Coroutines) -> Coroutines:
+    """Make a method answer the invitations to votes, which wake the agent. It returns a bool or a `Ballot`.
+
+    It gets a `Flow` and the proposed value, and survives its process as a durable method does. But it only reads the
+    state, as that was at the invitation, and runs beside the agent's other calls. If it raises, the agent rejects. It
+    is cancelled if the vote is decided without it. Callers cannot reach it.
+    """
+    vars(durable(method))["_answers"] = "$vote"
+    return method
+
+
+def bidder(method: Coroutines) -> Coroutines:
+    """Like `voter`, for auctions. It gets the resource, and returns the most that it would pay, or None to pass."""
+    vars(durable(method))["_answers"] = "$bid"
+    return method
+
+
 def is_durable(method: object) -> bool:
     return hasattr(method, "_is_durable")
 
 
 def methods_of(kind: type) -> dict[str, Signature]:
-    return {
-        name: Signature(method, 1 + is_durable(method))
-        for name, method in inspect.getmembers_static(kind, inspect.isfunction)
-        if not name.startswith("_") and method is not Agent.save
-    }
+    """A voter has the name `$vote`, and a bidder `$bid`."""
+    methods: dict[str, Signature] = {}
+    for own_name, method in inspect.getmembers_static(kind, inspect.isfunction):
+        name = getattr(method, "_answers", own_name)
+        if name in methods:
+            raise TypeError(f"{kind.__name__} has two methods that {name[1:]}. Keep one.")
+        if not name.startswith("_") and method is not Agent.save:
+            methods[name] = Signature(method, 1 + is_durable(method))
+    return methods
 
 
 def state_type(kind: type) -> Any:

@@ -3,6 +3,7 @@
 import dataclasses
 import warnings
 from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, NoReturn, TypedDict, Unpack, overload
@@ -11,7 +12,12 @@ from .._fields import Duration, T, given, milliseconds, typed
 from .._storing import check_storable
 from .._types import convert
 from .._values import Exact, ordered
+from ..agents import FoundAgent, found_of
+from ..auctions import AuctionResult, AuctionState, AuctionTerms, auction_fields, result_of, state_of
+from ..barriers import BarrierTerms, Passage, barrier_fields, passage_of
 from ..errors import InvalidArgumentError
+from ..votes import Decision, Proposal, VoteTerms, decision_of, proposal_of, vote_fields
+from ._handles import FlowVariable, RunLock, holding
 from ._link import NonRetryableError, log
 from ._run import Run
 from ._signature import result_type
@@ -52,6 +58,14 @@ class Flow:
         self.id: str = run.start["run"]
         self.subject: str | None = run.start.get("subject")
         self.version: int = run.start["version"]
+
+    @property
+    def invitation(self) -> Proposal | AuctionState | None:
+        """The vote or auction that a `voter` or `bidder` is answering, as it was at the invitation."""
+        invitation = self._run.start.get("invitation")
+        if invitation is None:
+            return None
+        return proposal_of(invitation, None) if self._run.start["method"] == "$vote" else state_of(invitation, None)
 
     @property
     def now(self) -> datetime:
@@ -125,6 +139,67 @@ class Flow:
     ) -> T:
         """Run another workflow, in any language. With `undo`, a failure of this run also undoes the child's steps."""
         return typed(await self._run.call("child", name=workflow, value=input, options={"undo": undo})[1], returns)
+
+    async def find(
+        self, /, capability: str | None = None, *, first: int | None = None, **criteria: object
+    ) -> list[FoundAgent]:
+        """Return the agents that match, awake or asleep, and that the grant may `read`. It wakes none.
+
+        Criteria name metadata as in `custom={"language": "py"}`. More than 1,000 matches raise `LimitExceededError`,
+        unless you ask for only the `first` so many.
+        """
+        where = given(capabilities=capability, **criteria)
+        return [found_of(one) for one in await self._run.call("find", criteria=where, options=given(first=first))[1]]
+
+    async def propose(
+        self,
+        name: str,
+        proposal: object,
+        *,
+        id: str | None = None,
+        returns: type[T] | None = None,
+        **terms: Unpack[VoteTerms],
+    ) -> Decision[T]:
+        """Open a vote, wake the agents that take part, and return the decision with its certificate.
+
+        `name` is for people, as that of a step is. `deadline` defaults to a day. The proposal is withdrawn if this wait
+        or the run ends first. The grant needs `invite` on each agent, and `manage` on an `id` that you choose.
+        """
+        options = vote_fields(proposal, terms) | given(id=id)
+        return decision_of(await self._run.wait("propose", name=name, options=options), returns)
+
+    async def auction(
+        self, name: str, resource: object, *, id: str | None = None, **terms: Unpack[AuctionTerms]
+    ) -> AuctionResult:
+        """Like `propose`, for an auction. It ends early once each bidder is an agent that has had its last word."""
+        options = auction_fields(resource, terms) | given(id=id)
+        return result_of(await self._run.wait("auction", name=name, options=options))
+
+    async def arrive(self, barrier: str, *, timeout: Duration | None = None, **terms: Unpack[BarrierTerms]) -> Passage:
+        """Arrive at a barrier as this agent or run, and wait until it opens. The barrier is created if necessary.
+
+        Raises `BarrierBrokenError` and `TimedOutError`. The grant needs `arrive` on the barrier.
+        """
+        options = barrier_fields(terms) | given(timeoutMs=milliseconds(timeout))
+        return passage_of(await self._run.wait("arrive", name=barrier, options=options))
+
+    def lock(self, name: str, *, timeout: Duration | None = None) -> AbstractAsyncContextManager[RunLock]:
+        """Hold the lock of `mesh.lock` during an `async with` block. The run keeps it through sleep and crashes.
+
+        A step of a lost process may still be running when the lock has passed on, so send its token with each write.
+        Raises `TimedOutError` if it stays taken for `timeout`. The grant needs `hold` on the lock.
+        """
+        return holding(self._run, "lock", name, timeout)
+
+    def semaphore(
+        self, name: str, *, permits: int, count: int = 1, timeout: Duration | None = None
+    ) -> AbstractAsyncContextManager[RunLock]:
+        """Like `lock`, for `count` of `permits`."""
+        return holding(self._run, "semaphore", name, timeout, permits=permits, count=count)
+
+    def variable(self, name: str, of: type[T] | None = None) -> FlowVariable[T]:
+        """Return a variable that a member defines. Inside of a step, use `mesh.variable`."""
+        return FlowVariable(self._run, name, of)
 
     async def continue_as_new(self, input: object = None) -> NoReturn:
         """Start this run again with an empty history. For loops that never end."""

@@ -24,6 +24,11 @@ def own_state() -> State:
 
 
 def misplaced_change(state: State, *, in_step: bool) -> NotPermittedError:
+    if state.is_read_only:
+        return NotPermittedError(
+            f"A voter or bidder of agent '{state.agent}' only reads its state. "
+            "Make the change in a durable method, which the proposer can call with the outcome."
+        )
     if in_step:
         return NotPermittedError(
             f"A step cannot change the state or lists of agent '{state.agent}', because a replay skips it. "
@@ -38,7 +43,7 @@ def misplaced_change(state: State, *, in_step: bool) -> NotPermittedError:
 
 def writable_state() -> State:
     state, place = own_state(), current()._type
-    if state.is_durable and place != "run":
+    if state.is_read_only or (state.is_durable and place != "run"):
         raise misplaced_change(state, in_step=place != "call")
     return state
 

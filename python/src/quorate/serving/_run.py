@@ -61,22 +61,32 @@ class Run:
         return self.call("sleep", ms=round(seconds * 1000))[1]
 
     async def wait(self, kind: str, **fields: object) -> Any:
+        return await self.begin_wait(kind, **fields)[1]
+
+    def begin_wait(self, kind: str, **fields: object) -> tuple[int, asyncio.Future[Any]]:
+        """Like `call`, for a call that is withdrawn when its future is cancelled."""
         number, _ = self.call(kind, **fields)
         # Not in an `except`, which may run only after the code has begun its next wait.
         outcome = self._open[number] = _Wait(lambda: self._calls.append({"type": "withdraw", "call": number}))
-        return await outcome
+        return number, outcome
 
     def state_fields(self) -> Message:
-        return {"state": self.work._state.to_store()} if self.work._state else {}
+        state = self.work._state
+        return {"state": state.to_store()} if state and not state.is_read_only else {}
 
     def check_state(self) -> None:
         """The code runs only in turns, so a change between them comes from a step."""
         if not self._has_ended and self.work._state and self.work._state.has_changed():
             raise misplaced_change(self.work._state, in_step=True)
 
+    def _check_read_only(self) -> None:
+        if self.work._state and self.work._state.is_read_only:
+            self.check_state()
+
     async def _main(self, code: Callable[[], Awaitable[Any]]) -> None:
         try:
             value = await code()
+            self._check_read_only()
             self._calls.append(frozen({"type": "end", "value": value, **self.state_fields()}))
             self._has_ended = True
         except (Exception, asyncio.CancelledError) as error:
@@ -130,6 +140,7 @@ class Run:
             if not (self._has_ended or self._open or self._asks):
                 raise outside_of_step()
             if self.work._state and not self._has_ended:
+                self._check_read_only()
                 self.work._state.known = self.work._state.text()
         except Exception as error:
             self._fail(error)

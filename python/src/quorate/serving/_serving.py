@@ -18,7 +18,7 @@ from .._values import ordered
 from ..errors import AlreadyExistsError, InvalidArgumentError, QuorateError
 from ._agents import Agent, Coroutines, is_durable, methods_of, require_async, state_type
 from ._link import log
-from ._session import Definition, Session
+from ._session import INVITED, Definition, Session
 from ._signature import Signature
 
 Handler = TypeVar("Handler", bound=Callable[..., Any])
@@ -44,6 +44,7 @@ class Serving:
         idle: Duration | None = None,
         initial_state: object = None,
         publish: Sequence[str] = (),
+        metadata: Sequence[str] = (),
         concurrency: int | None = None,
     ) -> Callable[[Handler], Handler]:
         """Define an agent. A function or plain class has the id `name`. A subclass of `Agent` exists for each key.
@@ -63,11 +64,13 @@ class Serving:
             idle: When an agent for a key falls asleep. Default: 30 seconds.
             initial_state: Default: the defaults of the state's class, or an empty dict.
             publish: The fields of the state that watchers may see.
+            metadata: The fields of the state by which searches find the agent, also while it sleeps. Criteria name them
+                below `custom`.
             concurrency: How many plain calls run at once for each key. Default: 1, unless it has durable methods.
         """
         _check_name(name)
-        if isinstance(capabilities, str) or isinstance(publish, str):
-            raise TypeError("capabilities and publish take several names. Put the name into a list.")
+        if any(isinstance(names, str) for names in (capabilities, publish, metadata)):
+            raise TypeError("capabilities, publish and metadata take several names. Put the name into a list.")
 
         def define(code: Handler) -> Handler:
             kind: type | None = code if inspect.isclass(code) else None
@@ -78,25 +81,36 @@ class Serving:
                 capabilities=list(capabilities),
                 description=description or (kind and inspect.cleandoc(kind.__doc__ or "").partition("\n\n")[0]) or None,
                 timeoutMs=milliseconds(timeout),
-                methods={key: one.describe() | {"durable": is_durable(one.function)} for key, one in methods.items()},
+                methods={
+                    key: one.describe() | {"durable": is_durable(one.function)}
+                    for key, one in methods.items()
+                    if key not in INVITED
+                },
             )
             definition = Definition(offer, methods)
             if kind and issubclass(kind, Agent):
                 definition.kind, definition.state_type = kind, state_type(kind)
                 first = convert({}, definition.state_type, "state") if initial_state is None else initial_state
                 check_storable(first, definition.state_type, "state")
-                shown = {key: first.get(key) if isinstance(first, dict) else getattr(first, key) for key in publish}
                 offer |= given(
                     type="kind",
                     idleMs=milliseconds(30 if idle is None else idle),
                     concurrency=1 if concurrency is None and not definition.is_durable else concurrency,
-                    initialState=None if initial_state is None else ordered(initial_state, publish),
-                    publish=shown or None,
+                    initialState=None if initial_state is None else ordered(initial_state, [*publish, *metadata]),
+                    publish=_fields_of(first, publish),
+                    metadata=_fields_of(first, metadata),
+                    votes="$vote" in methods or None,
+                    bids="$bid" in methods or None,
                 )
-            elif definition.is_durable or publish or given(idle=idle, state=initial_state, concurrency=concurrency):
+            elif (
+                definition.is_durable
+                or publish
+                or metadata
+                or given(idle=idle, state=initial_state, concurrency=concurrency)
+            ):
                 raise TypeError(
-                    "Durable methods, idle, initial_state, publish and concurrency need an agent for each key. "
-                    f"Make '{name}' a subclass of quorate.Agent."
+                    "Durable methods, voters, bidders, idle, initial_state, publish, metadata and concurrency need an "
+                    f"agent for each key. Make '{name}' a subclass of quorate.Agent."
                 )
             elif kind:
                 definition.receiver = (kind(),)
@@ -206,6 +220,10 @@ class Serving:
         ):
             raise AlreadyExistsError(f"This connection defines '{offer['name']}' already. Choose another name.")
         self._definitions.append(definition)
+
+
+def _fields_of(state: Any, names: Sequence[str]) -> dict[str, object] | None:
+    return {name: state.get(name) if isinstance(state, dict) else getattr(state, name) for name in names} or None
 
 
 def _check_name(name: object) -> None:

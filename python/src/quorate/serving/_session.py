@@ -10,6 +10,7 @@ from typing import Any
 
 from .._requests import Requests
 from .._values import loads
+from ..votes import Ballot, ballot_fields
 from ._agents import is_durable, save_changes
 from ._flow import Flow
 from ._link import Link, Message, described, log
@@ -18,6 +19,8 @@ from ._run import Run
 from ._signature import Signature
 from ._state import State
 from ._work import Work, context_of, current, in_thread, invoke
+
+INVITED = ("$vote", "$bid")
 
 
 @dataclass
@@ -158,7 +161,8 @@ class Session:
         if state and state.has_made_defaults:
             # A replay would make others, and only the end of the run stores the state.
             state.load(await flow.step("state defaults", lambda: loads(state.known)))
-        return await code()
+        result = await code()
+        return ballot_fields(result) if "invitation" in message and isinstance(result, Ballot) else result
 
     async def _task(self, message: Message) -> object:
         return await invoke(self._bound(message))
@@ -180,8 +184,9 @@ class Session:
                     message["agent"],
                     stored,
                     definition.state_type,
-                    definition.offer.get("publish", ()),
+                    [*definition.offer.get("publish", ()), *definition.offer.get("metadata", ())],
                     is_durable=durable,
+                    is_read_only="invitation" in message,
                 )
             current()._state = instance.state
             if instance.agent is None:

@@ -10,10 +10,18 @@ from .._values import Exact, dumps, loads, ordered
 
 class State:
     def __init__(
-        self, agent: str, stored: object, annotation: Any, published: Container[str], *, is_durable: bool
+        self,
+        agent: str,
+        stored: object,
+        annotation: Any,
+        published: Container[str],
+        *,
+        is_durable: bool,
+        is_read_only: bool,
     ) -> None:
         self.agent = agent
         self.is_durable = is_durable
+        self.is_read_only = is_read_only
         self._annotation = dict if annotation is Any else annotation
         self._published = published
         self.load(stored)

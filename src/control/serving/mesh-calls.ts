@@ -1,0 +1,96 @@
+/** The calls of a served run that concern the rest of the mesh. Each is checked against the grant of the client. */
+import type { Need, Principal } from '../../base/access/access.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { demand } from '../access/guard.ts';
+import { invitationsOf } from '../access/participants.ts';
+import { isInternal, refuseInternal } from '../internal-names.ts';
+import type { MeshCall } from './messages.ts';
+
+export type Flow = Parameters<Parameters<Mesh['workflows']['define']>[1]>[0];
+type RunLock = Awaited<ReturnType<Flow['lock']>>;
+/** Resolves with undefined if the client withdraws the wait. */
+type Withdrawable = <T>(call: number, wait: Promise<T>) => Promise<T | undefined>;
+
+/** A vote or auction without an id gets one that belongs to its run, and so needs no grant. */
+function needsOf(made: MeshCall): readonly Need[] {
+  switch (made.type) {
+    case 'find':
+      return [{ verb: 'read', resource: 'agents', name: undefined }];
+    case 'propose':
+    case 'auction': {
+      const { id, participants, bidders } = { participants: [], bidders: [], ...made.options };
+      const resource = made.type === 'propose' ? 'votes' : 'auctions';
+      const named: Need[] = id === undefined ? [] : [{ verb: 'manage', resource, name: id }];
+      return [...named, ...invitationsOf([...participants, ...bidders])];
+    }
+    case 'arrive':
+      return [{ verb: 'arrive', resource: 'barriers', name: made.name }];
+    case 'lock':
+    case 'semaphore':
+      return [{ verb: 'hold', resource: 'locks', name: made.name }];
+    case 'release':
+      return [];
+    default:
+      return [{ verb: made.type === 'report' ? 'report' : 'read', resource: 'variables', name: made.name }];
+  }
+}
+
+/** A function cannot travel, so the client gets the certificate itself. */
+const proved = async (outcome: { certificate(): Promise<unknown> } | undefined): Promise<unknown> =>
+  outcome && { ...outcome, certificate: await outcome.certificate() };
+
+export class MeshCalls {
+  readonly #flow: Flow;
+  readonly #withdrawable: Withdrawable;
+  /** The locks that the run holds, by the number of the call that took each. */
+  readonly #locks = new Map<number, RunLock>();
+
+  constructor(flow: Flow, withdrawable: Withdrawable) {
+    this.#flow = flow;
+    this.#withdrawable = withdrawable;
+  }
+
+  /** The flow checks the options. */
+  async perform(made: MeshCall, client: Principal | undefined): Promise<unknown> {
+    const needs = needsOf(made);
+    refuseInternal({ name: needs.map(({ name }) => name) });
+    if (client !== undefined) for (const need of needs) demand(client, need);
+    const [flow, { call }] = [this.#flow, made];
+    switch (made.type) {
+      case 'find':
+        return (await flow.find(made.criteria, made.options)).filter(
+          ({ id }) => !isInternal(id) && (client?.may({ verb: 'read', resource: 'agents', name: id }) ?? true),
+        );
+      case 'propose':
+        return proved(await this.#withdrawable(call, flow.propose(made.name, made.options)));
+      case 'auction':
+        return proved(await this.#withdrawable(call, flow.auction(made.name, made.options as never)));
+      case 'arrive':
+        return this.#withdrawable(call, flow.arrive(made.name, made.options));
+      case 'lock':
+      case 'semaphore':
+        return this.#keep(call, await this.#withdrawable(call, flow[made.type](made.name, made.options as never)));
+      case 'release':
+        return this.#release(made.lock);
+      case 'get':
+      case 'suggest':
+        return flow.variable(made.name)[made.type]();
+      case 'report':
+        return flow.variable<unknown>(made.name).report(made.score, { value: made.value });
+    }
+  }
+
+  #keep(call: number, lock: RunLock | undefined): number | undefined {
+    if (lock !== undefined) this.#locks.set(call, lock);
+    return lock?.token;
+  }
+
+  #release(call: number): Promise<void> {
+    const lock = this.#locks.get(call);
+    if (lock === undefined)
+      throw new QuorateError('INVALID_ARGUMENT', `Call ${call} of this run holds no lock. Release each lock once.`);
+    this.#locks.delete(call);
+    return lock.release();
+  }
+}
