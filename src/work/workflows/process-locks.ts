@@ -6,7 +6,7 @@
 import type { HeldLock } from '../../protocols/store/store.ts';
 import { inRun } from './tenure.ts';
 
-export class ProcessLocks {
+class ProcessLocks {
   #locks: HeldLock[] = [];
   #isAbandoned = false;
 

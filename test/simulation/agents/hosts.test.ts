@@ -1,10 +1,13 @@
 /** The option `hosts` through the life of a kind, and the ids of stored agents. `organisations.test.ts` attacks them. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { maxHosts } from '../../../src/agents/ownership/commands.ts';
 import { StoredIds } from '../../../src/agents/ownership/stored-ids.ts';
 import { MeshWaker } from '../../../src/agents/sleep/waker.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { verifyDecision } from '../../../src/certificates.ts';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
+import { maxParticipants } from '../../../src/protocols/coordination/primitives/proposals/commands.ts';
 import { Dispatcher } from '../../../src/protocols/messaging/dispatcher.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
@@ -219,6 +222,20 @@ describe('the voice of an agent with hosts', () => {
     expect(verifying({ ...rightful, vault: [a.id] })).toThrow(refusal('vault/main'));
     expect(verifying({ ...rightful, plain: [a.id] })).toThrow(refusal('plain'));
     expect(verifying({ vault: rightful.vault })).toThrow(refusal('plain'));
+  });
+
+  it('fits into a certificate with the most voters, each with the most hosts', async () => {
+    sim = await simulateMesh({ nodes: 1, validators: 1 });
+    const [a] = sim.nodes as [Mesh];
+    const others = Array.from({ length: maxHosts - 1 }, (_, n) => createIdentity(new Uint8Array(32).fill(n)).id);
+    const hosts = [a.id, ...others].sort();
+    a.agents.host(vault, { hosts });
+    await add(a);
+    const participants = Array.from({ length: maxParticipants }, (_, n) => `vault/${n}`);
+    const decision = await a.coordination.propose({ participants, proposal: 1, rule: 'unanimous' });
+    const trust = { mesh: 'default', validators: [a.id], f: 0, hosts: { vault: hosts } };
+    const { votes } = verifyDecision(await decision.certificate(), trust);
+    expect(votes.map((vote) => vote.hosts)).toEqual(participants.map(() => hosts));
   });
 
   it.each(['another host', 'its restarted node'])(

@@ -98,8 +98,11 @@ const vote = v.strictObject({
   at: v.number(),
   value: v.optional(bytes()),
   reason: v.optional(v.string()),
-  /** The nodes that could host the agent when it voted, if its kind names them. */
-  hosts: v.optional(v.array(node)),
+  /**
+   * The nodes that could host the agent when it voted, if its kind names them. A number is the position of an earlier
+   * participant with the same list, so that the largest vote still fits into one reply.
+   */
+  hosts: v.optional(v.union([v.array(node), whole()])),
 });
 /**
  * A proposal as it appears in replies, events and certificates. Values are encoded. An absent `value` stands for the

@@ -8,7 +8,7 @@ import type { Value } from '../../../../base/value.ts';
 import type { Certificate } from '../../../store/certificates/certificate.ts';
 import { type CertificateTrust, verifyCertificate } from '../../../store/certificates/verify.ts';
 import { otherVersion } from '../../../store/store.ts';
-import { type ProposalRecord, readRecord } from './commands.ts';
+import { type ProposalRecord, readRecord, type VoteRecord } from './commands.ts';
 import type { Decision, DecisionOutcome, Proposal, Tally, Vote } from './proposals.ts';
 import { count } from './tally.ts';
 
@@ -46,9 +46,14 @@ function votesOf({ participants, proposal }: ProposalRecord): Vote[] {
   return participants.flatMap(({ agent, node, vote }) => {
     if (vote === undefined) return [];
     const value = vote.value === undefined ? proposed : decode(vote.value);
-    const { accept, at, reason, hosts } = vote;
+    const [{ accept, at, reason }, hosts] = [vote, hostsOf(vote, participants)];
     return [{ agent, node, accept, value: accept ? value : undefined, reason, at, ...(hosts && { hosts }) }];
   });
+}
+
+function hostsOf({ hosts }: VoteRecord, participants: ProposalRecord['participants']): NodeId[] | undefined {
+  const list = typeof hosts === 'number' ? participants[hosts]?.vote?.hosts : hosts;
+  return typeof list === 'number' ? undefined : list;
 }
 
 function tallyOf(record: ProposalRecord): Tally {
@@ -131,7 +136,7 @@ function requireHosts({ participants }: ProposalRecord, expected: ReadonlyMap<st
     if (nodes !== undefined && !Array.isArray(nodes))
       throw invalid('No decision was verified', { hosts: 'must have a list of node ids for each kind' });
     // Without a rule, any member could have changed the state from which an agent of the kind has voted.
-    const speakers = vote === undefined ? [] : (vote.hosts ?? (own && [node]));
+    const speakers = vote === undefined ? [] : (hostsOf(vote, participants) ?? (own && [node]));
     if (nodes !== undefined && speakers?.every((one) => nodes.includes(one)) === true) continue;
     const why = nodes === undefined ? 'is not among those' : 'could be spoken for by a node other than those';
     const text = `The certificate is valid, but the participant '${agent}' ${why} that you expect. Do not act on it.`;

@@ -252,6 +252,13 @@ const seatIn = (agent: string, row: ParticipantRow): Seat =>
 function recordOf(rows: RowReader, { number, header }: Stored): ProposalRecord {
   const all: ParticipantRecord[] = [];
   for (const [[, agent], row] of rows.range(participants, [number])) all[row[0]] = participantIn(agent, row);
+  const firstWith = new Map<string, number>();
+  for (const [position, { vote }] of all.entries()) {
+    if (vote?.hosts === undefined) continue;
+    const list = String(vote.hosts);
+    if (firstWith.has(list)) vote.hosts = firstWith.get(list);
+    else firstWith.set(list, position);
+  }
   return { ...header, participants: all };
 }
 

@@ -138,7 +138,7 @@ export class ProposalRules<Stored extends StoredProposal> {
     // The reason is only informational. Without space for it, it is dropped and the vote still counts.
     const fits = this.#reserve(proposal, Buffer.byteLength(command.reason ?? ''), value?.length ?? 0) === undefined;
     const hosts = this.#context.voiceOf?.(agent)?.hosts;
-    const vote = voteRecord(accept, this.#context.time, value, fits ? command.reason : undefined, hosts);
+    const vote = voteRecord(accept, this.#context.time, value, fits ? command.reason : undefined, hosts && [...hosts]);
     const verdict = this.#store.addVote(proposal, { ...voter, node: client }, vote);
     if (verdict !== 'open') this.#decide(proposal, verdict, verdict === 'accepted' ? value : undefined);
     return stateOf(proposal);
@@ -174,13 +174,13 @@ export const voteRecord = (
   at: number,
   value?: Uint8Array,
   reason?: string,
-  hosts?: readonly NodeId[],
+  hosts?: VoteRecord['hosts'],
 ): VoteRecord => ({
   accept,
   at,
   ...(value !== undefined && { value }),
   ...(reason !== undefined && { reason }),
-  ...(hosts !== undefined && { hosts: [...hosts] }),
+  ...(hosts !== undefined && { hosts }),
 });
 
 function refusalOf({ participants, zones, rule, proposal }: OpenCommand): Answer | undefined {
