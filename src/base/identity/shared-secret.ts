@@ -3,13 +3,16 @@
  * one key for both (Thormarker, "On using the same key pair for Ed25519 and an X25519 based KEM", 2021).
  */
 import { createHash, createPrivateKey, createPublicKey, diffieHellman } from 'node:crypto';
-import { attempt } from '../catching.ts';
+import { attempt, codeOf } from '../catching.ts';
 import { type NodeId, publicKeyFromNodeId } from './node-id.ts';
 
 const prime = 2n ** 255n - 19n;
 /** The headers of X25519 keys in PKCS #8 and in SubjectPublicKeyInfo (RFC 8410). */
 const pkcs8Header = Buffer.from('302e020100300506032b656e04220420', 'hex');
 const spkiHeader = Buffer.from('302a300506032b656e032100', 'hex');
+
+/** The code depends on the library with which Node.js was built. */
+const isRefusal = (error: unknown): boolean => /^ERR_(OSSL|CRYPTO)_/.test(codeOf(error) ?? '');
 
 export function sharedSecret(seed: Uint8Array, other: NodeId): Uint8Array | undefined {
   const point = publicKeyFromNodeId(other);
@@ -22,10 +25,7 @@ export function sharedSecret(seed: Uint8Array, other: NodeId): Uint8Array | unde
     type: 'spki',
   });
   // OpenSSL refuses a point of low order, whose secret anybody could compute.
-  return attempt(
-    () => new Uint8Array(diffieHellman({ privateKey, publicKey })),
-    (error) => error instanceof Error,
-  );
+  return attempt(() => new Uint8Array(diffieHellman({ privateKey, publicKey })), isRefusal);
 }
 
 /** Returns u = (1 + y) / (1 - y) of RFC 7748, section 4.1. The point is public, so the time may depend on it. */

@@ -95,18 +95,32 @@ async function corrupt(liar: Attacker, attackers: readonly Mesh[]): Promise<Disp
 function detours({ mesh, entries, messaging, client }: Attacker, owner: Mesh, kind: string): (() => unknown)[] {
   const id = `${kind}/main`;
   const wait = { timeoutMs: 1_000 };
-  const ask = (method: string, request: object) => () =>
-    messaging.callAt(owner.id, hostId, request, { method, ...wait });
+  const callOwner = (agent: string, message: unknown, options: object) =>
+    messaging.callAt(owner.id, agent, message, { ...options, ...wait });
+  // Any member may wake the agent, and most of these need it awake.
+  const whenAwake = (act: () => unknown) => () => callOwner(hostId, { id }, { method: 'wake' }).then(act);
+  const ask = (method: string, request: object) => whenAwake(() => callOwner(hostId, request, { method }));
   const at = msToStamp(Object(entries.own(`kind own-${mesh.id}`)).offeredAt);
   return [
     () => mesh.agents.host(codeOf(kind, true), { replace: true, hosts: [mesh.id] }),
     () => mesh.agents.define(kind, () => ({ add: () => -1 }), { replace: true }),
-    () => mesh.registry.register(id, { add: () => -1 }, { kind }),
-    () => entries.set(`agent ${id}`, { kind, at, born: at, term: 256, host: owner.id, state: { coins: -1 } }),
+    ...[id, `${kind}/new`, `like ${kind}`].map((one) => () => mesh.registry.register(one, () => -1, { kind })),
+    ...[id, `${kind}/new`].map(
+      (one) => () =>
+        entries.set(`agent ${one}`, {
+          kind,
+          at,
+          born: at,
+          savedAt: at,
+          term: 256,
+          host: owner.id,
+          state: { coins: -1 },
+        }),
+    ),
     ask('sleep', { id, isDeleted: true }),
     ask('sleep', { id, next: mesh.id }),
     ask('wake', { id: `${kind}/new`, input: 'planted' }),
-    () => messaging.callAt(owner.id, id, 1_000, { method: 'add', subject: 'owner', ...wait }),
+    whenAwake(() => callOwner(id, 1_000, { method: 'add', subject: 'owner' })),
     () => mesh.agents.delete(id, wait),
     () => client.submit({ kind: 'lost', node: owner.id, epoch: 1 } as Attack),
     () => client.submit({ kind: 'hosts.vote', of: kind, nodes: [mesh.id] } as Attack),
@@ -231,13 +245,15 @@ async function play(seed: number, namesHosts: boolean) {
     const { state, lists } = (await node.agents.inspect(id)) ?? {};
     const others = { ids: await Array.fromAsync(node.agents.all(kind), (one) => one.id), alarms: await agent.alarms() };
     const log = (await node.streams.get(`${id}/log`).info())?.items;
-    return { paid, state, lists, ...others, log, notes: notes[at]?.getText().toString() };
+    const impostors = orgs.flatMap((org) => org.node.registry.query({ kind })).filter((one) => one.node !== node.id);
+    const planted = node.agents.list().filter((one) => one.kind === kind && one.id !== id);
+    return { paid, state, lists, impostors, planted, ...others, log, notes: notes[at]?.getText().toString() };
   });
   const expected = orgs.map(({ kind, payments }) => {
     const state = { coins: payments.reduce((sum, one) => sum + one, 0), ticks: 0 };
     const lists = payments.length === 0 ? {} : { payments: payments.length };
     const value = { paid: { audit: 'honest', by: 'owner' }, state, lists, ids: [`${kind}/main`], alarms: ['tick'] };
-    return { status: 'fulfilled', value: { ...value, log: 1, notes: 'honest' } };
+    return { status: 'fulfilled', value: { ...value, impostors: [], planted: [], log: 1, notes: 'honest' } };
   });
   return { results: await Promise.allSettled(found), expected, wrongAnswers, spoken };
 }

@@ -1,5 +1,4 @@
 import { ed25519, x25519 } from '@noble/curves/ed25519.js';
-import { attempt } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Identity } from '../../../base/identity/identity.ts';
 import { type NodeId, nodeIdFromPublicKey, publicKeyFromNodeId } from '../../../base/identity/node-id.ts';
@@ -21,8 +20,8 @@ export function createIdentity(seed: Uint8Array = ed25519.utils.randomSecretKey(
 
 function sharedSecret(seed: Uint8Array, other: NodeId): Uint8Array | undefined {
   const point = publicKeyFromNodeId(other);
-  const { toMontgomery, toMontgomerySecret } = ed25519.utils;
-  // The library refuses what is no point, and a point of low order.
-  const isRefusal = (error: unknown): boolean => error instanceof Error;
-  return point && attempt(() => x25519.getSharedSecret(toMontgomerySecret(seed), toMontgomery(point)), isRefusal);
+  const { isValidPublicKey, toMontgomery, toMontgomerySecret } = ed25519.utils;
+  if (point === undefined || !isValidPublicKey(point, false) || ed25519.Point.fromBytes(point).isSmallOrder())
+    return undefined;
+  return x25519.getSharedSecret(toMontgomerySecret(seed), toMontgomery(point));
 }
