@@ -1,5 +1,6 @@
 /** People in votes, auctions and barriers. `test/access/isolation.test.ts` keeps them apart. */
 import { expect, it, onTestFinished } from 'vitest';
+import { certificateToJson } from '../../src/certificates.ts';
 import { connect } from '../../src/client.ts';
 import type { AccessGrant, Mesh } from '../../src/index.ts';
 import { beside, directory, failure, meet, node } from '../mesh/mesh-nodes.ts';
@@ -42,6 +43,9 @@ it('a vote of people goes on while the connections are cut', async () => {
   await bob.vote(id, true);
   expect(await awaited).toMatchObject({ accepted: true, votes: [{ agent: 'subject:ada', reason: 'winter' }, {}] });
   expect(await proposed).toEqual(await awaited);
+  const proof = await (await mesh.coordination.decision(id)).certificate();
+  const { certificate = expect.unreachable() } = await bob.decision(id, { certificate: true });
+  expect(certificateToJson(certificate)).toEqual(certificateToJson(proof));
   await failure(eve.decision(id), 'NOT_FOUND');
   expect(await mesh.coordination.openProposals()).toEqual([]);
 });

@@ -43,7 +43,10 @@ export interface Verbs {
    * reading other votes, need `manage`. No verb lets a client speak for anyone but its subject.
    */
   votes: 'vote' | 'read' | 'manage';
-  /** Like `votes`. An auction that names no bidders is open to every subject whose grant covers its id. */
+  /**
+   * Like `votes`. An auction that names no bidders is open to every subject whose grant covers its id. It takes 16
+   * bidders through each node, so name them if there are more.
+   */
   auctions: 'bid' | 'read' | 'manage';
   /** Like `votes`. */
   barriers: 'arrive' | 'read' | 'manage';

@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { isQuorateError } from '../../../../../src/base/errors.ts';
+import type { Value } from '../../../../../src/base/value.ts';
 import type { Barrier, BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { OrderedBarriers } from '../../../../../src/protocols/coordination/primitives/barrier/ordered-barriers.ts';
 import { BarrierReducer } from '../../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
-import type { Store } from '../../../../../src/protocols/store/store.ts';
+import { isKnownIn } from '../../../../../src/protocols/store/machine/formats.ts';
+import { type Store, unwrap } from '../../../../../src/protocols/store/store.ts';
 import { localNode, ManualClock, SharedOrder, settle } from '../../../store/local-store.ts';
 import { identityOf, verify } from './table.ts';
 
@@ -327,4 +329,39 @@ test('a participant whose mesh stops is told at once, and is lost when its lease
   expect(await stopping).toEqual(error('STOPPED'));
   await clock.advance(5_000);
   expect(await staying).toEqual(error('BARRIER_BROKEN', { reason: 'lost' }));
+});
+
+describe('a person', () => {
+  const as = 'subject:ada';
+
+  test('stays arrived without a node or a lease, and counts once from any node', async () => {
+    const { all, clock } = await meet({ participants: [{ subject: 'ada' }, 'b'], onLost: 'break' });
+    const [first, second] = all as [Person, Person];
+    const waiting = caught(first.barrier.arrive({ as, timeoutMs: 100 }));
+    await settle();
+    await clock.advance(60_000);
+    expect(await waiting).toEqual(error('TIMED_OUT', { withdrawn: false, generation: 1 }));
+    first.barriers.stop();
+
+    const joined = await second.barriers.barrier({ id: 'b', create: false });
+    const again = joined.arrive({ as, generation: 1 });
+    const passage = await joined.arrive({ as: 'b' });
+    expect([await again, await joined.arrive({ as, generation: 1 })]).toEqual([passage, passage]);
+    expect(await joined.status()).toMatchObject({ generation: 2, arrived: [] });
+    expect(await caught(joined.arrive({ as, generation: 3 }))).toEqual(error('INVALID_ARGUMENT'));
+  });
+
+  test('is the only one who may arrive so, and only if named', async () => {
+    const { all } = await meet({ participants: [{ subject: 'ada' }, 'b'] });
+    const [{ barrier, barriers, store }] = all as [Person];
+    expect(await caught(barrier.arrive({ as: 'subject:eve' }))).toEqual(error('NOT_PERMITTED'));
+    expect(await caught(barrier.arrive({ as: 'b', generation: 1 }))).toEqual(error('INVALID_ARGUMENT'));
+    const terms = { kind: 'barrier.terms', id: 'b' };
+    const { at } = unwrap(await store.client.query(terms)) as { at: Value };
+    const entering = { kind: 'barrier.enter', at, as: 'b' };
+    expect(await store.client.submit(entering)).toMatchObject({ code: 'NOT_PERMITTED' });
+    expect([terms, entering].map((request) => isKnownIn(7, request))).toEqual([false, false]);
+    expect(await caught(barriers.barrier({ id: 'other', create: false }))).toEqual(error('NOT_FOUND'));
+    expect(await caught(barriers.barrier({ id: 'b', create: false, minimum: 1 }))).toEqual(error('INVALID_ARGUMENT'));
+  });
 });
