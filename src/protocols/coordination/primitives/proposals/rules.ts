@@ -139,7 +139,8 @@ export class ProposalRules<Stored extends StoredProposal> {
     const fits = this.#reserve(proposal, Buffer.byteLength(command.reason ?? ''), value?.length ?? 0) === undefined;
     const hosts = this.#context.voiceOf?.(agent)?.hosts;
     const vote = voteRecord(accept, this.#context.time, value, fits ? command.reason : undefined, hosts && [...hosts]);
-    const verdict = this.#store.addVote(proposal, { ...voter, node: client }, vote);
+    // The store in memory, which replays earlier formats, keeps the vote in the seat that it gave out.
+    const verdict = this.#store.addVote(proposal, voter.node === client ? voter : { ...voter, node: client }, vote);
     if (verdict !== 'open') this.#decide(proposal, verdict, verdict === 'accepted' ? value : undefined);
     return stateOf(proposal);
   }
