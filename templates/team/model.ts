@@ -2,7 +2,7 @@ import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import { scriptedModel } from './scripted-model.ts';
 import type { Model } from './team.ts';
 
-/** Returns the model that .env names. Any other model of the AI SDK works here too. */
+/** Returns the model that .env names. It must take a temperature, which most reasoning models refuse. */
 export function chooseModel(): Model {
   const { MODEL_KEY: apiKey = '', MODEL_URL, MODEL_NAME } = process.env;
   if (!apiKey && !MODEL_URL) {
@@ -10,5 +10,5 @@ export function chooseModel(): Model {
     return scriptedModel();
   }
   const baseURL = MODEL_URL || 'https://api.openai.com/v1';
-  return createOpenAICompatible({ name: 'provider', baseURL, apiKey })(MODEL_NAME || 'gpt-5-mini');
+  return createOpenAICompatible({ name: 'provider', baseURL, apiKey })(MODEL_NAME || 'gpt-4.1-mini');
 }

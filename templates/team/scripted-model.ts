@@ -7,7 +7,8 @@ const rambling = 'Well, that reminds me of something else.';
 
 function answer(prompt: string, temperature = 0): string {
   if (prompt.endsWith('yes or no.')) return prompt.includes(rambling) ? 'No.' : 'Yes.';
-  return temperature > 0.8 ? rambling : (/^Document:\s*(.*?[.!?](?=\s)|.*)/.exec(prompt)?.[1] ?? '');
+  const line = prompt.split('\n').find((one) => one.includes('.')) ?? '';
+  return temperature > 0.8 ? rambling : (line.trim().split(/(?<=[.!?])\s/)[0] ?? '');
 }
 
 /** As `wait`, a test passes the clock of its simulation. */

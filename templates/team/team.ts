@@ -21,7 +21,7 @@ const reviewerWith = (model: Model) =>
     bid: ({ state }) => Math.floor(state.credits / 2),
     async vote({ state, flow }, { document, summary }: { document: string; summary: string }) {
       const prompt = `Document:\n${document}\n\nSummary:\n${summary}\n\n${state.question} Answer yes or no.`;
-      const { text } = await generateText(durable(flow, { model, prompt, temperature: 0 }));
+      const { text } = await generateText(durable(flow, { model, prompt, temperature: 0, maxOutputTokens: 20 }));
       return { accept: /^\W*yes/i.test(text), reason: text };
     },
     actions: {
@@ -33,7 +33,9 @@ const reviewerWith = (model: Model) =>
         const variable = flow.variable<number>('temperature');
         const temperature = await variable.suggest();
         const prompt = `Document:\n${document}\n\nSummarize the document in one sentence.`;
-        const { text: summary } = await generateText(durable(flow, { model, prompt, temperature }));
+        const { text: summary } = await generateText(
+          durable(flow, { model, prompt, temperature, maxOutputTokens: 100 }),
+        );
         const proposal = { document, summary };
         const { accepted, votes } = await flow.propose('summary', { participants: team, proposal, rule: 'majority' });
         await variable.report(votes.filter(({ accept }) => accept).length / votes.length, { value: temperature });
