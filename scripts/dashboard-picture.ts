@@ -46,7 +46,7 @@ await editor.decide.start('Publish on Friday'); // One voter gets no answer from
 const dashboard = stack.use(await serveDashboard(mesh, { changes: true }));
 const browser = stack.use(await startBrowser());
 const page = await browser.newPage({
-  viewport: { width: 1280, height: 850 },
+  viewport: { width: 1280, height: 545 },
   colorScheme: 'dark',
   reducedMotion: 'reduce',
 });

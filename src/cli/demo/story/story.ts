@@ -100,7 +100,7 @@ async function decideThroughKill({ hosts, services, narrator }: Stage, app: Clie
 
 async function tune({ narrator }: Stage, app: Client): Promise<void> {
   let temperature = await editor(app).temperature();
-  narrator.say(`The model's temperature is ${temperature}. They try others, and report how each did.`);
+  narrator.say(`The model's temperature is ${temperature}. They try others, and score each.`);
   for (let round = 1; round <= maxRounds; round++) {
     const trials = team.flatMap((id) => Array.from({ length: trialsInRound }, () => translator(app, id).practise()));
     await Promise.all(trials);
