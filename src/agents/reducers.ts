@@ -14,7 +14,7 @@ import { heads } from '../work/streams/store.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { DocumentsReducer } from './documents/reducer.ts';
 import { hasDocument } from './documents/store.ts';
-import { HostsReducer } from './ownership/reducer.ts';
+import { HostsReducer } from './guard/reducer.ts';
 import { type OwnsRows, StatesReducer } from './states/reducer.ts';
 import { exists, savesOf } from './states/saves.ts';
 import { isFenced } from './states/version-vector.ts';

@@ -6,9 +6,9 @@
 import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
 import { checkCallers } from '../agents/definition/callers.ts';
 import { OrderedDocuments } from '../agents/documents/ordered-documents.ts';
+import { screenBy } from '../agents/guard/screens.ts';
 import { hostsFindings } from '../agents/ownership/findings.ts';
 import { KnownRules } from '../agents/ownership/known-rules.ts';
-import { screenBy } from '../agents/ownership/screens.ts';
 import type { SleepingKinds } from '../agents/sleep/kinds.ts';
 import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
 import { AgentRecords } from '../agents/states/agent-records.ts';

@@ -18,7 +18,7 @@ import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { unwrap } from '../../../src/protocols/store/store.ts';
 import { simulateMesh } from '../../../src/testing.ts';
-import { type Attack, attacksOn } from '../../agents/ownership/attacks.ts';
+import { type Attack, attacksOn } from '../../agents/guard/attacks.ts';
 import { costly, seeds, size } from '../seeds.ts';
 
 const kinds = ['acme', 'bolt', 'core'];

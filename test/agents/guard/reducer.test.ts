@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { isDecided } from '../../../src/agents/guard/guard.ts';
 import { maxRulesOfNode } from '../../../src/agents/ownership/commands.ts';
-import { isDecided } from '../../../src/agents/ownership/guard.ts';
 import { fencedAfter } from '../../../src/agents/states/version-vector.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';

@@ -29,7 +29,7 @@ import {
   refused,
   rulesTopic,
   tooMany,
-} from './commands.ts';
+} from '../ownership/commands.ts';
 import { guard } from './guard.ts';
 
 /** How long a vote counts. One that an operator has forgotten must not decide a year later. Milliseconds. */

@@ -8,8 +8,8 @@ import { documentOfKey } from '../../protocols/documents/holders.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { kindAbove } from '../../work/host-rules.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
 import { agentOfKey, isKindKey, kindOfKey } from '../supervision/entries.ts';
-import type { KnownRules } from './known-rules.ts';
 
 interface Parts {
   readonly entries: SharedEntries;

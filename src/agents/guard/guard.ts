@@ -4,8 +4,6 @@
  *
  * Every command has an entry in `checks`, or belongs to a reducer in `openReducers`. A test holds that.
  */
-import type { NameCommand } from '../../protocols/coordination/primitives/names/reducer.ts';
-import type { TaskCommand } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import type { Answer, GuardContext } from '../../protocols/store/declare.ts';
 import { hostRules, hostsOfKind, kindAbove } from '../../work/host-rules.ts';
 import { alarmOfCall } from '../../work/schedules/alarm-calls.ts';
@@ -15,8 +13,24 @@ import type { StreamCommand } from '../../work/streams/commands.ts';
 import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
 import { agentOf, findRun } from '../../work/workflows/journal/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
+import { type HostsCommand, refused } from '../ownership/commands.ts';
 import type { IndexCommand, Command as StatesCommand } from '../states/commands.ts';
-import { type HostsCommand, refused } from './commands.ts';
+
+/** The commands of coordination, with the fields that the guard reads. */
+type NameCommand =
+  | { readonly kind: 'names.claim'; readonly id: string }
+  | { readonly kind: `names.${'open' | 'renew' | 'release' | 'close'}` };
+type TaskCommand =
+  | {
+      readonly kind: `tasks.${'take' | 'exchange' | 'add' | 'pause' | 'limit' | 'deleteEnded' | 'leave'}`;
+      readonly queue: string;
+    }
+  | {
+      readonly kind: `tasks.${'answer' | 'cancel' | 'delete' | 'retry' | 'hasten' | ByHolder}`;
+      readonly queue: string;
+      readonly key: string;
+    };
+type ByHolder = 'renew' | 'finish' | 'fail' | 'giveBack' | 'ask';
 
 type Guarded =
   | DocumentCommand
