@@ -8,6 +8,7 @@ import { checkCall, invalid } from '../../base/checks/arguments.ts';
 import { isChangeOfFrozen } from '../../base/collections/frozen.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { AgentHandler, CallContext, MethodHandler } from '../../protocols/messaging/messaging.ts';
+import { callNames } from '../../protocols/messaging/outgoing.ts';
 import type { Flow } from '../../work/workflows/calls.ts';
 import { inRun } from '../../work/workflows/tenure.ts';
 import {
@@ -100,7 +101,7 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   });
   for (const [name, action] of Object.entries(defined.actions)) {
     handler[name] = durable((flow, message) => {
-      if (action.length < 2 && 'idempotencyKey' in Object(message)) throw optionsAsMessage(name);
+      if (action.length < 2 && isOnlyOptions(message)) throw optionsAsMessage(name);
       return action({ ...common, local, flow, subject: flow.subject, alarms: asSteps(alarms, flow) }, message);
     });
   }
@@ -123,6 +124,12 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   const dispose = local?.[Symbol.asyncDispose] ?? local?.[Symbol.dispose];
   if (dispose !== undefined) handler[Symbol.asyncDispose] = () => dispose.call(local);
   return handler;
+}
+
+/** The `length` of an action does not count a message with a default, which may have a field `idempotencyKey` too. */
+function isOnlyOptions(message: unknown): boolean {
+  const fields = Object(message);
+  return 'idempotencyKey' in fields && Object.keys(fields).every((name) => Object.hasOwn(callNames, name));
 }
 
 function optionsAsMessage(action: string): QuorateError {

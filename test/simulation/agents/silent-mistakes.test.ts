@@ -50,6 +50,16 @@ describe('an extra argument', () => {
     expect([await add(1, 5), await add(1, {}, 5)]).toEqual([1, 2]);
     expect(logged).toEqual([expect.stringContaining('add({ first, second })')]);
   });
+
+  it('is not suspected in an optional message that has a field idempotencyKey', async () => {
+    const till = defineAgent({
+      name: 'till',
+      actions: { pay: (_, order: { idempotencyKey?: string; amount?: number } = {}) => order.amount ?? 0 },
+    });
+    const ada = (await start()).agents.host(till).get('a');
+    expect([await ada.pay({ idempotencyKey: 'k', amount: 5 }), await ada.pay()]).toEqual([5, 0]);
+    await expect(ada.pay({ idempotencyKey: 'k' })).rejects.toThrow('pay(undefined, {');
+  });
 });
 
 describe('a call to an agent outside of a step', () => {
