@@ -82,6 +82,7 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     expect(await sheet().evaluate((one) => one.scrollWidth - one.clientWidth)).toBe(0);
     await coordination.vote('plan', { as: markup, accept: true });
     await deciding;
+    await sheet().getByText('accepted: 2 for, 1 against, 0 missing').waitFor();
   });
 
   it('does not give a click to a question that has come under the pointer', async () => {

@@ -17,21 +17,27 @@ export interface Latest {
 
 /** Each one costs a query. */
 const maxOpen = 20;
+const idsSchema = v.array(v.string());
 const openAuctionsSchema = v.array(v.object({ id: v.string() }));
 
 /** Reads the oldest that are open, and the latest that have ended. */
 export async function readLatest(store: Store, options: ReadOptions): Promise<Latest> {
   const ask = async <Schema extends v.GenericSchema>(query: { readonly kind: string }, schema: Schema) =>
     parseReply(schema, unwrap(await store.client.query(query, options)));
+  // Only format 8 lists what has ended.
+  const listsEnded = await store.client.hasFormat(8, options);
+  const ended = async (kind: string): Promise<string[]> => (listsEnded ? ask({ kind }, idsSchema) : []);
   const auctionsQuery = { kind: 'auction.list', after: 0 };
   const [openVotes, openAuctions] = await Promise.all([
     listOpen(store, {}, maxOpen + 1, options),
     ask(auctionsQuery, openAuctionsSchema).then((page) => page.map(({ id }) => id)),
   ]);
-  const shown = (open: string[]): string[] => open.slice(0, maxOpen);
+  // These are read second, so that one which ends meanwhile is in both lists, and not in neither.
+  const [decided, closed] = await Promise.all([ended('proposals.latest'), ended('auction.latest')]);
+  const shown = (open: string[], over: string[]): string[] => [...new Set([...open.slice(0, maxOpen), ...over])];
   const [records, views] = await Promise.all([
-    Promise.all(shown(openVotes).map((id) => fetchRecord(store, id, options))),
-    Promise.all(shown(openAuctions).map((id) => store.client.query({ kind: 'auction.inspect', id }, options))),
+    Promise.all(shown(openVotes, decided).map((id) => fetchRecord(store, id, options))),
+    Promise.all(shown(openAuctions, closed).map((id) => store.client.query({ kind: 'auction.inspect', id }, options))),
   ]);
   return {
     votes: records.flatMap((record) => (record ? [{ proposal: toProposal(record), decided: toDecided(record) }] : [])),

@@ -58,6 +58,8 @@ export interface Features {
   readonly voices: boolean;
   /** A change in the list of failed alarms has an event of its own. */
   readonly alarmEvents: boolean;
+  /** Decided proposals are listed by the time of their decision. */
+  readonly latestDecisions: boolean;
 }
 
 const inFormat6: Features = {
@@ -78,6 +80,7 @@ const inFormat6: Features = {
   dueRecords: false,
   voices: false,
   alarmEvents: false,
+  latestDecisions: false,
 };
 const inFormat7: Features = {
   ...inFormat6,
@@ -101,6 +104,7 @@ const inFormat8: Features = {
   dueRecords: true,
   voices: true,
   alarmEvents: true,
+  latestDecisions: true,
 };
 
 export const featuresOf = (format: number): Features => (format >= 8 ? inFormat8 : format >= 7 ? inFormat7 : inFormat6);
@@ -142,8 +146,11 @@ const isForRuns = (request: Request): boolean =>
   (request.kind === 'auction.list' && 'agent' in request) ||
   (request.kind === 'proposals.open' && request.participants?.some((one) => 'follows' in one) === true);
 
+const isLatest = ({ kind }: Request): boolean => kind === 'proposals.latest' || kind === 'auction.latest';
+
 /** Like `isKnownIn`, for the reducers in memory. */
-export const isKnownInMemory = (format: number, request: Request): boolean => format >= 8 || !isForRuns(request);
+export const isKnownInMemory = (format: number, request: Request): boolean =>
+  format >= 8 || !(isForRuns(request) || isLatest(request));
 
 /** Returns false for a valid request to a reducer on rows that this format refuses as malformed. */
 export function isKnownIn(format: number, request: Request): boolean {
@@ -159,7 +166,7 @@ export function isKnownIn(format: number, request: Request): boolean {
   if (kind.startsWith('states.') && 'listing' in request) return format >= 8;
   if (kind === 'tasks.hasten' || kind === 'journal.activity') return format >= 8;
   if (kind === 'states.trial' || (kind === 'states.take' && 'maxLosses' in request)) return format >= 8;
-  if (isForRuns(request)) return format >= 8;
+  if (isForRuns(request) || isLatest(request)) return format >= 8;
   if (kind === 'journal.append' && entries?.some((entry) => 'frees' in entry)) return format >= 8;
   if (format >= 7) return true;
   if (kind.startsWith('documents.') || kind === 'journal.agent') return false;

@@ -59,6 +59,8 @@ export const querySchema = v.variant('kind', [
     node: v.exactOptional(node),
     agent: v.exactOptional(agentSchema),
   }),
+  /** Returns the ids of the auctions that have closed last, the latest first. */
+  v.strictObject({ kind: v.literal('auction.latest') }),
 ]);
 export type AuctionQuery = v.InferOutput<typeof querySchema>;
 

@@ -58,6 +58,7 @@ const forbidden = (reason: Forbidden, id: string, agent: string): Answer =>
   refused('NOT_PERMITTED', { reason, id, agent });
 const endKey = (id: string): string => `end/${id}`;
 const forgetKey = 'forget';
+const maxLatest = 10;
 /**
  * All auctions together. More is refused with `LIMIT_EXCEEDED`.
  * @limit Coordination
@@ -99,6 +100,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   }
 
   query(query: AuctionQuery): Answer {
+    if (query.kind === 'auction.latest') return done(this.#finished.slice(-maxLatest).reverse());
     if (query.kind === 'auction.list') return done(this.#list(query));
     if (query.kind === 'auction.copies') return done(pageOfCopies(this.#records.values(), query));
     const record = this.#records.get(query.id);

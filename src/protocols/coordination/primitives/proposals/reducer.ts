@@ -1,4 +1,5 @@
 /** Keeps proposals in rows. Each participant has a row of its own, so a vote reads and writes no other vote. */
+import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../../store/declare.ts';
@@ -25,6 +26,12 @@ import { type Amounts, countVote, type RunningTally, runningTally, type Verdict 
 const leastKeptMs = 60_000;
 /** How many proposals one page of a list looks at. */
 const maxScanned = 1_000;
+/** How many decided proposals `proposals.latest` names. */
+const maxLatest = 10;
+
+/** The reducers in memory of earlier formats lack this one. */
+const rowQueries = v.variant('kind', [...queries.options, v.strictObject({ kind: v.literal('proposals.latest') })]);
+type RowQuery = Query | { readonly kind: 'proposals.latest' };
 
 interface Stored extends StoredProposal {
   /** Increases in opening order. */
@@ -50,15 +57,17 @@ const participants = table<[number: number, agent: string], ParticipantRow>('pro
 const tallies = table<[number: number], readonly [needed: Amounts, missing: Amounts]>('proposals.tally');
 const choices = table<[number: number, key: string], Amounts>('proposals.choice');
 const listings = table<Listing, string>('proposals.open');
+/** The ids of the proposals that were decided in format 8 or later. */
+const decided = table<[at: number, number: number], string>('proposals.decided');
 /** The runs that answer invitations. */
 const attendees = table<[number: number, agent: string], RunCall>('proposals.attendee');
 /** The runs for which the proposal is kept, and whether it was that run which opened it. */
 const keepers = table<[number: number, ...RunCall], boolean>('proposals.keeper');
 
-export class ProposalsReducer implements RowReducer<AnyCommand, Query> {
+export class ProposalsReducer implements RowReducer<AnyCommand, RowQuery> {
   readonly name = 'proposals';
   readonly commands = commands;
-  readonly queries = queries;
+  readonly queries = rowQueries;
 
   quotaClassOf(command: AnyCommand): QuotaClass {
     if (command.kind === 'proposals.open') return 'new';
@@ -89,13 +98,15 @@ export class ProposalsReducer implements RowReducer<AnyCommand, Query> {
     return done();
   }
 
-  query(query: Query, rows: RowReader): Answer {
+  query(query: RowQuery, rows: RowReader): Answer {
+    if (query.kind === 'proposals.latest')
+      return done(Array.from(rows.range(decided, [], { reverse: true }).take(maxLatest), ([, id]) => id));
     if (query.kind === 'proposals.list') return list(rows, query);
     const found = rows.get(proposals, [query.id]);
     return found === undefined ? refused('NOT_FOUND', { id: query.id }) : done(recordOf(rows, found));
   }
 
-  settled(query: Query, rows: RowReader): Value | undefined {
+  settled(query: RowQuery, rows: RowReader): Value | undefined {
     const found = query.kind === 'proposals.decision' ? rows.get(proposals, [query.id]) : undefined;
     return found === undefined || found.header.state === 'open' ? undefined : recordOf(rows, found);
   }
@@ -200,10 +211,11 @@ export class ProposalRows implements ProposalStore<Stored> {
   }
 
   close(proposal: Stored): ProposalRecord {
-    const { rows, schedule, unschedule, answer } = this.#context;
+    const { rows, schedule, unschedule, answer, features } = this.#context;
     const { number, header } = proposal;
     const record = this.record(proposal);
     rows.put(proposals, [header.id], proposal, payerOf(proposal));
+    if (features.latestDecisions) rows.put(decided, [header.decidedAt ?? 0, number], header.id, payerOf(proposal));
     rows.delete(tallies, [number]);
     for (const [key] of rows.range(choices, [number])) rows.delete(choices, key);
     for (const [key] of listingsOf(number, header.id, this.seats(proposal))) rows.delete(listings, key);
@@ -220,6 +232,7 @@ export class ProposalRows implements ProposalStore<Stored> {
   remove({ number, header }: Stored): void {
     const { rows } = this.#context;
     rows.delete(proposals, [header.id]);
+    rows.delete(decided, [header.decidedAt ?? 0, number]);
     for (const [key] of rows.range(participants, [number])) rows.delete(participants, key);
   }
 }
