@@ -29,6 +29,7 @@ async function play(fault: Fault, printed: string[]): Promise<void> {
   const second = servicesAt(services.url, fault.successor ?? 'host-2');
   const real: Services = {
     ...first,
+    // After the kill, each voter asks again from the successor.
     judge: (agent, signal) =>
       Promise.race([first.judge(agent, signal).then(() => killed.promise), killed.promise]).then(() =>
         second.judge(agent, signal),
