@@ -45,6 +45,7 @@ it('a refusal of any part holds only codes, and texts that callers gave', () => 
   for (const command of [
     { kind: 'sequence.next', name: 'a', count: 0 },
     { kind: 'documents.delete', name: '' },
+    { kind: 'hosts.set', of: '', nodes: [] },
     { kind: 'machines.submit', name: 'notes', version: 1, command: encodePayload({ key: '' }, 100) },
   ]) {
     check(command, new Replica().step({ client: 0, afterMs: 0, command }).answer);

@@ -59,7 +59,7 @@ export class OrderedProposals implements Proposals {
     const open = (sent: OpenCommand) => client.repeat(sent, { withinMs: deadlineMs, signal });
     try {
       const answer = await open(command).catch((error: unknown) => {
-        // In a group of an earlier format, agents that are awake vote from their present nodes.
+        // If the validators refuse seats that follow, agents that are awake vote from their present nodes.
         if (!isQuorateError(error, 'WRONG_VERSION') || command.participants.some(({ node }) => node === noNode))
           throw error;
         return open({ ...command, participants: command.participants.map(({ follows: _, ...seat }) => seat) });

@@ -29,7 +29,6 @@ const maxScanned = 1_000;
 /** How many decided proposals `proposals.latest` names. */
 const maxLatest = 10;
 
-/** The reducers in memory of earlier formats lack this one. */
 const rowQueries = v.variant('kind', [...queries.options, v.strictObject({ kind: v.literal('proposals.latest') })]);
 type RowQuery = Query | { readonly kind: 'proposals.latest' };
 
@@ -57,7 +56,7 @@ const participants = table<[number: number, agent: string], ParticipantRow>('pro
 const tallies = table<[number: number], readonly [needed: Amounts, missing: Amounts]>('proposals.tally');
 const choices = table<[number: number, key: string], Amounts>('proposals.choice');
 const listings = table<Listing, string>('proposals.open');
-/** The ids of the proposals that were decided in format 8 or later. */
+/** The ids of the proposals that were decided with the feature `latestDecisions`. */
 const decided = table<[at: number, number: number], string>('proposals.decided');
 /** The runs that answer invitations. */
 const attendees = table<[number: number, agent: string], RunCall>('proposals.attendee');
@@ -187,12 +186,12 @@ export class ProposalRows implements ProposalStore<Stored> {
     for (const [key, value] of listingsOf(number, header.id, all)) rows.put(listings, key, value, payer);
   }
 
-  addVote(proposal: Stored, voter: Seat, vote: VoteRecord): Verdict {
+  addVote(proposal: Stored, voter: Seat, vote: VoteRecord, via: NodeId): Verdict {
     const { rows } = this.#context;
     const { number, header } = proposal;
     const payer = payerOf(proposal);
     const [position, node] = rows.get(participants, [number, voter.agent]) as ParticipantRow;
-    rows.put(participants, [number, voter.agent], rowOf(position, { ...voter, node }, vote, voter.node), payer);
+    rows.put(participants, [number, voter.agent], rowOf(position, { ...voter, node }, vote, via), payer);
     if (voter.follows) rows.delete(attendees, [number, voter.agent]);
     const [needed, missing] = rows.get(tallies, [number]) as readonly [Amounts, Amounts];
     const tally: RunningTally = {

@@ -43,7 +43,8 @@ export interface ProposalStore<Stored extends StoredProposal> {
   add(record: ProposalRecord & { readonly participants: readonly Seat[] }): Answer | undefined;
   /** For a store with limits of its own: takes space for a vote's value or reason, or returns a refusal. */
   reserve?(proposal: Stored, bytes: number): Answer | undefined;
-  addVote(proposal: Stored, voter: Seat, vote: VoteRecord): Verdict;
+  /** `via` is the node that has sent the vote. */
+  addVote(proposal: Stored, voter: Seat, vote: VoteRecord, via: NodeId): Verdict;
   /** Called when the header has got its outcome. Returns the record. */
   close(proposal: Stored): ProposalRecord;
 }
@@ -139,8 +140,7 @@ export class ProposalRules<Stored extends StoredProposal> {
     const fits = this.#reserve(proposal, Buffer.byteLength(command.reason ?? ''), value?.length ?? 0) === undefined;
     const hosts = this.#context.voiceOf?.(agent)?.hosts;
     const vote = voteRecord(accept, this.#context.time, value, fits ? command.reason : undefined, hosts && [...hosts]);
-    // The store in memory, which replays earlier formats, keeps the vote in the seat that it gave out.
-    const verdict = this.#store.addVote(proposal, voter.node === client ? voter : { ...voter, node: client }, vote);
+    const verdict = this.#store.addVote(proposal, voter, vote, client);
     if (verdict !== 'open') this.#decide(proposal, verdict, verdict === 'accepted' ? value : undefined);
     return stateOf(proposal);
   }
