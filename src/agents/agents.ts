@@ -175,8 +175,8 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * @remarks
    * - If it throws, or returns more than 64 values or 4 KiB, the save or action fails with `INVALID_METADATA`. An agent
    *   whose stored state has that effect still wakes, without these fields.
-   * - When its source text or `stateVersion` changes, in a deploy or a rollback, the newest host indexes all stored
-   *   states in the background, and wakes no agent. A change in a function that it calls is not noticed.
+   * - When its source text, `version` or `stateVersion` changes, in a deploy or a rollback, the newest host indexes all
+   *   stored states in the background, and wakes no agent. Raise `version` if only a function that it calls changes.
    * - Each change of the result is also sent to every registry, so leave out what changes with every call.
    */
   metadata?(state: NoInfer<State>): Readonly<Record<string, unknown>>;

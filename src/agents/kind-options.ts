@@ -92,10 +92,13 @@ export interface HostedKind {
 /** Throws `INVALID_ARGUMENT` with `data.fields`, and `INVALID_METADATA`. */
 export function kindConfig(name: string, options: object, newMark: () => number) {
   const { requires, placement, ...config } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
-  const { timeoutMs } = metadataOf(config) as { readonly timeoutMs?: number };
+  const { timeoutMs, version } = metadataOf(config) as { readonly timeoutMs?: number; readonly version?: string };
   const sleeps = config.idleMs !== undefined;
   const definition = (options as DefinitionOptions)[ofDefinition];
-  const metadataRule = new MetadataRule(name, config.metadata, copyPayload(config.initialState), config.stateVersion);
+  const metadataRule = new MetadataRule(name, config.metadata, copyPayload(config.initialState), [
+    config.stateVersion,
+    version,
+  ]);
   return {
     ...config,
     /** The kind comes from `defineAgent`. */

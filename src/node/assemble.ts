@@ -199,7 +199,7 @@ export async function assemble<Custom>(
   lifecycle.add('messaging', () => drainAndStop(messaging, clock));
   const coordination: PlatformCoordination = platform.coordination({
     locate: (agent) => agents.lookup(agent),
-    sleepers: sleepersOver(messaging, of('agents')),
+    sleepers: sleepersOver(messaging, stores.entries, of('agents')),
   });
   lifecycle.add('coordination', () => coordination.stop());
   messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.store.client, from);

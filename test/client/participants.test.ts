@@ -125,10 +125,11 @@ it("a person's vote, sealed bid and arrival outlive the node that took them", as
   const terms = { resource: 'vase', mechanism: 'sealedBidSecondPrice', bidMs: 5_000, bidders: people } as const;
   const { id } = await coordination.auction(terms);
   const [first, second] = await Promise.all([ada.joinAuction(id), bob.joinAuction(id)]);
-  await Promise.all([first.bid(900), second.bid(600)]);
-  expect((await reader(second.watch())()).bids.map(({ amount }) => amount)).toEqual([undefined, undefined]);
+  await first.bid(900);
+  expect((await reader(second.watch())()).bids.map(({ amount }) => amount)).toEqual([undefined]);
   await leaves.stop();
 
+  await second.bid(600);
   await bob.vote('v', true);
   expect((await decided).votes).toHaveLength(2);
   expect(await bob.joinBarrier('door').arrive()).toEqual(await hers);

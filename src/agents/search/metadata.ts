@@ -23,12 +23,13 @@ export class MetadataRule {
     kind: string,
     make: ((state: never) => unknown) | undefined,
     initialState: unknown,
-    stateVersion: number,
+    /** These stand for changes that the function's text does not show, such as those of a helper. */
+    versions: readonly [stateVersion: number, version: unknown],
   ) {
     this.#kind = kind;
     this.#make = make;
     this.initial = this.of(initialState, 'its initial state');
-    const digest = make && hash('sha256', `${stateVersion} ${this.initial} ${make}`, 'hex');
+    const digest = make && hash('sha256', `${versions} ${this.initial} ${make}`, 'hex');
     this.edition = digest === undefined ? 0 : 1 + Number.parseInt(digest.slice(0, 12), 16);
   }
 

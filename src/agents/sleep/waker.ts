@@ -218,7 +218,7 @@ export class MeshWaker implements Waker {
   #whyLate(id: AgentId, why = 'its host still waits for a quorum of validators, or for its factory'): string {
     const kind = kindOfId(id);
     if (this.#parts.kinds.hosts.of(kind).length === 0)
-      return `no live node hosts the kind '${kind}'. Call agents.define('${kind}', …) in a process of this mesh`;
+      return `no live node hosts the kind '${kind}'. Start a process that calls agents.host or agents.define('${kind}', …)`;
     if (this.#parts.status().quorum === 0)
       return "the validators keep an agent that sleeps, and this node knows none. See 'quorate doctor'";
     if (!hasQuorum(this.#parts.status()))

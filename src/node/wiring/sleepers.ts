@@ -1,9 +1,15 @@
 /** Lets votes and auctions invite agents that may be asleep. */
+import { kindOfId } from '../../agents/sleep/kinds.ts';
+import { kindKey } from '../../agents/supervision/entries.ts';
 import { startSuffix } from '../../base/access/owned-ids.ts';
+import { whenSettled } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { delay } from '../../base/runtime/clock.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Sleepers } from '../../protocols/store/store.ts';
 import type { Assembly } from '../parts.ts';
 
@@ -12,25 +18,44 @@ const longestPauseMs = 10_000;
 /** This key binds nothing, and keeps the message from a handler that takes all methods (`isOnlyStart`). */
 const idempotencyKey = '\t0000000000000000';
 
-/** The agent only had to wake, or the validators say that it is too late. */
-const isNeedless = (error: unknown): boolean =>
-  isQuorateError(error) &&
-  (error.data['reason'] === 'no-such-method' ||
-    (error.code === 'HANDLER_FAILED' && ['NOT_FOUND', 'NOT_PERMITTED'].includes(`${error.data['code']}`)));
+const lacksMethod = (error: unknown): boolean => isQuorateError(error) && error.data['reason'] === 'no-such-method';
+const isTooLate = (error: unknown): boolean =>
+  isQuorateError(error, 'HANDLER_FAILED') && ['NOT_FOUND', 'NOT_PERMITTED'].includes(`${error.data['code']}`);
 
-/** An invitation starts the durable method `$vote` or `$bid`. An agent without it only wakes. */
-export function sleepersOver<Custom>(messaging: LocalMessaging, { clock, onError }: Assembly<Custom>): Sleepers {
+/**
+ * An invitation starts the durable method `$vote` or `$bid`. An agent of `agents.define` only wakes, and its factory
+ * answers. One of `defineAgent` that lacks the method is invited again whenever the hosts of its kind change.
+ */
+export function sleepersOver<Custom>(
+  messaging: LocalMessaging,
+  entries: SharedEntries,
+  { clock, onError, options }: Assembly<Custom>,
+): Sleepers {
+  const warn = warnOnce(options.logger);
+  const isDefined = (kind: string): boolean =>
+    entries
+      .of(kindKey(kind))
+      .values()
+      .some((entry) => 'clients' in Object(entry));
   return {
     has: (agent) => messaging.sendQueues.waker?.mayWake(agent) === true,
     async invite(agent, to, id, signal) {
+      const kind = kindOfId(agent);
       for (let tries = 0; !signal.aborted; tries++) {
+        const deploy = Promise.withResolvers<void>();
+        using _watching = { [Symbol.dispose]: entries.onKey(kindKey(kind), () => deploy.resolve()) };
         try {
           await messaging.call(agent, id, { method: `$${to}${startSuffix}`, idempotencyKey, signal });
           return;
         } catch (error) {
-          if (signal.aborted || isNeedless(error)) return;
+          if (signal.aborted || isTooLate(error) || (lacksMethod(error) && !isDefined(kind))) return;
           if (isQuorateError(error, 'STOPPED')) throw error;
-          if (tries === 0) onError(error, `inviting agent '${agent}' to ${to} in '${id}'`);
+          if (lacksMethod(error)) {
+            warn(
+              `Agents of the kind '${kind}' are invited to ${to}, but their definition has no ${to}. They answer once it has.`,
+            );
+            await whenSettled(untilAborted(deploy.promise, signal));
+          } else if (tries === 0) onError(error, `inviting agent '${agent}' to ${to} in '${id}'`);
         }
         await delay(clock, backoffDelay(tries, firstPauseMs, longestPauseMs), signal);
       }

@@ -65,6 +65,12 @@ const { id: _id, ...termNames } = barrierNames;
 const arriveNames = { ...termNames, as: true } as const;
 const patience = v.pick(lockArguments, ['timeoutMs', 'signal']);
 
+/** The method is hidden, so that a run can return the outcome, or keep it in its state. */
+const withCertificate = <Outcome extends object>(outcome: Outcome, certificate: Certificate) =>
+  Object.defineProperty(outcome, 'certificate', { value: async () => certificate }) as Outcome & {
+    certificate(): Promise<Certificate>;
+  };
+
 export class Coordinator implements Coordinating {
   readonly #execution: Execution;
   readonly #waits: Waits;
@@ -152,7 +158,7 @@ export class Coordinator implements Coordinating {
       command: (id) => openingOf(this.store, { ...terms, id }),
       errorOf: (refusal) => proposalError(refusal, errorMessages),
     });
-    return { ...readDecisionCertificate<Chosen>(certificate), certificate: async () => certificate };
+    return withCertificate(readDecisionCertificate<Chosen>(certificate), certificate);
   }
 
   async auction(name: string, options: Parameters<MeshFlow['auction']>[1]): ReturnType<MeshFlow['auction']> {
@@ -171,7 +177,7 @@ export class Coordinator implements Coordinating {
       errorOf: (refusal) => auctionError(refusal, auctions.errorMessages),
     });
     const { auction: id, resource, mechanism, reserve, ...result } = readAuctionCertificate(certificate);
-    return { ...result, id, certificate: async () => certificate };
+    return withCertificate({ ...result, id }, certificate);
   }
 
   async #gather(

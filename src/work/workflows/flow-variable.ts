@@ -1,8 +1,10 @@
 /** A variable as the code of a run uses it. Each call is a step, so a replay reads the same and reports nothing again. */
 
+import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { agentOfRun } from '../../base/access/owned-ids.ts';
 import { checked } from '../../base/checks/arguments.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import type { Value } from '../../base/value.ts';
 import { variableName } from '../../protocols/variables/definition.ts';
@@ -15,6 +17,9 @@ import { inRun } from './tenure.ts';
 const variableArguments = v.object({ name: variableName });
 /** Leaves room for the verb in the name of a step. */
 const maxShownLength = 200;
+/** The latest values that were suggested to each flow. */
+const suggestions = new WeakMap<object, readonly unknown[]>();
+const maxSuggestions = 256;
 
 export function flowVariable<T>(
   flow: Pick<Flow, 'step'>,
@@ -35,8 +40,25 @@ export function flowVariable<T>(
   }
   return {
     get: () => step('get', (variable) => variable.get()),
-    suggest: () => step('suggest', (variable) => variable.suggest()),
-    report: (score, trial) => step('report', (variable) => variable.report(score, trial as { value: Value })),
+    suggest() {
+      const suggesting = step<T>('suggest', (variable) => variable.suggest());
+      ignorePromise(
+        suggesting.then((value) =>
+          suggestions.set(flow, [...(suggestions.get(flow) ?? []).slice(-maxSuggestions), value]),
+        ),
+      );
+      return suggesting;
+    },
+    report: (score, trial) =>
+      step('report', (variable) => {
+        try {
+          variable.report(score, trial as { value: Value });
+        } catch (error) {
+          // A deploy may have removed the value since, and then its trial teaches nothing.
+          const wasSuggested = suggestions.get(flow)?.some((value) => isDeepStrictEqual(value, trial?.value));
+          if (!(wasSuggested && isQuorateError(error, 'OUT_OF_RANGE'))) throw error;
+        }
+      }),
   };
 }
 

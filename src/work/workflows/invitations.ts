@@ -5,7 +5,6 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
-import { checked } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';
 import { errorMessages, stateFrom, viewFrom } from '../../protocols/coordination/primitives/auctions/answers.ts';
@@ -86,7 +85,14 @@ const failed = (error: unknown): Ballot => ({ accept: false, reason: `Its vote f
 
 /** In an English auction, an agent exceeds the lowest useful bid by this share, so that small increments end soon. */
 const raise = 0.05;
-const mostSchema = v.object({ bid: v.optional(amountSchema) });
+
+/** Amounts are whole numbers, so the most that an agent would pay is rounded down. A `TypeError` is logged. */
+function mostIn(result: unknown): number | undefined {
+  const most = typeof result === 'number' ? Math.floor(result) : result;
+  if (most === undefined || v.is(amountSchema, most)) return most;
+  const given = typeof result === 'number' ? result : typeof result;
+  throw new TypeError(`bid must return a number of at least 0, or undefined to pass, not ${given}.`);
+}
 
 /**
  * `value` returns the most that the agent would pay. An agent whose code throws passes. The run has no result, because
@@ -114,7 +120,7 @@ export async function answerAuction(
     });
   let most: number | undefined;
   try {
-    most = checked(mostSchema, { bid: await value(stateFrom(view)) }, 'The result of bid is not valid').bid;
+    most = mostIn(await value(stateFrom(view)));
   } catch (error) {
     await finish();
     throw error;

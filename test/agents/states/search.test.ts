@@ -60,7 +60,7 @@ function scene(format?: number) {
     client,
     search,
     async describe() {
-      const rule = new MetadataRule('', undefined, undefined, 1);
+      const rule = new MetadataRule('', undefined, undefined, [1, undefined]);
       for (const [of, fields] of Object.entries(kinds))
         await client.submit({ kind: 'states.describe', of, edition: 1, description: encodeDescription(fields, rule) });
     },

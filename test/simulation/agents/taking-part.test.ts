@@ -341,3 +341,55 @@ describe('a barrier', () => {
     });
   });
 });
+
+describe('a team that changes', () => {
+  it('gets the vote of an agent whose code learns to vote only later, and warns until then', async () => {
+    const plan: Script = (flow) => flow.propose('plan', { participants: ['late/a'], proposal: 7 });
+    await using team = await office({ plan });
+    const host = team.sim.nodes[1] as Mesh;
+    host.agents.host(defineAgent({ name: 'late', bid: () => 1 }));
+    const run = await team.get('a').act.start('plan');
+    await team.sim.advance(60_000);
+    expect(team.logged).toEqual([
+      expect.stringContaining("'late' are invited to vote, but their definition has no vote"),
+    ]);
+    host.agents.host(defineAgent({ name: 'late', vote: () => true }), { replace: true });
+    expect(await run.result({ timeoutMs: 10_000 })).toMatchObject({ accepted: true, votes: [{ agent: 'late/a' }] });
+  });
+
+  it('meets at the same barrier with one more member', async () => {
+    const meet =
+      (keys: string[]): Script =>
+      async (flow) =>
+        (await flow.arrive('round', { participants: ids(...keys) })).arrived;
+    await using team = await office({ two: meet(['a', 'b']), three: meet(['a', 'b', 'c']) });
+    expect(await Promise.all(['a', 'b'].map((key) => team.get(key).act('two')))).toEqual([2, 2]);
+    const early = await team.get('a').act.start('three');
+    await team.sim.advance(5_000);
+    await expect(team.get('b').act('two')).rejects.toThrow('different terms');
+    expect(await Promise.all([early.result(), team.get('b').act('three'), team.get('c').act('three')])).toEqual([
+      3, 3, 3,
+    ]);
+  });
+});
+
+describe('a bid', () => {
+  const terms = { resource: 'gpu', mechanism: 'sealedBidFirstPrice', bidMs: day } as const;
+
+  it('is rounded down, and one that is no amount is logged', async () => {
+    const sell: Script = (flow) => flow.auction('gpu', { ...terms, bidders: ids('b', 'c', 'd') });
+    await using team = await office({ sell }, { bid: (_, key) => ({ b: 899.5, c: 600, d: '1000' })[key] });
+    expect(await team.get('a').act('sell')).toMatchObject({ winner: { agent: 'member/b' }, price: 899 });
+    expect(team.logged).toEqual([expect.stringContaining('bid must return a number of at least 0')]);
+  });
+
+  it('of a person is their answer, so the auction does not wait for its end', async () => {
+    const sell: Script = (flow) =>
+      flow.auction('gpu', { ...terms, id: 'gpu', bidders: ['member/b', { subject: 'ada' }] });
+    await using team = await office({ sell });
+    const run = await team.get('a').act.start('sell');
+    await team.sim.advance(1_000);
+    await (await team.mesh.coordination.joinAuction('gpu')).bid(101, { as: 'subject:ada' });
+    expect(await run.result({ timeoutMs: 5_000 })).toMatchObject({ winner: { agent: 'subject:ada' }, price: 101 });
+  });
+});

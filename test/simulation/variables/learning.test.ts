@@ -77,6 +77,24 @@ describe('in runs', () => {
     expect([attempts, trialsOf(define(first))]).toEqual([3, 2]);
   });
 
+  it('a trial of a choice that a deploy has removed is dropped, and one that was never suggested is refused', async () => {
+    await using sim = await simulate([quiet], 1);
+    const [mesh] = sim.nodes;
+    const before = mesh.variables.choice('model', { choices: ['old'], default: 'old', learn: true });
+    mesh.workflows.define('try', async (flow, other?: string) => {
+      const value = await flow.variable('model').suggest();
+      await flow.sleep(60_000);
+      await flow.variable('model').report(1, { value: other ?? value });
+      return value;
+    });
+    const [fair, mistaken] = [await mesh.workflows.start('try'), await mesh.workflows.start('try', 'odl')];
+    await sim.advance(1_000);
+    before[Symbol.dispose]();
+    mesh.variables.choice('model', { choices: ['new'], default: 'new', learn: true, version: 2 });
+    expect(await fair.result()).toBe('old');
+    await expect(mistaken.result()).rejects.toThrow('odl');
+  });
+
   it('the handle refuses what a replay would not repeat, unless the variable does not learn', async () => {
     await using sim = await simulate([quiet], 1);
     const [mesh] = sim.nodes;

@@ -19,7 +19,7 @@ import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Reducer } from '../../../store/declare.ts';
 import { type Answer, type CommandContext, type Context, done } from '../../../store/declare.ts';
-import { type Speaker, speaksFor } from '../voices.ts';
+import { isPerson, type Speaker, speaksFor } from '../voices.ts';
 import type { Bidder } from './auctions.ts';
 import {
   type AuctionCommand,
@@ -241,11 +241,14 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   #onPass(record: AuctionRecord, { agent }: CommandOf<'auction.pass'>, context: CommandContext): Answer {
     const { bidders } = record.terms;
     if (bidders === undefined || !isInvited(record, agent, context)) return forbidden('not-invited', record.id, agent);
-    if (record.phase !== 'bidding') return done();
+    if (record.phase === 'bidding') this.#pass(record, agent, context);
+    return done();
+  }
+
+  #pass(record: AuctionRecord, agent: string, context: Context): void {
     excuse(record, agent);
     record.passed = [...new Set([...(record.passed ?? []), agent])];
     this.#endIfAllPassed(record, context);
-    return done();
   }
 
   #endIfAllPassed(record: AuctionRecord, context: Context): void {
@@ -278,6 +281,8 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       : { commitment: command.commitment, sealed: command.sealed, ...copiesIn(command, context) };
     this.#put(record, { agent, node: client, number, ...secret }, context);
     this.#emitChange(record, context);
+    // A page cannot say that it is done, so a person's sealed bid is their answer.
+    if (isDeposit && isPerson(agent) && record.terms.bidders !== undefined) this.#pass(record, agent, context);
     return done();
   }
 

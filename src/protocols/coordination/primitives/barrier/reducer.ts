@@ -25,7 +25,15 @@ import { type Arrival, newHeader } from './generations.ts';
 import { refused } from './refusals.ts';
 import { RowBarrier } from './row-barrier.ts';
 import { continueSweep } from './row-map.ts';
-import { answerQuery, BarrierRules, type CommandOf, finalResult, type Timer, type VerifySignature } from './rules.ts';
+import {
+  answerQuery,
+  BarrierRules,
+  type CommandOf,
+  finalResult,
+  sameConfig,
+  type Timer,
+  type VerifySignature,
+} from './rules.ts';
 
 export type { VerifySignature } from './rules.ts';
 
@@ -100,6 +108,12 @@ class RulesOnRows extends BarrierRules<RowBarrier> {
       return done();
     }
     const { id, terms, nonce, as, zone } = command;
+    const former = this.find(id);
+    // The team of the next round may differ, as when a search has found one more member.
+    if (former?.arrivals.size === 0 && !sameConfig(former.config(), terms)) {
+      this.schedule(former, 'f', undefined);
+      this.remove(former);
+    }
     const opened = this.apply({ kind: 'barrier.open', id, terms, nonce }, client);
     const { barrier } = this;
     if (!opened.ok || barrier === undefined) return opened;

@@ -329,5 +329,5 @@ function statusOf(barrier: Generations): Value {
   };
 }
 
-const sameConfig = (a: BarrierConfig, b: BarrierConfig): boolean =>
+export const sameConfig = (a: BarrierConfig, b: BarrierConfig): boolean =>
   Buffer.compare(encodeValue(a), encodeValue(b)) === 0;

@@ -82,7 +82,7 @@ export function openingOf(store: Store, { participants, ...terms }: Terms): Open
   if (unknown.length === 0) return { kind: 'proposals.open', ...terms, participants: seats };
   throw new QuorateError(
     'NOT_FOUND',
-    `No such agent: ${unknown.join(', ')}. Register them first, or name the node of each participant.`,
+    `No such agent: ${unknown.join(', ')}. Check the ids. Host their kind or register them first, or name the node of each participant.`,
     { agents: unknown },
   );
 }
