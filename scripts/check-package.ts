@@ -308,7 +308,7 @@ writeFileSync(join(folder, 'member.mjs'), member);
 
 /** What esbuild needs to put a CommonJS package, such as ws, into an ES module. */
 const [, requireInModules = ''] =
-  /--banner:js="(.*)"/.exec(readFileSync(join(root, 'docs/operations/deploy.md'), 'utf8')) ?? [];
+  /--banner:js="(.*)"/.exec(readFileSync(join(root, 'docs/contributing/dependencies.md'), 'utf8')) ?? [];
 
 step('runs as one bundled file, and knows its own version there', () => {
   for (const [format, suffix] of [
