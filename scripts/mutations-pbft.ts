@@ -149,8 +149,8 @@ const mutations: readonly Mutation[] = [
     name: 'second proposal replaces the first',
     against: 'equivocator',
     file: 'normal-case.ts',
-    find: 'if (slot.proposal?.view === message.view) {',
-    replace: 'if (slot.proposal?.view === message.view && slot.proposal.digest === message.digest) {',
+    find: 'if (slot.proposal?.view === message.view) return;',
+    replace: 'if (slot.proposal?.view === message.view && slot.proposal.digest === message.digest) return;',
   },
   {
     name: 'unsigned: used although validators may lie',

@@ -113,16 +113,17 @@ describe("the mesh's own names", () => {
     const naming = ['queue', 'map', 'name', 'agent', 'id', 'workflow', 'as'];
     const samples: Json = {
       string: 'a',
+      boolean: true,
       integer: 1,
       number: 1,
       array: ['a'],
-      participants: [['a', 1]],
       update: { $bytes: '' },
       awareness: { $bytes: '' },
     };
     let tried = 0;
     for (const [path, { post }] of Object.entries<Json>(paths)) {
       const { properties, required } = post.requestBody.content['application/json'].schema;
+      samples['participants'] = /^\/v1\/(barriers|votes)\//.test(path) ? ['a'] : [['a', 1]];
       const valid = Object.fromEntries(
         required.map((name: string) => [
           name,
