@@ -153,6 +153,14 @@ export interface AgentKindOptions<State = Value, View = unknown>
    */
   readonly hosts?: readonly string[] | 'any';
   /**
+   * Where the agents live, with their calls, alarms, streams and documents. It needs `idleMs`.
+   * - `zone`: in the home that the key's first segment names, as in `shop-7/3`. They go on while it is cut off.
+   * - `spread`: in one of the homes that host the kind, chosen when the key's first segment is first used.
+   *
+   * @defaultValue with the validators of the whole mesh
+   */
+  readonly home?: 'zone' | 'spread';
+  /**
    * The state of an agent that has saved nothing: a plain object. Durable methods need it. Default: undefined.
    *
    * @remarks
@@ -282,6 +290,7 @@ export interface HostOptions
     AgentKindOptions,
     | 'replace'
     | 'hosts'
+    | 'home'
     | 'placement'
     | 'requires'
     | 'capabilities'

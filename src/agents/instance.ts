@@ -19,7 +19,6 @@ import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type { LostEvent, Registration } from '../protocols/registry/registry.ts';
-import type { CommandClient } from '../protocols/store/store.ts';
 import type { Agents } from './agents.ts';
 import type { PlainContext } from './context.ts';
 import type { AgentRunner, DurableHost } from './durable/durable-host.ts';
@@ -31,7 +30,6 @@ export interface InstanceParts {
   readonly clock: Clock;
   readonly registry: Pick<LocalRegistry, 'host'>;
   readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher'>;
-  readonly client: CommandClient;
   readonly durable: DurableHost;
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onError: (error: unknown, where: string) => void;
@@ -227,7 +225,7 @@ export class AgentInstance {
       this.#owner.onFailed(new Error(`Its factory took longer than startTimeoutMs (${config.startTimeoutMs} ms).`)),
     );
     const make = async (): Promise<AgentHandler> => {
-      const memory = new Memory(this.id, config, this.#store as StateStore, this.#parts.client, this.#parts.warn);
+      const memory = new Memory(this.id, config, this.#store as StateStore, this.#parts.warn);
       const handler = await factory(this.#context(input, memory.open(state), memory));
       // After an abort, nobody waits for this handler any more.
       if (signal.aborted) await this.#dispose(handler);

@@ -20,7 +20,7 @@ import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
 import { type AgentRef, createRef, type RefTarget, type SendCheck } from '../protocols/messaging/ref.ts';
 import { newId, orderingArguments, orderingOptions } from '../protocols/store/store.ts';
-import type { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
+import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { WorkflowRun } from '../work/workflows/workflows.ts';
 import type { KeyedMessaging, StartedAgent } from './agents.ts';
 import type { DurableCalls, StartCallOptions } from './durable/durable.ts';
@@ -29,7 +29,7 @@ import type { SupervisedAgents } from './supervision/supervised-agents.ts';
 
 export interface RefParts {
   readonly messaging: LocalMessaging;
-  readonly workflows: MeshWorkflows;
+  readonly workflows: HomeWorkflows;
   readonly supervised: SupervisedAgents;
   readonly kinds: SleepingKinds;
 }
@@ -102,7 +102,7 @@ const startArguments = v.object({
   ...orderingOptions,
 });
 
-const newKey = ({ parts }: Callee): string => newId(parts.workflows.worker.store);
+const newKey = ({ parts }: Callee): string => newId(parts.workflows.root.worker.store);
 
 const isHostLost = (error: unknown): boolean =>
   isQuorateError(error, 'UNKNOWN_OUTCOME') && !['deadline', 'cancelled'].includes(error.data['reason'] as string);
@@ -153,7 +153,7 @@ function callMaybeDurable(callee: Callee, message: unknown, options: CallOptions
 /** Sends a call again whenever its host is lost, after calling the methods `first` with the same message. */
 async function resent(callee: Callee, given: unknown, options: CallOptions, first: string[]): Promise<unknown> {
   const { parts, kind, id, send } = callee;
-  const { store } = parts.workflows.worker;
+  const { store } = parts.workflows.root.worker;
   const message = copyPayload(given);
   const beganAt = store.clock.now();
   const leftMs = (): number =>

@@ -50,6 +50,7 @@ export const placementRules = v.strictObject({
 const own = {
   idleMs: v.optional(numberFrom(1, 24 * 24 * hour)),
   hosts: v.optional(hostsOption),
+  home: v.optional(oneOf('zone', 'spread')),
   initialState: v.optional(v.custom<object>(isPlainObject, 'must be a plain object, such as { count: 0 }')),
   stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
@@ -118,6 +119,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
       ? {
           sleeps,
           edition: metadataRule.edition,
+          ...(config.home !== undefined && { home: config.home }),
           ...(timeoutMs !== undefined && { timeoutMs }),
           ...(config.initialState && { mayBeDurable: true }),
           ...definition,
@@ -146,7 +148,7 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
     problems['stateVersion'] = 'needs migrate, which is (state) => state if older states still fit';
   if (given['migrate'] !== undefined && given['stateVersion'] === undefined)
     problems['migrate'] = 'needs stateVersion: 2 for the first change of the state';
-  for (const option of ['publish', 'metadata', 'hosts']) {
+  for (const option of ['publish', 'metadata', 'hosts', 'home']) {
     if (given[option] !== undefined && given['idleMs'] === undefined)
       problems[option] = 'needs idleMs, so that the validators keep the state';
   }

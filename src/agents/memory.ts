@@ -16,7 +16,7 @@ import { isPlainObject } from '../crdt/registry/record.ts';
 import { isBindingKey } from '../protocols/messaging/durable-calls.ts';
 import { currentCall } from '../protocols/messaging/invocation.ts';
 import type { Answer } from '../protocols/store/declare.ts';
-import { type CommandClient, decodeStored, type Sent } from '../protocols/store/store.ts';
+import { decodeStored, type Sent } from '../protocols/store/store.ts';
 import type { KindConfig } from './kind-options.ts';
 import { copyOfChanges, forgetStored, type ListChanges } from './lists/list-changes.ts';
 import { ListHandle, type ListParts } from './lists/list-handle.ts';
@@ -68,7 +68,6 @@ export class Memory {
   onMetadata: (() => void) | undefined;
   readonly #config: KindConfig;
   readonly #store: StateStore;
-  readonly #client: CommandClient;
   readonly #warn: Warn | undefined;
   /** The state that code outside of drafts sees. Only a kind with `initialState` has one. */
   #state: object | undefined;
@@ -86,11 +85,10 @@ export class Memory {
   readonly #changes: ListChanges = new Map();
   readonly #saving = new Set<ListChanges>();
 
-  constructor(id: AgentId, config: KindConfig, store: StateStore, client: CommandClient, warn?: Warn) {
+  constructor(id: AgentId, config: KindConfig, store: StateStore, warn?: Warn) {
     this.id = id;
     this.#config = config;
     this.#store = store;
-    this.#client = client;
     this.#warn = warn;
     const sleeps = config.idleMs !== undefined && kindOfId(id) === config.name;
     this.record = sleeps && store instanceof FencedStore ? store : undefined;
@@ -322,7 +320,7 @@ export class Memory {
       throw new QuorateError('NOT_PERMITTED', text, { agent: this.id });
     }
     this.#listParts ??= {
-      stored: new StoredLists(this.#client, this.record),
+      stored: new StoredLists(this.record),
       changes: () => this.#draft?.lists ?? this.#changes,
       assertWritable: () => this.#assertWritable(),
       // The failure of a call with a key is remembered.

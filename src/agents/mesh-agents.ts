@@ -20,8 +20,8 @@ import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import { maxValueBytes } from '../protocols/store/declare.ts';
 import { orderingArguments } from '../protocols/store/store.ts';
 import type { OwnedResources } from '../work/owned-resources.ts';
+import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
-import { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
 import type {
   AgentDefinition,
   AgentDetails,
@@ -64,6 +64,7 @@ import { Deploys } from './deploys/deploys.ts';
 import { CallCycles } from './durable/call-cycles.ts';
 import { DurableHost } from './durable/durable-host.ts';
 import { invitedMethods } from './durable/invited.ts';
+import type { KnownHomes } from './homes/known-homes.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
 import { type HostedKind, kindConfig } from './kind-options.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
@@ -105,7 +106,8 @@ export interface MeshAgentsParts
   readonly messaging: LocalMessaging;
   readonly infrastructure: Infrastructure;
   readonly features: AgentFeatures;
-  readonly workflows: MeshWorkflows;
+  readonly workflows: HomeWorkflows;
+  readonly homes: KnownHomes;
 }
 
 type SavedOptions = NonNullable<Parameters<Agents['saved']>[0]>;
@@ -135,7 +137,7 @@ export class MeshAgents implements Agents {
   readonly #search: AgentSearch;
   readonly #refs: RefParts;
   /** Durable calls go on until their agents have left, which is after the node's workflows have stopped. */
-  readonly #runs: MeshWorkflows;
+  readonly #runs: HomeWorkflows;
   readonly #kinds = new Map<string, HostedKind>();
 
   constructor(parts: MeshAgentsParts) {
@@ -153,8 +155,8 @@ export class MeshAgents implements Agents {
     this.#placer = new Placer(specs, parts.membership, parts.clock, kinds);
     const startChild: SupervisorParts['startChild'] = (parent) => (kind, options) =>
       this.#start(kind, options, { parent });
-    this.#runs = new MeshWorkflows(parts.workflows.worker.store);
-    const durable = new DurableHost(this.#runs, (kind) => this.#sleep.kinds.takesNamedKeys(kind));
+    this.#runs = new HomeWorkflows(parts.homes, (home) => parts.workflows.at(home).worker.store);
+    const durable = new DurableHost(parts.homes, this.#runs, (kind) => this.#sleep.kinds.takesNamedKeys(kind));
     parts.messaging.dispatcher.durable = durable;
     parts.messaging.watchCall = new CallCycles({ ...parts, workflows: this.#runs }).watch;
     this.#supervisor = new Supervisor({
@@ -189,7 +191,7 @@ export class MeshAgents implements Agents {
     this.sleepingKinds = this.#sleep.kinds;
     this[deploys] = new Deploys({
       ...parts,
-      workers: [parts.workflows.worker, this.#runs.worker],
+      workers: [parts.workflows.root.worker, this.#runs.root.worker],
       kinds: this.#sleep.kinds,
       take: (id) => this.#bringHere(id),
     });
@@ -230,6 +232,7 @@ export class MeshAgents implements Agents {
     const hosted: HostedKind = sleeping ?? { config, factory: make };
     const former = this.#kinds.get(kind);
     const runs = !this[deploys].isCollecting;
+    this.#parts.homes.declare(kind, config.home);
     if (runs) this.#supervisor.define(hosted);
     const undeclare = runs ? this.#parts.rules.declare(kind, config.hosts) : undefined;
     if (former !== undefined) this.#sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${kind}'`));

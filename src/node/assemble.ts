@@ -3,15 +3,16 @@
  * Only the `Platform` differs between a single process, a cluster member and a simulation.
  */
 
-import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
+import { alarmsOver } from '../agents/alarms/home-alarms.ts';
 import { checkCallers } from '../agents/definition/callers.ts';
 import { OrderedDocuments } from '../agents/documents/ordered-documents.ts';
 import { screenBy } from '../agents/guard/screens.ts';
+import { KnownHomes } from '../agents/homes/known-homes.ts';
 import { hostsFindings } from '../agents/ownership/findings.ts';
 import { KnownRules } from '../agents/ownership/known-rules.ts';
 import type { SleepingKinds } from '../agents/sleep/kinds.ts';
 import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
-import { AgentRecords } from '../agents/states/agent-records.ts';
+import { HomeRecords } from '../agents/states/home-records.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';
 import type { StatePeers } from '../agents/states/peers.ts';
 import { mayBeOfKind, onDeploy } from '../agents/supervision/deploys.ts';
@@ -35,15 +36,16 @@ import type { Registry } from '../protocols/registry/registry.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
 import type { Store } from '../protocols/store/store.ts';
+import { type Groups, type Home, type Homes, servedBy } from '../work/homes/homes.ts';
 import { MeshOutbox, type OutboxParts } from '../work/outbox/mesh-outbox.ts';
 import { OrphanedOutboxes } from '../work/outbox/orphaned-outboxes.ts';
 import { SharedReceipts } from '../work/outbox/shared-receipts.ts';
 import { ScheduleDriver } from '../work/schedules/driver.ts';
 import { MeshSchedules } from '../work/schedules/mesh-schedules.ts';
 import { confirmAlarm } from '../work/schedules/ringing.ts';
-import { MeshStreams } from '../work/streams/mesh-streams.ts';
+import { HomeStreams } from '../work/streams/home-streams.ts';
+import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { FlowServices } from '../work/workflows/mesh-flow.ts';
-import { MeshWorkflows } from '../work/workflows/mesh-workflows.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
@@ -101,13 +103,13 @@ export interface SharedStores extends Readonly<Record<Extract<StoreName, 'variab
 }
 
 export interface PlatformCoordination extends CoordinationParts {
+  /** The store of the root. */
   readonly store: Store;
+  readonly groups: Groups;
   readonly registryNames: ExclusiveNames;
   /** Resolves when the validator here may confirm, as far as the archive is concerned. */
   readonly whenWriter?: () => Promise<void>;
   readonly stepDown?: MeshParts<unknown>['stepDown'];
-  /** Calls the listener when this node may have become a validator of the mesh, or ceased to be one. */
-  readonly onRoleChange?: (listener: () => void) => void;
 }
 
 export type PlatformReport = Pick<
@@ -202,7 +204,8 @@ export async function assemble<Custom>(
     sleepers: sleepersOver(messaging, stores.entries, of('agents')),
   });
   lifecycle.add('coordination', () => coordination.stop());
-  messaging.dispatcher.confirm = (from) => confirmAlarm(coordination.store.client, from);
+  const homes = new KnownHomes({ groups: coordination.groups, entries: stores.entries, onError: of('agents').onError });
+  messaging.dispatcher.confirm = (agent, from) => confirmAlarm(homes, agent, from);
   await documents.start();
   await platform.join();
   lifecycle.add('sealed bids', revealWhileNamed(rules, coordination.store));
@@ -238,10 +241,10 @@ export async function assemble<Custom>(
   lifecycle.add('infrastructure', () => infrastructure.stop());
   keepCapacityFresh(of('capacity'), membership);
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
-  const streams = streamsOver(of('coordination'), coordination);
+  const streams = streamsOver(of('coordination'), homes);
   const services: FlowServices = { observe: variables.observe, find: (...search) => supervised.find(...search) };
-  const runStore = { ...coordination.store, agents: agentFactsIn(stores.entries), services };
-  const workflows = new MeshWorkflows(runStore, (text) => of('coordination').options.logger.warn(text));
+  const runStoreOf = ({ store }: Home) => ({ ...store, agents: agentFactsIn(stores.entries), services });
+  const workflows = new HomeWorkflows(homes, runStoreOf, (text) => of('coordination').options.logger.warn(text));
   const warn = warnOnce(of('coordination').options.logger);
   const warnOfAgents = warnOnce(of('agents').options.logger);
   const supervised =
@@ -250,10 +253,11 @@ export async function assemble<Custom>(
       : agentsOver(of('agents'), {
           hlc,
           rules,
+          homes,
           messaging,
           membership,
           infrastructure,
-          alarms: new MeshAlarms(coordination.store, (agent) => messaging.dispatcher.has(agent), warn),
+          alarms: alarmsOver(homes, (agent) => messaging.dispatcher.has(agent), warn),
           warn: warnOfAgents,
           streams,
           documents: updateLog.resources,
@@ -265,7 +269,7 @@ export async function assemble<Custom>(
           resumption: platform.resumption ?? noResumption,
           ...platform.states,
           client: coordination.store.client,
-          records: new AgentRecords(coordination.store),
+          records: new HomeRecords(homes),
           suspects: coordination.store.suspects,
           status: () => coordination.coordination.status(),
         });
@@ -298,9 +302,9 @@ export async function assemble<Custom>(
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop()]);
   });
-  const scheduleDriver = fireSchedules(of('coordination'), coordination, messaging, stores.entries);
+  const scheduleDrivers = fireSchedules(of('coordination'), homes, messaging, stores.entries);
   const stuckWork = watchStuckWork(of('coordination'), {
-    store: runStore,
+    store: runStoreOf(homes.root),
     entries: stores.entries,
     status: () => coordination.coordination.status(),
   });
@@ -343,7 +347,7 @@ export async function assemble<Custom>(
     lookAtStorage: coordination.lookAtStorage,
     agents: supervised,
     agentsStuck: () => supervised.stuck(),
-    alarmsFailing: () => scheduleDriver.failingAlarms,
+    alarmsFailing: () => scheduleDrivers.find(({ failingAlarms }) => failingAlarms !== undefined)?.failingAlarms,
     stuckWork: () => [...stuckWork.findings(), ...hostsFindings(rules, stores.entries)],
     agentsHeld: () => platform.resumption?.warning,
     workflows,
@@ -370,28 +374,33 @@ function documentsOver<Custom>(
   return documents;
 }
 
-function streamsOver<Custom>(
-  { options, lifecycle }: Assembly<Custom>,
-  { store, coordination }: PlatformCoordination,
-): MeshStreams {
+function streamsOver<Custom>({ options, lifecycle }: Assembly<Custom>, homes: Homes): HomeStreams {
   // A single process commits at once, so items can share a command only by waiting for the end of the turn.
   const defer = (run: () => void): void => void (options.mode === 'local' ? setImmediate(run) : queueMicrotask(run));
-  const streams = new MeshStreams({ store, coordination, defer });
+  const streams = new HomeStreams(homes, defer);
   lifecycle.add('streams', () => streams.stop());
   return streams;
 }
 
+/** Returns a driver for each home that this node may validate. */
 function fireSchedules<Custom>(
   { options, lifecycle }: Assembly<Custom>,
-  { store, coordination, onRoleChange }: PlatformCoordination,
+  homes: Homes,
   messaging: LocalMessaging,
   entries: SharedEntries,
-): ScheduleDriver {
-  const status = () => coordination.status();
-  const driver = new ScheduleDriver({ store, coordination, messaging, status, logger: options.logger });
-  lifecycle.add('schedules', () => driver.stop());
-  onDeploy(entries, (kind) => driver.onDeploy((agent) => mayBeOfKind(entries, agent, kind)));
-  onRoleChange?.(() => driver.update());
-  driver.update();
-  return driver;
+): ScheduleDriver[] {
+  return servedBy(homes).map((home) => {
+    const { store, coordination } = home;
+    const status = () => coordination.status();
+    const driver = new ScheduleDriver({ store, coordination, messaging, status, logger: options.logger });
+    lifecycle.add('schedules', () => driver.stop());
+    const start = (): void => {
+      onDeploy(entries, (kind) => driver.onDeploy((agent) => mayBeOfKind(entries, agent, kind)));
+      home.onRoleChange?.(() => driver.update());
+      driver.update();
+    };
+    if (home === homes.root) start();
+    else homes.whenUsed(start);
+    return driver;
+  });
 }

@@ -1,5 +1,7 @@
 import type { AgentId } from '../base/value.ts';
 import type { OrderingOptions } from '../protocols/store/options.ts';
+import type { Home, Homes } from './homes/homes.ts';
+import { kindAbove } from './host-rules.ts';
 
 /** Something that belongs to an agent, and is deleted with it. */
 export interface OwnedResources {
@@ -9,4 +11,14 @@ export interface OwnedResources {
   delete(id: AgentId, options: OrderingOptions): Promise<boolean>;
   /** The same for all agents whose ids begin with `prefix`, which begins with `KIND/`. */
   deleteAll(prefix: string, options: OrderingOptions): Promise<void>;
+}
+
+/** Returns the resources of all homes, given those of each. */
+export function inHomes(homes: Homes, resourcesAt: (home: Home) => OwnedResources): OwnedResources {
+  return {
+    delete: async (id, options) => resourcesAt(homes.known(id) ?? (await homes.find(id, options))).delete(id, options),
+    async deleteAll(prefix, options) {
+      await Promise.all(homes.all(kindAbove(prefix)).map((home) => resourcesAt(home).deleteAll(prefix, options)));
+    },
+  };
 }

@@ -57,7 +57,6 @@ export class MeshAlarms {
   }
 
   readonly resources: OwnedResources = {
-    canWake: true,
     delete: (id, options) => this.#deleteAll(alarmsOf(id), options),
     deleteAll: async (prefix, options) => void (await this.#deleteAll(alarmsUnder(prefix), options)),
   };

@@ -46,7 +46,7 @@ const defaultIdleMs = 30_000;
 const ofKind = v.optional(v.unknown());
 export const hostOptions = {
   ...{ idleMs: ofKind, timeoutMs: ofKind, startTimeoutMs: ofKind, stopTimeoutMs: ofKind, maxFailures: ofKind },
-  ...{ hosts: ofKind, placement: ofKind, requires: ofKind, concurrency: ofKind, mailboxSize: ofKind },
+  ...{ hosts: ofKind, home: ofKind, placement: ofKind, requires: ofKind, concurrency: ofKind, mailboxSize: ofKind },
   ...{ capabilities: ofKind, version: ofKind, custom: ofKind },
 };
 const hostArguments = v.object({ ...hostOptions, replace: ofKind });

@@ -65,7 +65,7 @@ export class AgentReplayer implements Replayer {
     const store = readingStore(this.#store, reader);
     const record = await ReadOnlyRecord.read(store, id, config.name);
     try {
-      new Memory(id, config, record, store.client).open(record.open()[1]);
+      new Memory(id, config, record).open(record.open()[1]);
       return undefined;
     } catch (error) {
       return cannotWake(id, error);
@@ -79,7 +79,7 @@ export class AgentReplayer implements Replayer {
     const { name, startTimeoutMs, stopTimeoutMs } = kind.config;
     const store = readingStore(this.#store, options.reader);
     const record = await ReadOnlyRecord.read(store, id, name);
-    const memory = new Memory(id, kind.config, record, store.client);
+    const memory = new Memory(id, kind.config, record);
     const over = new AbortController();
     let handler: AgentHandler | undefined;
     try {

@@ -20,15 +20,17 @@ import type { CallWatch, LocalMessaging } from '../../protocols/messaging/local.
 import { durableCodeOf, findMethod } from '../../protocols/messaging/methods.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import { isExpected, newId, parseReply } from '../../protocols/store/store.ts';
+import type { Homes } from '../../work/homes/homes.ts';
 import { runsAgentSchema } from '../../work/workflows/journal/commands.ts';
-import type { MeshWorkflows } from '../../work/workflows/mesh-workflows.ts';
 import { inRun } from '../../work/workflows/tenure.ts';
+import type { Workflows } from '../../work/workflows/workflows.ts';
 import { drafts } from '../memory.ts';
 
 interface Parts {
   readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
-  readonly workflows: MeshWorkflows;
+  readonly homes: Homes;
+  readonly workflows: Pick<Workflows, 'get'>;
 }
 
 const serviceId = 'quorate\tcycles';
@@ -91,7 +93,7 @@ export class CallCycles {
     const caller = currentCaller();
     if (caller === undefined || `${options?.method}`.endsWith(startSuffix)) return send(options);
     const { lane, isDurable, holds, run, isLink } = caller;
-    const { store } = this.#parts.workflows.worker;
+    const { store } = this.#parts.homes.root;
     const { clock, self, onError } = store;
     const id = `${self} ${`${++this.#count}`.padStart(16)}`;
     const { method = '', idempotencyKey: key = caller.offersKeys ? offeredKey(newId(store)) : undefined } =
@@ -148,7 +150,8 @@ export class CallCycles {
   }
 
   async #laneHeldUpBy(id: string): Promise<string | undefined> {
-    const answer = await this.#parts.workflows.worker.store.client.query({ kind: 'journal.agent', id });
+    const { store } = await this.#parts.homes.find(id);
+    const answer = await store.client.query({ kind: 'journal.agent', id });
     const found = answer.ok ? parseReply(runsAgentSchema, answer.value) : undefined;
     return found?.holdsUp && found.agent !== undefined ? durableLane(found.agent) : undefined;
   }

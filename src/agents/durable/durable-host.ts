@@ -14,10 +14,11 @@ import { durableCodeOf, findMethod, hasDurableMethods } from '../../protocols/me
 import { handlerFailed, rejected, unknownOutcome } from '../../protocols/messaging/outcome.ts';
 import type { Answer } from '../../protocols/store/declare.ts';
 import { encodeInput, newId, type Sent } from '../../protocols/store/store.ts';
+import { type Homes, PerHome } from '../../work/homes/homes.ts';
 import type { Execution } from '../../work/workflows/execution.ts';
 import { notOwner } from '../../work/workflows/failures.ts';
+import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import { accepted } from '../../work/workflows/journal/refusals.ts';
-import type { MeshWorkflows } from '../../work/workflows/mesh-workflows.ts';
 import type { Assignment, OwnedRuns } from '../../work/workflows/owned-runs.ts';
 import type { WorkflowWorker } from '../../work/workflows/workflow-worker.ts';
 import type { KindConfig } from '../kind-options.ts';
@@ -31,16 +32,20 @@ import { type InvitedInput, invitationFor } from './invited.ts';
 const maxEarly = 1_000;
 
 export class DurableHost implements DurableRuns {
-  readonly #workflows: MeshWorkflows;
+  readonly #homes: Homes;
+  readonly #workflows: HomeWorkflows;
   readonly #takesNamedKeys: (kind: string) => boolean;
   readonly #context = new OwnContext();
   readonly #runners = new Map<AgentId, AgentRunner>();
   /** The runs that were assigned before their agent's factory had returned. */
   readonly #early = new Map<AgentId, Map<string, Assignment>>();
-  #owned: OwnedRuns | undefined;
+  readonly #owned = new PerHome((home) =>
+    this.#workflows.at(home).worker.followAgents((assignment) => this.#execute(assignment)),
+  );
 
   /** `takesNamedKeys` says whether every host of a kind can continue a call whose keys are named. */
-  constructor(workflows: MeshWorkflows, takesNamedKeys: (kind: string) => boolean) {
+  constructor(homes: Homes, workflows: HomeWorkflows, takesNamedKeys: (kind: string) => boolean) {
+    this.#homes = homes;
     this.#workflows = workflows;
     this.#takesNamedKeys = takesNamedKeys;
   }
@@ -60,10 +65,10 @@ export class DurableHost implements DurableRuns {
     // A run whose method has been removed must be told so.
     if (record?.isHeld !== true || !(isDurable || record.isDue)) return undefined;
     if (isDurable) memory.seal();
-    const { worker } = this.#workflows;
+    const home = this.#homes.at(record.store.home);
+    const { worker } = this.#workflows.at(home);
     const { id } = record;
-    this.#owned ??= worker.followAgents((assignment) => this.#execute(assignment));
-    const [owned, context, takesNamedKeys] = [this.#owned, this.#context, this.#takesNamedKeys];
+    const [owned, context, takesNamedKeys] = [this.#owned.at(home), this.#context, this.#takesNamedKeys];
     const runner = new AgentRunner({ worker, owned, context, config, handler, memory, record, takesNamedKeys });
     this.#runners.set(id, runner);
     record.signal.addEventListener('abort', () => this.#runners.delete(id), { once: true });
@@ -94,7 +99,7 @@ export class DurableHost implements DurableRuns {
     try {
       const invited = runner.acceptInvitation(call);
       if (invited !== undefined) return await invited;
-      const id = runIdOf(agent, method, key ?? newId(this.#workflows.worker.store));
+      const id = runIdOf(agent, method, key ?? newId(this.#homes.root.store));
       await runner.accept(id, call);
       return id;
     } catch (error) {

@@ -5,7 +5,6 @@ import { encodeLarge } from '../../base/encoding/codec.ts';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
-import type { CommandClient } from '../../protocols/store/store.ts';
 import { isReleased, parseReply, unwrap } from '../../protocols/store/store.ts';
 import { type ListEdit, segmentsSchema } from '../states/commands.ts';
 import { type FencedStore, resentUntil } from '../states/fenced-store.ts';
@@ -18,13 +17,11 @@ export class StoredLists {
   readonly lengths: Map<string, number>;
   /** Rises whenever stored items are replaced. */
   revision = 0;
-  readonly #client: CommandClient;
   readonly #store: FencedStore;
   readonly #cache = new Map<string, Map<number, Value>>();
   #cachedBytes = 0;
 
-  constructor(client: CommandClient, store: FencedStore) {
-    this.#client = client;
+  constructor(store: FencedStore) {
     this.#store = store;
     this.lengths = new Map(store.lists);
   }
@@ -75,7 +72,7 @@ export class StoredLists {
   }
 
   async #fetch(list: string, start: number, end: number, needsArchive: boolean) {
-    const client = this.#client;
+    const { client } = this.#store.store;
     const { id, token, signal } = this.#store;
     return client.retry(
       async (within) => {

@@ -6,7 +6,8 @@ import { type Clock, pause, type Timer } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { CommandClient, Following } from '../../protocols/store/store.ts';
-import type { Records } from '../states/records.ts';
+import { orphanTopic } from '../../work/holds.ts';
+import type { AgentRecords } from '../states/agent-records.ts';
 import { kindOfId, type SleepingKinds } from './kinds.ts';
 import type { MeshWaker, Supervised } from './waker.ts';
 
@@ -14,7 +15,7 @@ export interface OrphansParts {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly client: CommandClient;
-  readonly records: Records;
+  readonly records: Pick<AgentRecords, 'orphans'>;
   readonly kinds: SleepingKinds;
   readonly waker: MeshWaker;
   readonly supervised: Supervised;
@@ -43,7 +44,7 @@ export class Orphans {
     this.#parts = parts;
     this.#kind = kind;
     this.#following = parts.client.follow({
-      topics: [parts.records.orphanTopic(kind)],
+      topics: [orphanTopic(kind)],
       read: (signal) => this.#read(signal),
       onError: (error) => this.#report(error),
     });

@@ -19,20 +19,22 @@ import type { AgentAddress, WakeAttempt } from '../../protocols/messaging/send-q
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { type Homes, servedBy } from '../../work/homes/homes.ts';
 import type { AgentStatus } from '../agents.ts';
 import type { PlainContext } from '../context.ts';
 import type { HostedKind, KindConfig } from '../kind-options.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
 import { StoredIds } from '../ownership/stored-ids.ts';
 import { refusalInWords } from '../placement/explain.ts';
-import { Indexer, type IndexerParts } from '../search/indexer.ts';
+import { Indexer } from '../search/indexer.ts';
+import type { HomeRecords } from '../states/home-records.ts';
 import type { KindHosts } from '../supervision/kind-hosts.ts';
 import type { Resumption } from '../supervision/resumption.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
 import { kindOfId, SleepingKinds } from './kinds.ts';
 import { LastErrors } from './last-errors.ts';
-import { Orphans, type OrphansParts } from './orphans.ts';
+import { Orphans } from './orphans.ts';
 import { findRequest, hostId, kindRequest, type SleepOptions, sleepRequest, wakeRequest } from './requests.ts';
 import { WakeFailures } from './wake-failures.ts';
 import { isCrowded, WakePlacer, type WakePlacerParts } from './wake-placer.ts';
@@ -41,9 +43,9 @@ import { hasQuorum, MeshWaker, type WakeOptions, type WakerParts } from './waker
 export interface SleepParts
   extends Pick<HostParts, 'clock' | 'durable' | 'suspects' | 'startChild' | 'onFailed' | 'onError' | 'onThrown'>,
     Pick<WakerParts, 'status' | 'supervised'>,
-    Pick<OrphansParts, 'client'>,
     Pick<WakePlacerParts, 'membership'> {
-  readonly records: HostParts['records'] & IndexerParts['records'];
+  readonly homes: Homes;
+  readonly records: HomeRecords;
   readonly entries: SharedEntries;
   readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
@@ -68,9 +70,8 @@ export class Sleep {
   readonly #parts: SleepParts;
   readonly #self: NodeId;
   readonly #hosted = new Map<string, SleepingKind>();
-  /** The hosted kinds that are not leaving this node. */
-  readonly #orphans = new Map<string, Orphans>();
-  readonly #indexers = new Map<string, Indexer>();
+  /** For each hosted kind that is not leaving this node: what wakes its orphans and keeps its index, in each home. */
+  readonly #keepers = new Map<string, readonly (Orphans | Indexer)[]>();
   readonly #placer: WakePlacer;
   readonly #host: Host;
   readonly #waker: MeshWaker;
@@ -195,9 +196,14 @@ export class Sleep {
     this.#hosted.set(name, kind);
     this.#host.forgetFailures(name);
     if (!this.#isDraining) {
-      const parts = { ...this.#parts, self: this.#self, kinds: this.kinds, waker: this.#waker };
-      this.#orphans.set(name, new Orphans(parts, name));
-      this.#indexers.set(name, new Indexer(this.#parts, kind.config));
+      const { homes, records } = this.#parts;
+      const served = servedBy(homes).filter((home) => homes.all(name).includes(home));
+      const keepers = served.flatMap((home) => {
+        const parts = { ...this.#parts, client: home.store.client, records: records.at(home) };
+        const orphans = new Orphans({ ...parts, self: this.#self, kinds: this.kinds, waker: this.#waker }, name);
+        return [orphans, new Indexer(parts, kind.config)];
+      });
+      this.#keepers.set(name, keepers);
     }
     this.#stopChecking ??= every(this.#parts.clock, checkMs, () => this.#check());
   }
@@ -233,10 +239,8 @@ export class Sleep {
 
   async #leave(kind: string, mustEnd: boolean): Promise<void> {
     const { clock, messaging, hosts, registry, status } = this.#parts;
-    this.#orphans.get(kind)?.stop();
-    this.#orphans.delete(kind);
-    this.#indexers.get(kind)?.stop();
-    this.#indexers.delete(kind);
+    for (const keeper of this.#keepers.get(kind) ?? []) keeper.stop();
+    this.#keepers.delete(kind);
     const hasOther = (): boolean => hosts.staying(kind).some((node) => node !== this.#self);
     if (!mustEnd && !hasOther()) return;
     const { startTimeoutMs, stopTimeoutMs, answerMs } = (this.#hosted.get(kind) as SleepingKind).config;
@@ -256,7 +260,7 @@ export class Sleep {
 
   #obstacle(id: AgentId): string | undefined {
     const { resumption, rules } = this.#parts;
-    if (!this.#orphans.has(kindOfId(id))) return 'it is shutting down';
+    if (!this.#keepers.has(kindOfId(id))) return 'it is shutting down';
     if (!resumption.isCurrent) return resumption.obstacle ?? 'it has not heard from the other nodes yet';
     return rules.obstacle(kindOfId(id)) ?? (this.#needsSpec(id) ? 'it leaves the agent to the supervisor' : undefined);
   }

@@ -1,4 +1,4 @@
-/** Implements `Records`. There is one for each node. */
+/** Implements `Records`. There is one for each home that a node uses. */
 
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
@@ -11,7 +11,6 @@ import type { AgentId, Value } from '../../base/value.ts';
 import type { Answer } from '../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { decodeStored, isReleased, parseReply, type Store, unwrap } from '../../protocols/store/store.ts';
-import { orphanTopic } from '../../work/holds.ts';
 import {
   type CommandOf,
   clearedSchema,
@@ -54,7 +53,6 @@ export type HoldResult =
     };
 
 export class AgentRecords implements Records {
-  readonly orphanTopic: (kind: string) => string = orphanTopic;
   readonly #store: Store;
   #holder: RecordHolder | undefined;
   #turns = 0;

@@ -68,7 +68,8 @@ export class FencedStore implements StateStore {
   isDoubtful = false;
   /** Set once the record is being given up. Never rejects. */
   releasing: Promise<void> | undefined;
-  readonly #store: Store;
+  /** The store of the agent's home. */
+  readonly store: Store;
   readonly #holder: RecordHolder;
   readonly #lost = new AbortController();
   /** Aborts the release. */
@@ -86,7 +87,7 @@ export class FencedStore implements StateStore {
     holder: RecordHolder,
     { id, kind, attempt, isSupervised }: Pick<FencedStore, 'id' | 'kind' | 'attempt' | 'isSupervised'>,
   ) {
-    this.#store = store;
+    this.store = store;
     this.#holder = holder;
     this.id = id;
     this.kind = kind;
@@ -149,7 +150,7 @@ export class FencedStore implements StateStore {
   async noteTrial(has: 'begun' | 'passed'): Promise<void> {
     const { id, token, signal } = this;
     const command = { kind: 'states.trial', id, token, has };
-    const answer = await this.#store.client.repeat(command, resentUntil(signal)).catch(ignoring('WRONG_VERSION'));
+    const answer = await this.store.client.repeat(command, resentUntil(signal)).catch(ignoring('WRONG_VERSION'));
     if (answer !== undefined) unwrap(answer);
   }
 
@@ -171,7 +172,7 @@ export class FencedStore implements StateStore {
   }
 
   async #write({ state, lists = [], metadata, ends, onStored }: Write): Promise<Answer> {
-    const { clock } = this.#store;
+    const { clock } = this.store;
     const { id, token, signal } = this;
     const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));
     // A save that fails may still be stored, so the next one must be later.
@@ -180,7 +181,7 @@ export class FencedStore implements StateStore {
     const need = grows && ends === undefined ? 'new' : 'open';
     const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }) };
     const command = { kind: 'states.write', id, token, save: { ...name, state }, need, ...more };
-    const listing = this.#mayList ? metadata && listingOf(this.#store, metadata) : undefined;
+    const listing = this.#mayList ? metadata && listingOf(this.store, metadata) : undefined;
     const answer = await this.#send(command, listing, need).catch((error: unknown) => {
       if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
       throw signal.aborted ? signal.reason : error;
@@ -198,7 +199,7 @@ export class FencedStore implements StateStore {
   }
 
   #send(command: Sent, listing: Listing | undefined, need: 'new' | 'open'): Promise<Answer> {
-    const { client } = this.#store;
+    const { client } = this.store;
     const options = { ...resentUntil(this.signal), need, hasManyValues: true };
     if (listing === undefined) return client.repeat(command, options);
     return client.repeat({ ...command, listing }, options).catch((error: unknown) => {
@@ -216,13 +217,13 @@ export class FencedStore implements StateStore {
     const command = { kind: 'states.release', turn: this.#holder.turn, id, attempt, isUnfinished, isDoubtful };
     try {
       if (signal.aborted) return;
-      const answer = await this.#store.client.repeat(command, resentUntil(signal));
+      const answer = await this.store.client.repeat(command, resentUntil(signal));
       this.#holder.confirm(parseReply(v.number(), unwrap(answer)));
     } catch (error) {
       if (signal.aborted) return;
       // The validators must not go on counting a record as held that this node has forgotten.
       this.#holder.end('unknown');
-      if (!isQuorateError(error, 'STOPPED')) this.#store.onError(error, `releasing the record of agent ${id}`);
+      if (!isQuorateError(error, 'STOPPED')) this.store.onError(error, `releasing the record of agent ${id}`);
     } finally {
       this.drop();
     }

@@ -67,9 +67,6 @@ export interface Records {
   /** Yields the records of a kind in the order of their ids. It reads all ids with the prefix, in pages. */
   list(kind: string, options?: RecordListOptions): AsyncGenerator<RecordInfo, void>;
   count(kind: string, options?: OrderingOptions): Promise<number>;
-  orphans(kind: string, options?: OrderingOptions): AsyncGenerator<Orphan, void>;
-  /** Has an event when the kind has new orphans. For `CommandClient.follow`. */
-  orphanTopic(kind: string): string;
   /** Deletes a record and its state, even if it is held. Returns false if there was none. */
   delete(id: AgentId, options?: OrderingOptions): Promise<boolean>;
   /** Deletes the records of a kind whose ids begin with `prefix`, in portions. Returns their number. */

@@ -6,6 +6,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import { maxTimeoutMs } from '../../protocols/messaging/limits.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { HomeRule } from '../../work/homes/names.ts';
 import { placementRules } from '../kind-options.ts';
 import type { PlacementRules } from '../placement/placement.ts';
 import { isKindKey, isPlaceholder, kindKey, kindOfKey, parseOnce, reportKey } from './entries.ts';
@@ -23,6 +24,10 @@ export interface KindHost {
   readonly capabilities: readonly string[];
   /** It has defined the kind with `idleMs`. */
   readonly sleeps?: boolean;
+  /** The rule of its definition. */
+  readonly home?: HomeRule;
+  /** The home to which the node belongs, if the kind has a rule. */
+  readonly servesHome?: string;
   /** Names the code of its `metadata`, if the kind sleeps. A host of 0.2.0 has none, and cannot keep the index. */
   readonly edition?: number;
   /** When it defined the kind, or began to leave, by its own clock. Milliseconds since 1970. */
@@ -155,6 +160,8 @@ const kindSchema = v.object({
   rules: placementRules,
   capabilities: v.optional(v.array(v.string()), []),
   sleeps: v.optional(v.boolean()),
+  home: v.optional(v.picklist(['zone', 'spread'])),
+  servesHome: v.optional(v.string()),
   edition: v.optional(v.number()),
   offeredAt: v.optional(v.number()),
   publishes: v.optional(v.number()),

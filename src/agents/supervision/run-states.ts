@@ -10,7 +10,7 @@ import type { AgentId, Value } from '../../base/value.ts';
 import { decodeStored } from '../../protocols/store/store.ts';
 import { recordLeaseMs } from '../../work/holds.ts';
 import type { HostedKind } from '../kind-options.ts';
-import type { AgentRecords } from '../states/agent-records.ts';
+import type { HomeRecords } from '../states/home-records.ts';
 import { inlineOf, sizeOfSaved, valueOfInline } from '../states/inline.ts';
 import type { AgentName } from '../states/saved-states.ts';
 import { encodeState } from '../states/state-store.ts';
@@ -30,7 +30,7 @@ import { nextRun, originOf, type Spec, saveClaim } from './spec.ts';
 import type { SpecStore } from './spec-store.ts';
 
 export interface RunStatesParts extends MergeableStoreParts {
-  readonly records: AgentRecords;
+  readonly records: HomeRecords;
   readonly clock: Clock;
   readonly kinds: ReadonlyMap<string, HostedKind>;
   readonly runOf: (id: AgentId) => Run | undefined;

@@ -14,6 +14,8 @@ import { every } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import type { Homes } from '../../work/homes/homes.ts';
+import { rootName } from '../../work/homes/names.ts';
 import type { HostedKind } from '../kind-options.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
 import { decide, type Step } from './decide.ts';
@@ -43,6 +45,7 @@ export interface SupervisorParts
   readonly settleMs: number;
   /** The free resources that this node announces are measured. */
   readonly isMeasured: boolean;
+  readonly homes: Pick<Homes, 'own'>;
 }
 
 /** Interval between rounds, which catch changes without an event (freed resources). Milliseconds. */
@@ -186,6 +189,7 @@ export class Supervisor {
       ...sleep,
       ...('mayBeDurable' in sleep && { namedKeys: true }),
       ...(publishes !== undefined && { publishes }),
+      ...('home' in sleep && { servesHome: this.#parts.homes.own?.name ?? rootName }),
       rules,
       capabilities,
       isLeaving,

@@ -49,6 +49,7 @@ import type { Assembly } from '../parts.ts';
 import { type Directory, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 import { lastingSplitMs, reportEquivocation, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 import { GroupTenure } from './group-tenure.ts';
+import { groupsOf } from './groups.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
   readonly ordering: GroupOrdering;
@@ -75,6 +76,8 @@ export interface ClusterCoordinationParts {
 export interface GroupParts extends Omit<ClusterCoordinationParts, 'entries'> {
   /** The group's name, which is included in everything that its validators sign. */
   readonly name: string;
+  /** The name of its home, unless it is the group of the whole mesh. */
+  readonly home?: string;
   readonly files: ValidatorFiles;
   readonly entries: GroupEntries;
   readonly protocolSuffix?: string;
@@ -101,7 +104,7 @@ export class FollowedGroup<Custom> {
   readonly #equivocators: Equivocators;
   readonly #tenure: GroupTenure;
   readonly #stopping = new AbortController();
-  #onRoleChange: (() => void) | undefined;
+  readonly #roleListeners: (() => void)[] = [];
   #stopWitnessing: (() => void) | undefined;
   #splitTimer: Timer | undefined;
   #declaring: AbortController | undefined;
@@ -130,6 +133,7 @@ export class FollowedGroup<Custom> {
       if (isOptional) requireReach(ordering, membership, host.network);
     };
     this.#store = storeFor(assembly, ordering, host, this.#nameOf, directory, {
+      home: parts.home,
       checkReach,
       group: () => ordering.currentClient,
       requireWritable: (within) => ordering.requireWritable(within),
@@ -176,8 +180,16 @@ export class FollowedGroup<Custom> {
       if (definition === undefined || group === undefined) return undefined;
       return { id: definition.id, epoch: group.epoch, groupAt: (epoch) => ordering.groupAt(epoch) };
     });
+    const onRoleChange = (listener: () => void): void => void this.#roleListeners.push(listener);
+    const home = {
+      name: this.#store.home,
+      store: this.#store,
+      coordination: this.#primitives.coordination,
+      onRoleChange,
+    };
     return {
       ...this.#primitives,
+      groups: groupsOf(home),
       ordering,
       store: this.#store,
       registryNames,
@@ -186,9 +198,6 @@ export class FollowedGroup<Custom> {
       neededPeers: () => ordering.neededPeers(),
       whenWriter: () => this.#tenure.whenWriter(),
       stepDown: () => stepDown(this.#reconfiguration),
-      onRoleChange: (listener) => {
-        this.#onRoleChange = listener;
-      },
       stop: () => this.#stop(),
     };
   }
@@ -311,7 +320,7 @@ export class FollowedGroup<Custom> {
     if (['learned', 'validating', 'group', 'switched'].includes(event.kind)) {
       this.#archiveWatch.look();
       this.#equivocators.look();
-      this.#onRoleChange?.();
+      for (const listener of this.#roleListeners) listener();
     }
     if (event.kind === 'replica' && event.event.kind === 'evidence') this.#equivocators.witness(event.event.evidence);
     if (event.kind === 'validating') {

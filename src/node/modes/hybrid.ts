@@ -16,6 +16,7 @@ import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { entriesOf } from './coordination.ts';
 import { type ClusterCoordination, type ClusterCoordinationParts, FollowedGroup } from './followed-group.ts';
+import { groupsOf } from './groups.ts';
 
 /** One device decides alone; three decide by majority. */
 const defaultValidators = 3;
@@ -57,6 +58,7 @@ export function hybridCoordination<Custom>(
     {
       ...parts,
       name: zoneGroup(options),
+      home: zone,
       files: host.files,
       protocolSuffix: '/zone',
       entries: entriesOf(parts.entries, zone),
@@ -91,6 +93,7 @@ export function hybridCoordination<Custom>(
   };
   return {
     ...ofCluster,
+    groups: groupsOf(ofCluster.groups.root, ofZone.groups.root),
     coordination: {
       ...scoped({ zone, ofCluster: ofCluster.coordination, ofZone: ofZone.coordination, rng }),
       status: () => ({ ...ofCluster.coordination.status(), zone: ofZone.coordination.status() }),

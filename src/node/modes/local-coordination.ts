@@ -22,6 +22,7 @@ import type { PlatformCoordination } from '../assemble.ts';
 import { usageLogger } from '../health/storage.ts';
 import type { Assembly } from '../parts.ts';
 import { type Directory, type NameOf, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
+import { groupsOf } from './groups.ts';
 
 export function localCoordination<Custom>(
   assembly: Assembly<Custom>,
@@ -66,6 +67,7 @@ export function localCoordination<Custom>(
   return {
     ...parts,
     coordination: scoped({ zone: assembly.options.zone, ofCluster: parts.coordination, rng: assembly.rng }),
+    groups: { ...groupsOf({ name: store.home, store, coordination: parts.coordination }), isAlone: true },
     store,
     registryNames,
     async stop() {

@@ -1,6 +1,6 @@
 /** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
 
-import type { MeshAlarms } from '../../agents/alarms/mesh-alarms.ts';
+import type { HomeAlarms } from '../../agents/alarms/home-alarms.ts';
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
 import type { Resumption } from '../../agents/supervision/resumption.ts';
 import { stacksTo } from '../../base/reporting/log.ts';
@@ -13,22 +13,22 @@ import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OwnedResources } from '../../work/owned-resources.ts';
-import type { MeshStreams } from '../../work/streams/mesh-streams.ts';
-import type { MeshWorkflows } from '../../work/workflows/mesh-workflows.ts';
+import type { HomeStreams } from '../../work/streams/home-streams.ts';
+import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import type { Assembly } from '../parts.ts';
 
 export interface AgentsParts
-  extends Pick<MeshAgentsParts, 'client' | 'records' | 'suspects' | 'status' | 'store' | 'peers' | 'rules'> {
+  extends Pick<MeshAgentsParts, 'client' | 'records' | 'suspects' | 'status' | 'store' | 'peers' | 'rules' | 'homes'> {
   readonly entries: SharedEntries;
   readonly hlc: HybridClock;
   readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
   readonly membership: Membership & { readonly missing?: number };
   readonly infrastructure: Infrastructure;
-  readonly alarms: MeshAlarms;
-  readonly streams: MeshStreams;
+  readonly alarms: HomeAlarms;
+  readonly streams: HomeStreams;
   readonly documents: OwnedResources;
-  readonly workflows: MeshWorkflows;
+  readonly workflows: HomeWorkflows;
   readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
   readonly former: () => readonly FormerFeed[];
   readonly resumption: Resumption;

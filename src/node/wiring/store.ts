@@ -10,6 +10,7 @@ import { type ClientParts, CommandClient } from '../../protocols/store/client/cl
 import type { Ordering } from '../../protocols/store/client/ordering.ts';
 import { Sessions } from '../../protocols/store/client/session.ts';
 import type { Store } from '../../protocols/store/store.ts';
+import { rootName } from '../../work/homes/names.ts';
 import { tieToRun } from '../../work/workflows/process-locks.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
@@ -23,7 +24,10 @@ export function storeFor<Custom>(
   { identity, epoch }: Pick<Host, 'identity' | 'epoch'>,
   nameOf: NameOf,
   directory: Directory,
-  ofGroup: Pick<ClientParts, 'checkReach' | 'group' | 'requireWritable'> = {},
+  {
+    home = rootName,
+    ...ofGroup
+  }: Pick<ClientParts, 'checkReach' | 'group' | 'requireWritable'> & { readonly home?: string | undefined } = {},
 ): Store {
   const { timeoutMs } = options.coordination;
   // With `takeOver`, the store may stop before the work that uses it.
@@ -33,6 +37,7 @@ export function storeFor<Custom>(
   const client = new CommandClient({ ordering, clock, rng, timeoutMs, ...ofGroup });
   if (telemetry !== undefined) client.onLatency((ms) => telemetry.record('quorate.command.duration', ms));
   return {
+    home,
     self: identity.id,
     epoch,
     zone: options.zone,

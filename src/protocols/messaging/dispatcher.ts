@@ -45,7 +45,7 @@ export interface DispatcherOptions extends AgentQueuesOptions {
  * Asked when the turn of a message with this `from` has come. A sender that can recall its messages answers whether this
  * one is still wanted. Undefined for all other senders.
  */
-export type Confirm = (from: string) => Promise<boolean> | undefined;
+export type Confirm = (agent: AgentId, from: string) => Promise<boolean> | undefined;
 
 /** `resolved.then` schedules a microtask at half the cost of `queueMicrotask`. */
 const resolved = Promise.resolve();
@@ -208,7 +208,7 @@ export class Dispatcher implements RunHost {
     invocation.verdict = undefined;
     if (verdict !== undefined) return verdict.then((result) => this.#accept(invocation, result));
     if (callerAgent === undefined) return undefined;
-    return this.confirm?.(callerAgent)?.then((isWanted) => {
+    return this.confirm?.(invocation.agent, callerAgent)?.then((isWanted) => {
       // Such a sender is not an agent, and repeats a call that fails.
       invocation.confirmedSender = callerAgent;
       invocation.callerAgent = undefined;

@@ -87,6 +87,8 @@ export interface HeldLock {
 
 /** One group of validators, as one node sees it. A node that follows two groups has two stores. */
 export interface Store extends Runtime {
+  /** The name of the group's home. That of the whole mesh is empty. */
+  readonly home: string;
   readonly self: NodeId;
   /** Higher at each start of this node. */
   readonly epoch: number;

@@ -3,8 +3,10 @@
  * in `from`, and when its turn comes, the agent's node asks the validators whether it still rings.
  */
 import * as v from 'valibot';
+import type { AgentId } from '../../base/value.ts';
 import type { CommandClient } from '../../protocols/store/store.ts';
 import { parseReply } from '../../protocols/store/store.ts';
+import type { Homes } from '../homes/homes.ts';
 import { accepted } from './commands.ts';
 
 /** No agent can have such an id. */
@@ -20,12 +22,13 @@ export function callOfSender(from: string): number | undefined {
 }
 
 /** Resolves with whether the handler is to run. Undefined if the message is not an alarm. */
-export function confirmAlarm(client: CommandClient, from: string): Promise<boolean> | undefined {
+export function confirmAlarm(homes: Homes, agent: AgentId, from: string): Promise<boolean> | undefined {
   const token = callOfSender(from);
-  return token === undefined ? undefined : ring(client, token);
+  return token === undefined ? undefined : ring(homes, agent, token);
 }
 
-async function ring(client: CommandClient, token: number): Promise<boolean> {
+async function ring(homes: Homes, agent: AgentId, token: number): Promise<boolean> {
+  const { client } = (homes.known(agent) ?? (await homes.find(agent))).store;
   const answer = await client.repeat({ kind: 'schedules.ring', token });
   return parseReply(v.boolean(), accepted(answer));
 }

@@ -55,12 +55,13 @@ export class MeshWorkflows implements Workflows {
   /** The number in the last id that was generated. */
   #lastId: number | undefined;
 
-  constructor(store: Store, warn: (message: string) => void = () => undefined) {
+  constructor(store: Store, warn: (message: string) => void = () => undefined, beside?: WorkflowWorker) {
     const stopping = new AbortController();
     this.#store = store;
     this.worker = new WorkflowWorker({
       store,
       stopping,
+      beside,
       startChild: (child, parent, signal) =>
         this.#start(child, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true }, parent),
     });

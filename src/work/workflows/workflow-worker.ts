@@ -28,6 +28,8 @@ export interface WorkerParts {
   readonly store: Store;
   /** The worker aborts this controller when it has stopped. */
   readonly stopping: AbortController;
+  /** This node's worker for another home, whose definitions and slots this one shares. */
+  readonly beside?: WorkflowWorker | undefined;
   readonly startChild: (
     child: Child,
     parent: readonly [id: string, token: number],
@@ -58,6 +60,9 @@ export class WorkflowWorker {
   readonly #rescue: Rescue;
   readonly #parts: WorkerParts;
   readonly #definitions: Definitions;
+  /** All that share the definitions, this one among them. */
+  readonly #workers: WorkflowWorker[];
+  readonly #loadSharing: LoadSharing;
   readonly #registration: WorkerRegistration;
   readonly #outcomes = new UnwrittenOutcomes();
   /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
@@ -79,7 +84,10 @@ export class WorkflowWorker {
     this.#parts = parts;
     this.#turns = new Turns(store.clock);
     this.#slowSteps = new SlowSteps(store.clock, stopping);
-    const loadSharing = new LoadSharing({
+    const { beside } = parts;
+    this.#workers = beside === undefined ? [] : beside.#workers;
+    this.#workers.push(this);
+    this.#loadSharing = new LoadSharing({
       store,
       stopping,
       definitions: () => this.#definitions.all,
@@ -87,17 +95,20 @@ export class WorkflowWorker {
       handOver: (execution, to) => void this.#handOver(execution, to),
     });
     const onFirstWaiter = (): void => {
-      this.#registration.withdrawOffers();
-      loadSharing.wake();
+      for (const worker of this.#workers) {
+        worker.#registration.withdrawOffers();
+        worker.#loadSharing.wake();
+      }
     };
     const watcher = { now: () => store.clock.now(), onFirstWaiter };
-    this.#definitions = new Definitions((count) => new Semaphore(count, watcher));
+    this.#definitions =
+      beside === undefined ? new Definitions((count) => new Semaphore(count, watcher)) : beside.#definitions;
     this.replayer = new WorkflowReplayer(store, this.#definitions);
     this.#rescue = new Rescue(store, this.replayer);
     this.#registration = new WorkerRegistration({
       store,
       stopping,
-      served: () => (this.#isLeaving || this.isCollecting ? [] : this.#definitions.all),
+      served: () => (this.#isLeaving || (beside ?? this).isCollecting ? [] : this.#definitions.all),
       onBegin: () => {
         this.#owned = new OwnedRuns(store, { execute: (assignment) => this.#execute(assignment) });
         this.#rescue.look();
@@ -107,24 +118,32 @@ export class WorkflowWorker {
         this.#owned = undefined;
       },
     });
+    if (this.#definitions.all.length > 0) this.#onDefined([]);
   }
 
   /** Returns the version, and the function that removes the definition. */
   define(name: string, code: Definition['code'], options: WorkflowOptions): readonly [number, () => Promise<void>] {
     const [definition, replaced] = this.#definitions.add(name, code, options);
+    for (const worker of this.#workers) worker.#onDefined(replaced);
+    let retired: Promise<unknown> | undefined;
+    const dispose = async (): Promise<void> => {
+      if (this.#definitions.remove(definition) && !this.#isLeaving)
+        retired = Promise.all(this.#workers.map((worker) => worker.#onRemoved(definition)));
+      await retired;
+    };
+    return [definition.version, dispose];
+  }
+
+  #onDefined(replaced: readonly Definition[]): void {
     this.#announced = this.#registration.announce();
     // A run that is resumed earlier would go to another node.
     if (this.#owned !== undefined) void this.#announced.then(() => this.#rescue.look());
     for (const former of replaced) void this.#retire(former);
-    let retired: Promise<void> | undefined;
-    const dispose = async (): Promise<void> => {
-      if (this.#definitions.remove(definition) && !this.#isLeaving) {
-        this.#announced = this.#registration.announce();
-        retired = Promise.all([this.#announced, this.#retire(definition)]).then(() => undefined);
-      }
-      await retired;
-    };
-    return [definition.version, dispose];
+  }
+
+  #onRemoved(definition: Definition): Promise<unknown> {
+    this.#announced = this.#registration.announce();
+    return Promise.all([this.#announced, this.#retire(definition)]);
   }
 
   /**

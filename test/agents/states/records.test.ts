@@ -9,7 +9,7 @@ import { deletionMs } from '../../../src/agents/states/saves.ts';
 import { descend, type Saved, supersede } from '../../../src/agents/states/version-vector.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
-import { recordLeaseMs } from '../../../src/work/holds.ts';
+import { orphanTopic, recordLeaseMs } from '../../../src/work/holds.ts';
 import { type Fault, SharedOrder, settle } from '../../protocols/store/local-store.ts';
 import { runs } from '../../simulation/seeds.ts';
 
@@ -83,7 +83,7 @@ it('frees all records of an exited process at once, and counts crashes in a row 
   const ids = Array.from({ length: 450 }, (_, index) => `chat/${1_000 + index}`);
   const [record] = await Promise.all(ids.map((id) => a.take(id)));
   let news = 0;
-  b.store.client.subscribe(b.records.orphanTopic('chat'), { onEvent: () => news++, onGap: () => undefined });
+  b.store.client.subscribe(orphanTopic('chat'), { onEvent: () => news++, onGap: () => undefined });
   await a.exit();
   await expect(record?.save(1)).rejects.toMatchObject(lost('expired'));
   expect((await b.take('chat/1449')).crashes).toBe(1);

@@ -97,6 +97,7 @@ export function toolsOver(ordering: Ordering, identity: Identity, clock: Clock, 
   return {
     ...common,
     ordering,
+    home: '',
     self: identity.id,
     epoch: seeds,
     zone,

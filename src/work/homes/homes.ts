@@ -1,0 +1,74 @@
+/**
+ * A *home* is a group of validators with its own hosts: a site, a region or a shard. No command spans two homes. Each
+ * part that uses a store is made once for each home, and its caller chooses by name.
+ */
+import type { Coordination } from '../../protocols/coordination/coordination.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import type { HomeRule } from './names.ts';
+
+export interface Home {
+  readonly name: string;
+  readonly store: Store;
+  /** The primitives of this group alone. Names are taken as they are, whatever their scope. */
+  readonly coordination: Coordination;
+  /** Calls the listener when this node may have become a validator of the group, or ceased to be one. */
+  readonly onRoleChange?: ((listener: () => void) => void) | undefined;
+}
+
+/** The groups of validators that a node can reach. */
+export interface Groups {
+  readonly root: Home;
+  /** The further group to which this node belongs. */
+  readonly own: Home | undefined;
+  /** The mesh is one process, so its only store keeps the agents of all homes. */
+  readonly isAlone: boolean;
+  /** Returns a group by name. This node begins to follow it when its `store` or `coordination` is first read. */
+  at(name: string): Home;
+  /** Returns the names of the homes, other than the root, whose validators live nodes announce. */
+  announced(): readonly string[];
+  onAnnounced(listener: () => void): () => void;
+}
+
+export interface Homes extends Pick<Groups, 'root' | 'own' | 'at'> {
+  /** Returns undefined for a kind that lives in the root. */
+  ruleOf(kind: string): HomeRule | undefined;
+  /** Returns the home of an agent, or of a name below one, if this node can tell without asking. */
+  known(name: string): Home | undefined;
+  /**
+   * Resolves with the home in which a name is read. That is the root while a spread name has none, so do not keep it
+   * unless `known` agrees. Rejects as queries do, and with `NO_VALIDATORS` if the name's zone is no home.
+   */
+  find(name: string, options?: OrderingOptions): Promise<Home>;
+  /** Like `find`, for a write: a spread name gets its home now, for good. */
+  settle(name: string, options?: OrderingOptions): Promise<Home>;
+  /** Returns the homes that may have agents of a kind, or all homes. Some may be cut off. The root comes first. */
+  all(kind?: string): readonly Home[];
+  /** Calls the listener when a rule or a home has become known, or has gone. */
+  onChange(listener: () => void): () => void;
+  /** Calls the listener once, as soon as any kind has a rule. Until then, nothing of agents touches `own`. */
+  whenUsed(listener: () => void): void;
+}
+
+/** Returns the homes whose agents may run on this node. */
+export const servedBy = ({ root, own }: Pick<Homes, 'root' | 'own'>): readonly Home[] => (own ? [root, own] : [root]);
+
+/** Makes a part for each home, at its first use. */
+export class PerHome<Part> {
+  readonly #make: (home: Home) => Part;
+  readonly #parts = new Map<string, Part>();
+
+  constructor(make: (home: Home) => Part) {
+    this.#make = make;
+  }
+
+  at(home: Home): Part {
+    if (!this.#parts.has(home.name)) this.#parts.set(home.name, this.#make(home));
+    return this.#parts.get(home.name) as Part;
+  }
+
+  /** Returns the parts that have been made. */
+  made(): Part[] {
+    return [...this.#parts.values()];
+  }
+}
