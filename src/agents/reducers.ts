@@ -12,6 +12,7 @@ import { schedules } from '../work/schedules/store.ts';
 import { StreamsReducer } from '../work/streams/reducer.ts';
 import { heads } from '../work/streams/store.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
+import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
 import { DocumentsReducer } from './documents/reducer.ts';
 import { hasDocument } from './documents/store.ts';
 import { HostsReducer } from './guard/reducer.ts';
@@ -49,5 +50,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new StreamsReducer(),
     new DocumentsReducer(),
     new HostsReducer(),
+    new StandInsReducer(),
   ];
 }

@@ -44,8 +44,9 @@ import { ScheduleDriver } from '../work/schedules/driver.ts';
 import { MeshSchedules } from '../work/schedules/mesh-schedules.ts';
 import { confirmAlarm } from '../work/schedules/ringing.ts';
 import { HomeStreams } from '../work/streams/home-streams.ts';
+import type { FlowServices } from '../work/workflows/flow-services.ts';
 import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
-import type { FlowServices } from '../work/workflows/mesh-flow.ts';
+import { defineStandIn } from '../work/workflows/stand-in.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
@@ -201,10 +202,14 @@ export async function assemble<Custom>(
   lifecycle.add('messaging', () => drainAndStop(messaging, clock));
   const coordination: PlatformCoordination = platform.coordination({
     locate: (agent) => agents.lookup(agent),
-    sleepers: sleepersOver(messaging, stores.entries, of('agents')),
+    sleepers: sleepersOver({ messaging, entries: stores.entries, homes: () => homes }, of('agents')),
   });
   lifecycle.add('coordination', () => coordination.stop());
-  const homes = new KnownHomes({ groups: coordination.groups, entries: stores.entries, onError: of('agents').onError });
+  const homes: KnownHomes = new KnownHomes({
+    groups: coordination.groups,
+    entries: stores.entries,
+    onError: of('agents').onError,
+  });
   messaging.dispatcher.confirm = (agent, from) => confirmAlarm(homes, agent, from);
   await documents.start();
   await platform.join();
@@ -242,9 +247,17 @@ export async function assemble<Custom>(
   keepCapacityFresh(of('capacity'), membership);
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const streams = streamsOver(of('coordination'), homes);
-  const services: FlowServices = { observe: variables.observe, find: (...search) => supervised.find(...search) };
+  const services: FlowServices = {
+    homes,
+    workflows: () => workflows,
+    observe: variables.observe,
+    find: (...search) => supervised.find(...search),
+  };
   const runStoreOf = ({ store }: Home) => ({ ...store, agents: agentFactsIn(stores.entries), services });
-  const workflows = new HomeWorkflows(homes, runStoreOf, (text) => of('coordination').options.logger.warn(text));
+  const workflows: HomeWorkflows = new HomeWorkflows(homes, runStoreOf, (text) =>
+    of('coordination').options.logger.warn(text),
+  );
+  if (homes.own !== undefined) homes.whenUsed(() => defineStandIn(homes, workflows));
   const warn = warnOnce(of('coordination').options.logger);
   const warnOfAgents = warnOnce(of('agents').options.logger);
   const supervised =

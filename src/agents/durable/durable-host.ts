@@ -69,7 +69,17 @@ export class DurableHost implements DurableRuns {
     const { worker } = this.#workflows.at(home);
     const { id } = record;
     const [owned, context, takesNamedKeys] = [this.#owned.at(home), this.#context, this.#takesNamedKeys];
-    const runner = new AgentRunner({ worker, owned, context, config, handler, memory, record, takesNamedKeys });
+    const runner = new AgentRunner({
+      homes: this.#homes,
+      worker,
+      owned,
+      context,
+      config,
+      handler,
+      memory,
+      record,
+      takesNamedKeys,
+    });
     this.#runners.set(id, runner);
     record.signal.addEventListener('abort', () => this.#runners.delete(id), { once: true });
     const early = this.#early.get(id)?.values() ?? [];
@@ -125,6 +135,7 @@ function failureOf(agent: AgentId, method: string, error: unknown): QuorateError
 }
 
 interface RunnerParts {
+  readonly homes: Homes;
   readonly worker: WorkflowWorker;
   readonly owned: OwnedRuns;
   readonly context: OwnContext;
@@ -179,14 +190,15 @@ export class AgentRunner {
 
   /** Returns undefined unless the call is an invitation. Resolves with the id of its run. */
   acceptInvitation(call: DurableCall): Promise<string> | undefined {
-    const { worker, handler, memory } = this.#parts;
+    const { homes, handler, memory, record } = this.#parts;
     const { agent, method, message, trace } = call;
-    return invitationFor(findMethod(handler, method), worker.store, message)?.then(
-      async ({ key, attends, content }) => {
+    return invitationFor(findMethod(handler, method), homes, message)?.then(
+      async ({ key, attends, content, home, longestMs }) => {
         await this.committing;
         const id = runIdOf(agent, method, key);
-        const input = encodeInput('An invitation', { content, state: memory.stored } satisfies InvitedInput);
-        await this.#enqueue(() => this.#startRun(id, input, { method, trace }, attends));
+        const elsewhere = home === record.store.home ? undefined : ([home, longestMs] as const);
+        const input = encodeInput('An invitation', { content, state: memory.stored, elsewhere } satisfies InvitedInput);
+        await this.#enqueue(() => this.#startRun(id, input, { method, trace }, elsewhere ? undefined : attends));
         return id;
       },
     );

@@ -5,9 +5,13 @@
  */
 
 import { hash } from 'node:crypto';
+import * as v from 'valibot';
+import { checked } from '../../base/checks/arguments.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { MethodHandler } from '../../protocols/messaging/messaging.ts';
-import { checkNames, type Store } from '../../protocols/store/store.ts';
+import { givenName, type Store } from '../../protocols/store/store.ts';
+import type { Homes } from '../../work/homes/homes.ts';
+import { rootName } from '../../work/homes/names.ts';
 import { partsOfFlow } from '../../work/workflows/flow.ts';
 import {
   answerAuction,
@@ -25,6 +29,8 @@ const fetching = Symbol('fetching');
 
 export interface InvitedInput {
   readonly content: unknown;
+  /** Set if the vote or auction is in another home than the agent: that home, and how long it can last. */
+  readonly elsewhere?: readonly [home: string, longestMs: number] | undefined;
   /** The agent's state, as it is stored. */
   readonly state: Value;
 }
@@ -40,10 +46,17 @@ function invited<Content>(
     flow: MeshFlow,
   ) => Promise<unknown>,
 ): MethodHandler {
-  const method = durable((flow, { content, state }: InvitedInput) => {
+  const method = durable((flow, { content, state, elsewhere }: InvitedInput) => {
     const draft = drafts.getStore() as Draft;
     draft.memory.showOnly(draft, state);
-    return answer({ ...partsOfFlow(flow), agent: draft.memory.id }, content as Content, flow);
+    const { coordinator, store: own } = partsOfFlow(flow);
+    const [home, longestMs] = elsewhere ?? [];
+    // A dry run has no services, but begins no step either.
+    const other = home === undefined ? undefined : coordinator.tenure.run.store.services?.homes.at(home).store;
+    const store = other ?? { ...own, home: home ?? own.home };
+    const answering = answer({ coordinator, store, agent: draft.memory.id }, content as Content, flow);
+    // Only the agent's own home can end the run when the decision has fallen.
+    return longestMs === undefined ? answering : flow.race([answering, flow.sleep(longestMs)]);
   });
   return Object.assign(method, { [fetching]: fetch }) as MethodHandler;
 }
@@ -63,10 +76,29 @@ export function invitedMethods({ vote, bid }: { vote?: Invited | undefined; bid?
   return methods;
 }
 
-/** Returns undefined unless the method answers invitations. Its key is short enough for the id of a run. */
-export function invitationFor(method: unknown, store: Store, id: unknown): Promise<Invitation> | undefined {
+const messageSchema = v.union(
+  [
+    v.pipe(
+      givenName,
+      v.transform((id) => ({ id, home: rootName })),
+    ),
+    v.object({ id: givenName, home: givenName }),
+  ],
+  'must be the id of a vote or auction',
+);
+
+/** Returns undefined unless the method answers invitations. The key is short enough for the id of a run. */
+export function invitationFor(
+  method: unknown,
+  homes: Homes,
+  message: unknown,
+): Promise<Invitation & { readonly home: string }> | undefined {
   const fetch = (method as { [fetching]?: Fetch } | undefined)?.[fetching];
   if (fetch === undefined) return undefined;
-  checkNames({ id: id as string });
-  return fetch(store, id as string).then((found) => ({ ...found, key: hash('sha256', found.key, 'hex').slice(0, 32) }));
+  const { id, home } = checked(v.object({ id: messageSchema }), { id: message }).id;
+  return fetch(homes.at(home).store, id).then((found) => ({
+    ...found,
+    home,
+    key: hash('sha256', home + found.key, 'hex').slice(0, 32),
+  }));
 }

@@ -211,7 +211,7 @@ const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>>
 /** These keep nothing of an agent, or ask the machine for an agent's voice themselves. */
 const openReducers = [
   ...['counter', 'grant', 'machines', 'map', 'quotas', 'sequence', 'sessions', 'storage', 'totals', 'values'],
-  ...['auction', 'barrier', 'proposals'],
+  ...['auction', 'barrier', 'proposals', 'standIns'],
 ];
 
 /** Returns whether the guard has been told what to do with commands of this kind. @internal */

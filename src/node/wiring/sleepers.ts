@@ -11,6 +11,8 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Sleepers } from '../../protocols/store/store.ts';
+import type { Homes } from '../../work/homes/homes.ts';
+import { rootName } from '../../work/homes/names.ts';
 import type { Assembly } from '../parts.ts';
 
 const firstPauseMs = 50;
@@ -27,25 +29,30 @@ const isTooLate = (error: unknown): boolean =>
  * answers. One of `defineAgent` that lacks the method is invited again whenever the hosts of its kind change.
  */
 export function sleepersOver<Custom>(
-  messaging: LocalMessaging,
-  entries: SharedEntries,
+  { messaging, entries, homes }: { messaging: LocalMessaging; entries: SharedEntries; homes: () => Homes },
   { clock, onError, options }: Assembly<Custom>,
-): Sleepers {
+): (home: string) => Sleepers {
   const warn = warnOnce(options.logger);
   const isDefined = (kind: string): boolean =>
     entries
       .of(kindKey(kind))
       .values()
       .some((entry) => 'clients' in Object(entry));
-  return {
-    has: (agent) => messaging.sendQueues.waker?.mayWake(agent) === true,
+  const has: Sleepers['has'] = (agent) => messaging.sendQueues.waker?.mayWake(agent) === true;
+  return (home) => ({
+    has,
+    mayBeElsewhere: (agent) => has(agent) && homes().known(agent)?.name !== home,
     async invite(agent, to, id, signal) {
       const kind = kindOfId(agent);
       for (let tries = 0; !signal.aborted; tries++) {
         const deploy = Promise.withResolvers<void>();
         using _watching = { [Symbol.dispose]: entries.onKey(kindKey(kind), () => deploy.resolve()) };
         try {
-          await messaging.call(agent, id, { method: `$${to}${startSuffix}`, idempotencyKey, signal });
+          await messaging.call(agent, home === rootName ? id : { id, home }, {
+            method: `$${to}${startSuffix}`,
+            idempotencyKey,
+            signal,
+          });
           return;
         } catch (error) {
           if (signal.aborted || isTooLate(error) || (lacksMethod(error) && !isDefined(kind))) return;
@@ -60,5 +67,5 @@ export function sleepersOver<Custom>(
         await delay(clock, backoffDelay(tries, firstPauseMs, longestPauseMs), signal);
       }
     },
-  };
+  });
 }

@@ -9,14 +9,16 @@ import type { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts'
 import { type ClientParts, CommandClient } from '../../protocols/store/client/client.ts';
 import type { Ordering } from '../../protocols/store/client/ordering.ts';
 import { Sessions } from '../../protocols/store/client/session.ts';
-import type { Store } from '../../protocols/store/store.ts';
+import type { Sleepers, Store } from '../../protocols/store/store.ts';
 import { rootName } from '../../work/homes/names.ts';
 import { tieToRun } from '../../work/workflows/process-locks.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
 
 export type NameOf = Store['nameOf'];
-export type Directory = Pick<Store, 'locate' | 'sleepers'>;
+export interface Directory extends Pick<Store, 'locate'> {
+  readonly sleepers?: (home: string) => Sleepers;
+}
 
 export function storeFor<Custom>(
   { options, clock, rng, suspects, telemetry, lifecycle, onError: report }: Assembly<Custom>,
@@ -47,7 +49,8 @@ export function storeFor<Custom>(
     rng,
     suspects,
     timeoutMs,
-    ...directory,
+    locate: directory.locate,
+    sleepers: directory.sleepers?.(home),
     tieToRun,
     nameOf,
     telemetry,

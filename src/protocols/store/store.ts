@@ -72,6 +72,8 @@ export const newId = ({ rng }: Pick<Store, 'rng'>): string => Buffer.from(rng.by
 /** The agents that may be asleep, and that a message wakes. */
 export interface Sleepers {
   has(agent: AgentId): boolean;
+  /** Whether the agent may live in another home than this store's, which then cannot tell who speaks for it. */
+  mayBeElsewhere(agent: AgentId): boolean;
   /**
    * Wakes an agent, and has it consider the vote or auction with this id. It tries until the agent has stored the
    * invitation, or `signal` aborts. It rejects only with `STOPPED`.

@@ -5,7 +5,7 @@
 
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { checkCall, checked } from '../../base/checks/arguments.ts';
+import { checkCall, checked, invalid, oneOf } from '../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { noNode } from '../../base/identity/node-id.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
@@ -15,6 +15,7 @@ import * as auctions from '../../protocols/coordination/primitives/auctions/answ
 import { auctionNames, locateBidder } from '../../protocols/coordination/primitives/auctions/ordered-auctions.ts';
 import { refusalError as auctionError } from '../../protocols/coordination/primitives/auctions/refusals.ts';
 import { readAuctionCertificate } from '../../protocols/coordination/primitives/auctions/statement.ts';
+import type { BarrierPassage } from '../../protocols/coordination/primitives/barrier/barrier.ts';
 import { outcomeSchema } from '../../protocols/coordination/primitives/barrier/commands.ts';
 import { checkId, configFromOptions, nameSchema } from '../../protocols/coordination/primitives/barrier/config.ts';
 import { barrierError } from '../../protocols/coordination/primitives/barrier/group-client.ts';
@@ -32,14 +33,24 @@ import {
 } from '../../protocols/coordination/primitives/proposals/terms.ts';
 import { idOf, invite } from '../../protocols/coordination/primitives/voices.ts';
 import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
+import type { InScope } from '../../protocols/store/options.ts';
 import { givenName, parseReply, type Store } from '../../protocols/store/store.ts';
+import { rootName, zoneIn } from '../homes/names.ts';
+import { kindAbove } from '../host-rules.ts';
 import { type Claim, resendForever } from './claims.ts';
+import { delegate } from './delegate.ts';
 import type { Execution } from './execution.ts';
 import { stepFailed } from './failures.ts';
 import type { MeshFlow, RunLock } from './mesh-flow.ts';
+import type { Tenure } from './tenure.ts';
 import type { Wait, Waits } from './waits.ts';
 
 type Coordinating = Pick<MeshFlow, 'lock' | 'semaphore' | 'arrive' | 'propose' | 'auction'>;
+
+interface Place {
+  readonly id: string;
+  readonly isHere: boolean;
+}
 
 interface Patience {
   readonly timeoutMs?: number | undefined;
@@ -49,7 +60,7 @@ interface Patience {
 /** What differs between a vote and an auction. */
 interface Gathering {
   readonly label: `${'vote' | 'auction'} ${string}`;
-  readonly to: 'vote' | 'bid';
+  readonly what: 'propose' | 'auction';
   readonly agents: readonly AgentId[];
   readonly command: (id: string) => ReturnType<Claim['command']>;
   readonly errorOf: Claim['errorOf'];
@@ -62,7 +73,8 @@ const defaultDeadlineMs = 86_400_000;
 const persistent = { retries: 1_000_000, backoffMs: 50 };
 const nameArguments = v.object({ name: givenName });
 const { id: _id, ...termNames } = barrierNames;
-const arriveNames = { ...termNames, as: true } as const;
+const arriveNames = { ...termNames, as: true, scope: true } as const;
+const scopeArguments = v.object({ scope: v.optional(oneOf('cluster', 'zone')) });
 const patience = v.pick(lockArguments, ['timeoutMs', 'signal']);
 
 /** The method is hidden, so that a run can return the outcome, or keep it in its state. */
@@ -86,6 +98,28 @@ export class Coordinator implements Coordinating {
     return this.#execution.tenure.run.store;
   }
 
+  get tenure(): Tenure {
+    return this.#execution.tenure;
+  }
+
+  /** Returns a hash that no other call of any run has. */
+  hashOf(call: number, label: string): string {
+    return hash('sha256', this.#execution.keys.of(call, label), 'hex');
+  }
+
+  /** Runs a step once the journal has the wait. The signal also aborts when the wait ends, and `run` must then resolve. */
+  whileOpen(wait: Wait, name: string, run: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    const over = new AbortController();
+    void wait.signal.then(() => over.abort());
+    const running = this.step(name, async (stopping) => {
+      await wait.stored;
+      if (wait.isStoredAsOpen) await run(firstOf(stopping, over.signal));
+      stopping.throwIfAborted();
+    });
+    ignorePromise(running);
+    return running;
+  }
+
   hold(label: string, claim: Claim, { timeoutMs, signal }: Patience = {}): Wait {
     return this.#waits.begin({ label, claim, timeoutMs, signal });
   }
@@ -102,59 +136,84 @@ export class Coordinator implements Coordinating {
     return promise as Promise<T>;
   }
 
+  /** Returns the name under which the validators know something, and whether those of this run's home keep it. */
+  #place(name: string, scope: InScope['scope']): Place {
+    const { home, services } = this.#execution.tenure.run.store;
+    if (checked(scopeArguments, { scope }).scope !== 'zone')
+      return { id: name, isHere: home === rootName || name.startsWith(`zone/${home}/`) };
+    const { id } = this.#execution;
+    if (services?.homes.ruleOf(kindAbove(id)) === 'zone') return { id: `zone/${zoneIn(id)}/${name}`, isHere: true };
+    throw invalid(`Run '${id}' has no zone`, { scope: "can be 'zone' only in the calls of a kind with home: 'zone'" });
+  }
+
   async lock(name: string, options?: Parameters<MeshFlow['lock']>[1]): Promise<RunLock> {
-    const given = checkCall('flow.lock', v.omit(lockArguments, ['leaseMs']), options, { name });
-    return this.#take({ id: name, sort: 'lock', permits: 1, count: 1 }, given);
+    const { scope, ...rest } = { ...options };
+    const given = checkCall('flow.lock', v.omit(lockArguments, ['leaseMs']), rest, { name });
+    return this.#take(name, this.#place(name, scope), { sort: 'lock', permits: 1, count: 1 }, given);
   }
 
   async semaphore(name: string, options: Parameters<MeshFlow['semaphore']>[1]): Promise<RunLock> {
-    const given = checkCall('flow.semaphore', v.omit(semaphoreArguments(options?.permits), ['leaseMs']), options, {
-      name,
-    });
-    return this.#take({ id: name, sort: 'semaphore', permits: given.permits, count: given.count ?? 1 }, given);
+    const { scope, ...rest } = { ...options };
+    const given = checkCall('flow.semaphore', v.omit(semaphoreArguments(rest.permits), ['leaseMs']), rest, { name });
+    const what = { sort: 'semaphore', permits: given.permits, count: given.count ?? 1 } as const;
+    return this.#take(name, this.#place(name, scope), what, given);
   }
 
   async #take(
-    what: { readonly id: string; readonly sort: string; readonly permits: number; readonly count: number },
-    { wait: waits = true, ...options }: Patience & { readonly wait?: boolean | undefined },
+    name: string,
+    { id, isHere }: Place,
+    what: { readonly sort: 'lock' | 'semaphore'; readonly permits: number; readonly count: number },
+    { wait: waits = true, ...patient }: Patience & { readonly wait?: boolean | undefined },
   ): Promise<RunLock> {
-    const { id: name } = what;
+    const [label, releasing, { sort, ...counts }] = [`lock ${name}`, `release ${name}`, what];
     const claim: Claim = {
-      command: () => ({ kind: 'grant.hold', ...what, waits }),
+      command: () => ({ kind: 'grant.hold', id, ...what, waits }),
       errorOf: (refusal) => grantError(name, refusal, this.store.nameOf),
     };
-    const wait = this.hold(`lock ${name}`, claim, options);
-    const token = Number(await wait.outcome);
+    const options = { wait: waits, ...(sort === 'semaphore' && counts) };
+    const delegated = isHere ? undefined : delegate(this, label, { what: sort, name, options }, patient);
+    const wait = delegated?.wait ?? this.hold(label, claim, patient);
+    const token = await (delegated?.answer ?? wait.outcome);
+    // A stand-in that has no token has a refusal.
+    if (token === undefined) await delegated?.outcome(releasing);
     let released: Promise<void> | undefined;
     const release = (): Promise<void> => {
-      released ??= this.step(`release ${name}`, async () => undefined, wait);
+      released ??= this.step(releasing, async () => undefined, wait);
       return released;
     };
-    return { name, token, release, [Symbol.asyncDispose]: release };
+    return { name, token: Number(token), release, [Symbol.asyncDispose]: release };
   }
 
-  async arrive(id: string, options: Parameters<MeshFlow['arrive']>[1]): ReturnType<MeshFlow['arrive']> {
+  async arrive(
+    name: string,
+    options: Parameters<MeshFlow['arrive']>[1],
+    zone = this.store.zone,
+  ): ReturnType<MeshFlow['arrive']> {
     refuseUnknown('flow.arrive', options, arriveNames);
-    const { as = this.#agent ?? this.#execution.id, timeoutMs, signal, ...terms } = { ...options };
-    checkId(id);
+    const { as = this.#agent ?? this.#execution.id, timeoutMs, signal, scope, ...terms } = { ...options };
+    checkId(name);
     checked(v.object({ as: nameSchema, ...patience.entries }), { as, timeoutMs, signal });
+    const [{ id, isHere }, label] = [this.#place(name, scope), `barrier ${name}`];
     const config = configFromOptions({ ...terms, id });
-    const { rng, zone } = this.store;
-    const command = () => ({ kind: 'barrier.hold', id, terms: config, nonce: rng.bytes(16), as, zone });
-    const outcome = await this.hold(`barrier ${id}`, { command, errorOf: barrierError }, { timeoutMs, signal }).outcome;
+    if (!isHere) {
+      const request = { what: 'arrive', name, options: { ...terms, as } } as const;
+      return delegate(this, label, request, { timeoutMs, signal }).outcome<BarrierPassage>(`outcome of ${name}`);
+    }
+    const command = () => ({ kind: 'barrier.hold', id, terms: config, nonce: this.store.rng.bytes(16), as, zone });
+    const outcome = await this.hold(label, { command, errorOf: barrierError }, { timeoutMs, signal }).outcome;
     return passageOf({ id }, parseReply(outcomeSchema, outcome));
   }
 
   async propose<Chosen>(name: string, options: Parameters<MeshFlow['propose']>[1]) {
     checked(nameArguments, { name });
-    refuseUnknown('flow.propose', options, proposeNames);
+    refuseUnknown('flow.propose', options, { ...proposeNames, scope: true });
     const terms = checkTerms({
       ...options,
       id: options?.id ?? name,
       deadlineMs: options?.deadlineMs ?? defaultDeadlineMs,
     });
     const certificate = await this.#gather(name, options, {
-      ...{ label: `vote ${name}`, to: 'vote', agents: invitedBy(terms), certified: 'proposals.decision' },
+      ...{ what: 'propose', label: `vote ${name}`, agents: invitedBy(terms), certified: 'proposals.decision' },
       command: (id) => openingOf(this.store, { ...terms, id }),
       errorOf: (refusal) => proposalError(refusal, errorMessages),
     });
@@ -164,15 +223,16 @@ export class Coordinator implements Coordinating {
   async auction(name: string, options: Parameters<MeshFlow['auction']>[1]): ReturnType<MeshFlow['auction']> {
     checked(nameArguments, { name });
     const { timeoutMs: _, ...names }: Record<string, true> = auctionNames;
-    refuseUnknown('flow.auction', options, names);
+    refuseUnknown('flow.auction', options, { ...names, scope: true });
+    const { scope: _scope, ...unscoped } = options;
     const agents = options.bidders?.map(idOf);
     const terms = auctions.configFrom(
-      options,
+      unscoped,
       agents?.map((agent) => ({ agent, node: noNode })),
     );
     const located = () => agents && { bidders: agents.map((agent) => locateBidder(this.store, agent)) };
     const certificate = await this.#gather(name, options, {
-      ...{ label: `auction ${name}`, to: 'bid', agents: agents ?? [], certified: 'auction.inspect' },
+      ...{ what: 'auction', label: `auction ${name}`, agents: agents ?? [], certified: 'auction.inspect' },
       command: (id) => ({ kind: 'auction.open', id, terms: { ...terms, ...located() } }),
       errorOf: (refusal) => auctionError(refusal, auctions.errorMessages),
     });
@@ -182,22 +242,19 @@ export class Coordinator implements Coordinating {
 
   async #gather(
     name: string,
-    { id: chosen, signal }: Patience & { readonly id?: string | undefined },
-    { label, to, agents, command, errorOf, certified }: Gathering,
+    { signal, scope, ...options }: Patience & InScope & { readonly id?: string | undefined },
+    { what, label, agents, command, errorOf, certified }: Gathering,
   ): Promise<Certificate> {
-    const [store, { keys }] = [this.store, this.#execution];
+    const [store, chosen, to] = [this.store, options.id, what === 'propose' ? 'vote' : 'bid'] as const;
     checked(v.object({ id: v.optional(nameSchema), ...patience.entries }), { id: chosen, signal });
+    if (!this.#place(chosen ?? '', scope).isHere)
+      return delegate(this, label, { what, name, options }, { signal }).outcome<Certificate>(`outcome of ${name}`);
     const idAt = (call: number): string =>
-      chosen ?? `${name.slice(0, 64).toWellFormed()}-${hash('sha256', keys.of(call, label), 'hex').slice(0, 16)}`;
+      this.#place(chosen ?? `${name.slice(0, 64).toWellFormed()}-${this.hashOf(call, label).slice(0, 16)}`, scope).id;
     const wait = this.hold(label, { command: (call) => command(idAt(call)), errorOf }, { signal });
-    const over = new AbortController();
-    void wait.signal.then(() => over.abort());
-    const inviting = this.step(`invite to ${name}`, async (stopping) => {
-      await wait.stored;
-      if (wait.isStoredAsOpen) await invite(store, agents, to, idAt(wait.call), firstOf(stopping, over.signal));
-      stopping.throwIfAborted();
-    });
-    ignorePromise(inviting);
+    const inviting = this.whileOpen(wait, `invite to ${name}`, (over) =>
+      invite(store, agents, to, idAt(wait.call), over),
+    );
     await wait.outcome.catch(async (error: unknown) => {
       await inviting;
       throw error;

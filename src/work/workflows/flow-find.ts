@@ -8,7 +8,8 @@ import { NonRetryableError } from '../../base/thrown.ts';
 import { type Criteria, compileCriteria } from '../../crdt/registry/criteria.ts';
 import { type FoundAgent, type FoundAgents, maxFound } from '../../crdt/registry/search.ts';
 import type { Flow } from './calls.ts';
-import type { FlowServices, MeshFlow } from './mesh-flow.ts';
+import type { FlowServices } from './flow-services.ts';
+import type { MeshFlow } from './mesh-flow.ts';
 import { inRun } from './tenure.ts';
 
 const findArguments = v.object({ first: v.optional(wholeFrom(1, maxFound)) });

@@ -11,7 +11,8 @@ import { variableName } from '../../protocols/variables/definition.ts';
 import type { Caller } from '../../protocols/variables/learning/learner.ts';
 import type { ObservedVariable } from '../../protocols/variables/variables.ts';
 import type { Flow } from './calls.ts';
-import type { FlowServices, FlowVariable } from './mesh-flow.ts';
+import type { FlowServices } from './flow-services.ts';
+import type { FlowVariable } from './mesh-flow.ts';
 import { inRun } from './tenure.ts';
 
 const variableArguments = v.object({ name: variableName });

@@ -1,13 +1,15 @@
 /** Implements `Flow`, the API of workflow code, on top of an execution. */
 
 import * as v from 'valibot';
-import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
+import { checkCall, checked, functionOf, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { forwarded, type RunControl } from '../../base/forwarding.ts';
 import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import { encodeInput, givenName, type Store, signalArguments } from '../../protocols/store/store.ts';
+import { unitOf } from '../homes/names.ts';
+import { kindAbove } from '../host-rules.ts';
 import type { Undo } from './attempts.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
 import { Coordinator } from './coordinating.ts';
@@ -236,6 +238,7 @@ function sleep(execution: Execution, ms: number, signal: AbortSignal | undefined
 function child(execution: Execution, workflow: string, given: unknown, options: ChildOptions<Value>): Promise<Value> {
   const { id: chosenId, undo = false } = options;
   const name = `run ${workflow}`;
+  if (chosenId !== undefined) requireSameHome(execution, chosenId);
   const idOf = (number: number): string => chosenId ?? execution.keys.of(number, name);
   const input = encodeInput('The input of a workflow', given); // The code may change it before the child starts.
   const shownOf = (number: number) => ({
@@ -252,6 +255,18 @@ function child(execution: Execution, workflow: string, given: unknown, options: 
       execution.perform(number, { name, run, options: {}, isChild: true, shown: shownOf(number) });
     },
     undo: undo === false ? undefined : (number) => undoOfChild(execution, idOf(number), undo),
+  });
+}
+
+/** A parent and its child are in one journal. The names decide, so that a single process refuses what a mesh would. */
+function requireSameHome({ id, tenure }: Execution, childId: string): void {
+  const hasHome = (name: string): boolean => tenure.run.store.services?.homes.ruleOf(kindAbove(name)) !== undefined;
+  if (unitOf(id) === unitOf(childId) || !(hasHome(id) || hasHome(childId))) return;
+  const problem = hasHome(id)
+    ? `must begin with '${unitOf(id)}/', which says where this run lives`
+    : 'names another home';
+  throw invalid(`The child '${childId}' cannot be started`, {
+    id: `${problem}. Or start it with workflows.start in a step`,
   });
 }
 

@@ -61,7 +61,8 @@ export class HomeWorkflows implements Workflows {
   }
 
   list(options?: ListRunsOptions): Promise<readonly WorkflowStatus[]> {
-    return this.root.list(options);
+    const home = typeof options?.agent === 'string' ? this.#homes.known(options.agent) : undefined;
+    return this.at(home ?? this.#homes.root).list(options);
   }
 
   defined(options?: OrderingOptions): Promise<readonly string[]> {

@@ -9,7 +9,8 @@ import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';
 import { errorMessages, stateFrom, viewFrom } from '../../protocols/coordination/primitives/auctions/answers.ts';
 import type { AuctionState } from '../../protocols/coordination/primitives/auctions/auctions.ts';
-import { amountSchema } from '../../protocols/coordination/primitives/auctions/config.ts';
+import { topics } from '../../protocols/coordination/primitives/auctions/commands.ts';
+import { amountSchema, longestMs } from '../../protocols/coordination/primitives/auctions/config.ts';
 import { AuctionHandle } from '../../protocols/coordination/primitives/auctions/handle.ts';
 import type { AuctionView } from '../../protocols/coordination/primitives/auctions/record.ts';
 import { accepted, refusalError } from '../../protocols/coordination/primitives/auctions/refusals.ts';
@@ -28,10 +29,13 @@ export interface Invitation<Content = unknown> {
   /** The same for each copy of the message. */
   readonly key: string;
   readonly attends: Sent;
+  /** The longest time for which it can stay open. */
+  readonly longestMs: number;
   readonly content: Content;
 }
 
 interface Answering {
+  /** The store that has the vote or auction. */
   readonly store: Store;
   readonly coordinator: Coordinator;
   readonly agent: AgentId;
@@ -39,13 +43,23 @@ interface Answering {
 
 export async function fetchProposal(store: Store, id: string): Promise<Invitation<ProposalRecord>> {
   const content = await requireRecord(store, id);
-  return { key: `${content.openedAt} ${id}`, attends: { kind: 'proposals.attend', id } as Sent, content };
+  return {
+    key: `${content.openedAt} ${id}`,
+    attends: { kind: 'proposals.attend', id } as Sent,
+    longestMs: content.deadlineAt - content.openedAt,
+    content,
+  };
 }
 
 export async function fetchAuction(store: Store, id: string): Promise<Invitation<AuctionView>> {
   const content = viewFrom(await store.client.query({ kind: 'auction.inspect', id } as Sent));
   const { opening } = content;
-  return { key: `${opening}`, attends: { kind: 'auction.attend', id, opening } as Sent, content };
+  return {
+    key: `${opening}`,
+    attends: { kind: 'auction.attend', id, opening } as Sent,
+    longestMs: longestMs(content.terms),
+    content,
+  };
 }
 
 /** The vote or auction is over, or the agent has spoken in another way. */
@@ -132,10 +146,34 @@ export async function answerAuction(
   const [limit, command] = [most as number, { kind: 'auction.await', ...bidding, most }];
   for (;;) {
     const claim = { command: () => command, errorOf: (refusal: never) => refusalError(refusal, errorMessages) };
-    const minimum = await coordinator.hold(`auction ${id}`, claim).outcome.catch(ignoring(isTooLate));
+    const turn =
+      store.home === coordinator.store.home
+        ? coordinator.hold(`auction ${id}`, claim).outcome
+        : coordinator.step('wait for its turn', (signal) => turnIn(store, bidding, limit, signal));
+    const minimum = await turn.catch(ignoring(isTooLate));
     if (typeof minimum !== 'number' || minimum > limit) break;
     const amount = terms.mechanism === 'dutch' ? limit : Math.min(limit, Math.floor(minimum * (1 + raise)));
     await coordinator.step('place the bid', (signal) => bid(amount, signal));
   }
   await finish();
+}
+
+/** Like `auction.await`, for a run in another home. Resolves with the lowest useful bid, or with null at the end. */
+async function turnIn(
+  store: Store,
+  { id, opening, agent }: Pick<AuctionView, 'id' | 'opening'> & { readonly agent: AgentId },
+  most: number,
+  signal: AbortSignal,
+): Promise<number | null> {
+  return store.client.until({
+    topic: topics.auction(id),
+    signal,
+    async read(within) {
+      const answer = await store.client.query({ kind: 'auction.inspect', id, opening } as Sent, { signal: within });
+      if (!answer.ok && answer.code === 'NOT_FOUND') return null;
+      const { phase, terms, minimum, bids } = viewFrom(answer);
+      if (phase !== 'bidding') return null;
+      return (terms.mechanism === 'dutch' ? minimum <= most : bids.at(-1)?.agent !== agent) ? minimum : undefined;
+    },
+  });
 }

@@ -1,17 +1,22 @@
 /** What the code of an action or workflow can do together with the rest of the mesh. */
 import type { Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
-import type { FindOptions, FoundAgent, FoundAgents } from '../../crdt/registry/search.ts';
+import type { FoundAgent } from '../../crdt/registry/search.ts';
 import type { AuctionOptions, AuctionResult } from '../../protocols/coordination/primitives/auctions/auctions.ts';
 import type { BarrierOptions, BarrierPassage } from '../../protocols/coordination/primitives/barrier/barrier.ts';
 import type { SemaphoreOptions } from '../../protocols/coordination/primitives/grants/grants.ts';
 import type { Invitee } from '../../protocols/coordination/primitives/invitee.ts';
 import type { Decision, ProposeOptions } from '../../protocols/coordination/primitives/proposals/proposals.ts';
 import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
-import type { ObservedVariable } from '../../protocols/variables/variables.ts';
+import type { InScope } from '../../protocols/store/options.ts';
 import type { Flow, WaitOptions } from './calls.ts';
 
-/** The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have. */
+/**
+ * The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have.
+ *
+ * Locks, barriers, votes and auctions are those of the whole mesh, wherever the run lives. In the calls of a kind with
+ * `home: 'zone'`, `scope: 'zone'` takes those of its home, which also work while that is cut off.
+ */
 export interface MeshFlow extends Flow {
   patched(name: string): boolean;
   /**
@@ -35,7 +40,7 @@ export interface MeshFlow extends Flow {
    * const team = await flow.find({ capabilities: 'review' });
    * const { accepted, votes } = await flow.propose('plan', { participants: team, proposal: plan, rule: 'majority' });
    */
-  propose<Chosen = Value>(name: string, options: ProposeOptions): Promise<Decision<Chosen>>;
+  propose<Chosen = Value>(name: string, options: ProposeOptions & InScope): Promise<Decision<Chosen>>;
   /**
    * Like `propose`, for an auction. It ends as soon as the `bid` of every bidder has had its last word, so `bidMs` can be
    * generous. If this run ends or is cancelled first, nothing is sold.
@@ -45,7 +50,7 @@ export interface MeshFlow extends Flow {
    *   bidders: team, resource: { minutes: 30 }, mechanism: 'sealedBidSecondPrice', bidMs: 60_000,
    * });
    */
-  auction(name: string, options: AuctionOptions & { readonly timeoutMs?: never }): Promise<RunAuctionResult>;
+  auction(name: string, options: AuctionOptions & InScope & { readonly timeoutMs?: never }): Promise<RunAuctionResult>;
   /**
    * Arrives at a barrier, which it creates if necessary, and waits until that opens. The arrival has no lease, and counts
    * once. It is withdrawn if the wait or the run ends first. It rejects like `Barrier.arrive`.
@@ -83,7 +88,7 @@ export interface MeshFlow extends Flow {
   variable<T = Value>(name: string): FlowVariable<T>;
 }
 
-export interface RunLockOptions extends WaitOptions, Pick<SemaphoreOptions, 'wait'> {}
+export interface RunLockOptions extends WaitOptions, InScope, Pick<SemaphoreOptions, 'wait'> {}
 
 /** A lock or permit of a run. Releasing it is a call of the flow, so do that outside of steps. */
 export interface RunLock extends AsyncDisposable {
@@ -93,7 +98,10 @@ export interface RunLock extends AsyncDisposable {
   release(): Promise<void>;
 }
 
-export interface RunArriveOptions extends WaitOptions, Omit<BarrierOptions, 'id' | 'participants' | keyof WaitOptions> {
+export interface RunArriveOptions
+  extends WaitOptions,
+    InScope,
+    Omit<BarrierOptions, 'id' | 'participants' | keyof WaitOptions> {
   /** The participants, or how many they are. Give either this or `perZone`. */
   readonly participants?: readonly Invitee[] | number;
   /** The name of the participant. Default: the id of the agent, or that of a workflow's run. */
@@ -113,10 +121,4 @@ export interface FlowVariable<T> {
   suggest(): Promise<T>;
   /** Adds a trial of this agent or run, with a score from 0 (worst) to 1 (best). It counts once. Needs `learn`. */
   report(score: number, trial: { readonly value: T }): Promise<void>;
-}
-
-/** @internal What flows need of their node besides the store: `execution.tenure.run.store.services`. */
-export interface FlowServices {
-  find(criteria: Criteria, options: FindOptions): Promise<FoundAgents>;
-  observe(variable: string): Promise<ObservedVariable>;
 }

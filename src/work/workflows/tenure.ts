@@ -3,8 +3,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { HeldLock, Store } from '../../protocols/store/store.ts';
 import { notOwner, type RunEnd, type StuckReason } from './failures.ts';
+import type { FlowServices } from './flow-services.ts';
 import { type Entry, type Head, isLargeValue, type Written } from './journal/commands.ts';
-import type { FlowServices } from './mesh-flow.ts';
 import type { Optimism } from './optimism.ts';
 import { WideAbort } from './wide-abort.ts';
 

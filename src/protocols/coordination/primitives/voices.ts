@@ -17,7 +17,8 @@ export function speaksFor({ client, voiceOf }: Speaker, id: string, named: NodeI
   const voice = voiceOf(id);
   if (voice?.hosts !== undefined) return voice.hosts.includes(client);
   if (named === client) return true;
-  if (voice === undefined) return named === undefined;
+  // The record of an agent in another home is out of sight. Any member could take it, so any may speak.
+  if (voice === undefined) return (named ?? noNode) === noNode;
   return isPerson(id) ? (named ?? noNode) === noNode : voice.holder === client;
 }
 
@@ -32,6 +33,10 @@ export function idOf(invitee: Invitee): AgentId {
 export const roams = (store: Store, id: string): boolean =>
   typeof id === 'string' && (isPerson(id) ? store.locate(id) === undefined : store.sleepers?.has(id) === true);
 
+/** Returns the node to name for a participant, as far as this one knows it. */
+export const nodeOf = (store: Store, id: string): NodeId | undefined =>
+  store.sleepers?.mayBeElsewhere(id) ? undefined : store.locate(id)?.node;
+
 const voiceSchema = v.optional(v.object({ holder: v.optional(knownNode), hosts: v.optional(v.array(knownNode)) }));
 
 /** Resolves with undefined for a plain agent, and in a group whose format has no voices. */
@@ -39,7 +44,8 @@ export async function fetchVoice(store: Store, id: string, options?: OrderingOpt
   if (!roams(store, id)) return undefined;
   const answer = await store.client.query({ kind: 'voice', agent: id }, options).catch(ignoring('WRONG_VERSION'));
   const voice = answer && parseReply(voiceSchema, unwrap(answer));
-  return voice && { holder: voice.holder, hosts: voice.hosts };
+  const hasVoice = voice !== undefined || (answer !== undefined && store.sleepers?.mayBeElsewhere(id));
+  return hasVoice ? { holder: voice?.holder, hosts: voice?.hosts } : undefined;
 }
 
 /** Invites those of the participants that may be asleep. Resolves when each has it, or `signal` aborts. */

@@ -169,7 +169,14 @@ export const journalCommands = v.variant('kind', [
     name: label,
     timeoutMs: v.optional(whole(0, 2 ** 48)),
     command: v.looseObject({
-      kind: v.picklist(['grant.hold', 'barrier.hold', 'proposals.open', 'auction.open', 'auction.await']),
+      kind: v.picklist([
+        'grant.hold',
+        'barrier.hold',
+        'proposals.open',
+        'auction.open',
+        'auction.await',
+        'standIns.hold',
+      ]),
       id: name,
     }),
   }),

@@ -1,7 +1,7 @@
 /** The refusals of the journal, and their wording. */
 import { defineRefusals } from '../../../protocols/store/store.ts';
 
-export const { accepted, refused, tooMany } = defineRefusals({
+export const { accepted, refusalError, refused, tooMany } = defineRefusals({
   limits: {
     'events-per-run': 'events of one node for one run',
   },

@@ -10,7 +10,7 @@ import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import { namesIn, newId, orderingArguments, type Store } from '../../../store/store.ts';
-import { idOf, invite, roams } from '../voices.ts';
+import { idOf, invite, nodeOf, roams } from '../voices.ts';
 import { configFrom, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionOptions, AuctionState, AuctionSummary, Auctions, BidAnswer, Bidder } from './auctions.ts';
 import { AutomaticBidder } from './automatic-bidder.ts';
@@ -144,7 +144,7 @@ export class OrderedAuctions implements Auctions {
 }
 
 export function locateBidder(store: Store, agent: AgentId): Bidder {
-  const node = store.locate(agent)?.node ?? (roams(store, agent) ? noNode : undefined);
+  const node = nodeOf(store, agent) ?? (roams(store, agent) ? noNode : undefined);
   if (node !== undefined) return { agent, node };
   const message = `Agent '${agent}' is not registered, so it cannot be invited to bid. Register it first, or leave it out.`;
   throw new QuorateError('NOT_FOUND', message, { agent });

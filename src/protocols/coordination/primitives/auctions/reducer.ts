@@ -268,10 +268,10 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     if (!isSealed(record.terms)) return wrongKind(record);
     const refusal = this.#refusalFor(record, agent, context);
     if (refusal !== undefined) return refusal;
-    const entry = bidOf(record.entries.values(), agent, context);
+    const entry = bidOf(record, record.entries.values(), agent, context);
     const isDeposit = command.kind === 'auction.deposit';
     const again = isDeposit
-      ? (entry?.deposit ?? bidOf(record.result?.bids ?? [], agent, context)?.amount) === command.amount
+      ? (entry?.deposit ?? bidOf(record, record.result?.bids ?? [], agent, context)?.amount) === command.amount
       : entry?.number === number && sameBytes(entry.commitment ?? new Uint8Array(), command.commitment);
     if (again) return done();
     if (record.phase !== 'bidding') return forbidden('bidding-is-over', record.id, agent);
@@ -315,7 +315,9 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     if (terms.mechanism !== 'english') return wrongKind(record);
     const refusal = this.#refusalFor(record, agent, context);
     if (refusal !== undefined) return refusal;
-    const own = bidOf(record.entries.values(), agent, context) ?? bidOf(record.result?.bids ?? [], agent, context);
+    const own =
+      bidOf(record, record.entries.values(), agent, context) ??
+      bidOf(record, record.result?.bids ?? [], agent, context);
     if (own?.amount === amount) return done({ amount }); // A retry of an accepted bid, even if it was outbid since.
     if (record.phase !== 'bidding') return forbidden('bidding-is-over', record.id, agent);
     const minimum = minimumOf(record);
@@ -338,7 +340,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     const refusal = this.#refusalFor(record, agent, context);
     if (refusal !== undefined) return refusal;
     const { winner, price } = record.result ?? {};
-    if (winner && bidOf([winner], agent, context) && price !== undefined && amount >= price) {
+    if (winner && bidOf(record, [winner], agent, context) && price !== undefined && amount >= price) {
       return done({ amount: price });
     }
     if (record.phase !== 'bidding') return forbidden('bidding-is-over', record.id, agent);
@@ -352,7 +354,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   #refusalFor(record: AuctionRecord, agent: string, context: CommandContext): Answer | undefined {
     const { client, isFull, maxBytes } = context;
     if (!isInvited(record, agent, context)) return forbidden('not-invited', record.id, agent);
-    if (record.phase !== 'bidding' || bidOf(record.entries.values(), agent, context)) return undefined;
+    if (record.phase !== 'bidding' || bidOf(record, record.entries.values(), agent, context)) return undefined;
     if (isFull && !this.#makeRoom()) return tooMany('auction-bytes', maxBytes);
     if (record.terms.bidders !== undefined) return undefined;
     const others = [...record.entries.values()];
@@ -365,7 +367,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
 
   /** Records a bid as the newest one, replacing the bidder's previous bid. */
   #put(record: AuctionRecord, bid: Omit<Entry, 'order'>, speaker: Speaker): void {
-    const before = bidOf(record.entries.values(), bid.agent, speaker);
+    const before = bidOf(record, record.entries.values(), bid.agent, speaker);
     if (before !== undefined) record.entries.delete(bidderKey(before.node, before.agent));
     record.entries.set(bidderKey(bid.node, bid.agent), { ...bid, order: record.nextOrder });
     record.nextOrder += 1;
@@ -463,8 +465,16 @@ function isInvited({ terms: { bidders } }: AuctionRecord, agent: string, speaker
   return (bidders === undefined || named !== undefined) && speaksFor(speaker, agent, named?.node);
 }
 
-function bidOf<Bid extends Bidder>(bids: Iterable<Bid>, agent: string, { client, voiceOf }: Speaker): Bid | undefined {
-  for (const bid of bids) if (bid.agent === agent && (bid.node === client || voiceOf(agent) !== undefined)) return bid;
+/** A named bidder has one bid, and so has a person or a stored agent. Others have one through each node. */
+function bidOf<Bid extends Bidder>(
+  { terms }: AuctionRecord,
+  bids: Iterable<Bid>,
+  agent: string,
+  { client, voiceOf }: Speaker,
+): Bid | undefined {
+  for (const bid of bids)
+    if (bid.agent === agent && (bid.node === client || terms.bidders !== undefined || voiceOf(agent) !== undefined))
+      return bid;
   return undefined;
 }
 

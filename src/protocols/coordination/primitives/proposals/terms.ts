@@ -7,7 +7,7 @@ import type { AgentId } from '../../../../base/value.ts';
 import { maxValueBytes } from '../../../store/declare.ts';
 import { encodedWithin, givenName, namesIn, type Store } from '../../../store/store.ts';
 import type { Invitee } from '../invitee.ts';
-import { idOf, roams } from '../voices.ts';
+import { idOf, nodeOf, roams } from '../voices.ts';
 import { maxDeadlineMs, maxParticipants, maxWeight, maxZones, type OpenCommand, ruleSchema } from './commands.ts';
 import type { DecisionRule, ProposeOptions } from './proposals.ts';
 
@@ -76,7 +76,12 @@ export function openingOf(store: Store, { participants, ...terms }: Terms): Open
       const problem = `must give the zone of '${agent}', which is not awake. Write { agent, zone }, or pass what find returns`;
       throw invalid('A vote by zones cannot be opened', { participants: problem });
     }
-    const seat = { agent, node: node ?? known?.node ?? noNode, zone: zone ?? known?.zone ?? unknownZone, weight };
+    const seat = {
+      agent,
+      node: node ?? nodeOf(store, agent) ?? noNode,
+      zone: zone ?? known?.zone ?? unknownZone,
+      weight,
+    };
     return follows ? { ...seat, follows } : seat;
   });
   if (unknown.length === 0) return { kind: 'proposals.open', ...terms, participants: seats };

@@ -1,0 +1,60 @@
+/** The side of the run that needs a stand-in. */
+import { ignoring } from '../../base/catching.ts';
+import { reviveThrown } from '../../base/thrown.ts';
+import type { Value } from '../../base/value.ts';
+import type { Claim } from './claims.ts';
+import { failureIn } from './failures.ts';
+import type { FlowServices } from './flow-services.ts';
+import { refusalError } from './journal/refusals.ts';
+import { outcomeOf, type StandInRequest, standInWorkflow } from './stand-in-requests.ts';
+import type { Tenure } from './tenure.ts';
+import type { Wait, WaitSpec } from './waits.ts';
+
+type Patience = Partial<Pick<WaitSpec, 'timeoutMs' | 'signal'>>;
+
+/** As in `Coordinator`. */
+interface Holder {
+  readonly tenure: Tenure;
+  hashOf(call: number, label: string): string;
+  hold(label: string, claim: Claim, patience: Patience): Wait;
+  whileOpen(wait: Wait, name: string, run: (signal: AbortSignal) => Promise<void>): Promise<void>;
+  step<T>(name: string, run: (signal: AbortSignal) => Promise<T>, frees: Wait): Promise<T>;
+}
+
+interface Delegated {
+  readonly wait: Wait;
+  /** Resolves with the token of a lock, or with undefined if the stand-in has an outcome. */
+  readonly answer: Promise<Value>;
+  /** Stores the outcome with a step of this name, which frees the holding. Rejects as the stand-in's call has. */
+  outcome<Outcome>(step: string): Promise<Outcome>;
+}
+
+export function delegate(
+  coordinator: Holder,
+  label: string,
+  request: Pick<StandInRequest, 'what' | 'name' | 'options'>,
+  patience: Patience,
+): Delegated {
+  const { home, zone, services } = coordinator.tenure.run.store;
+  // A dry run has no services, but begins no step either.
+  const workflows = (): ReturnType<FlowServices['workflows']> => (services as FlowServices).workflows();
+  const idAt = (call: number): string => `${standInWorkflow}-${coordinator.hashOf(call, label).slice(0, 32)}`;
+  const command = (call: number) => ({ kind: 'standIns.hold', id: idAt(call) });
+  const wait = coordinator.hold(label, { command, errorOf: (refusal) => refusalError(refusal, {}) }, patience);
+  const asking = coordinator.whileOpen(wait, `ask the mesh for ${request.name}`, async (signal) => {
+    const starting = workflows().start(standInWorkflow, { ...request, home, zone }, { id: idAt(wait.call), signal });
+    // An earlier attempt may have run in another zone.
+    await starting.catch(ignoring('ALREADY_EXISTS', () => signal.aborted));
+  });
+  const answer = wait.outcome.finally(() => asking);
+  return {
+    wait,
+    answer,
+    async outcome<Outcome>(step: string) {
+      await answer;
+      const outcome = await coordinator.step(step, (signal) => outcomeOf(workflows(), idAt(wait.call), signal), wait);
+      if ('failure' in outcome) throw reviveThrown(failureIn(outcome.failure));
+      return outcome.value as Outcome;
+    },
+  };
+}

@@ -1,0 +1,71 @@
+/**
+ * A lock, barrier, vote or auction of the whole mesh is in the root, and no command spans two homes. So a run in another
+ * home has a *stand-in*: a run in the root that takes the thing for it, and ends when the first run frees its holding.
+ * While that home is cut off, the stand-in keeps what it has, because the run may still rely on it.
+ */
+import * as v from 'valibot';
+import { ignoring, reportUnless } from '../../base/catching.ts';
+import { OwnContext } from '../../base/runtime/own-context.ts';
+import type { Value } from '../../base/value.ts';
+import { isExpected, parseReply, unwrap } from '../../protocols/store/store.ts';
+import type { Homes } from '../homes/homes.ts';
+import { resendForever } from './claims.ts';
+import type { Coordinator } from './coordinating.ts';
+import { encodeFailure } from './failures.ts';
+import { partsOfFlow } from './flow.ts';
+import { freedTopic } from './journal/stand-ins.ts';
+import type { MeshFlow } from './mesh-flow.ts';
+import { type StandInOutcome, type StandInRequest, standInWorkflow } from './stand-in-requests.ts';
+import type { Workflows } from './workflows.ts';
+
+/** The interval of reads that make up for a lost event. Milliseconds. */
+const readMs = 10_000;
+
+export function defineStandIn(homes: Homes, workflows: Workflows): void {
+  const context = new OwnContext();
+  const code = async (flow: MeshFlow, request: StandInRequest): Promise<StandInOutcome | undefined> => {
+    const { coordinator } = partsOfFlow(flow);
+    const { client } = homes.at(request.home).store;
+    const answer = (token?: number): Promise<void> =>
+      coordinator.step('answer', async (signal) => {
+        unwrap(await client.repeat({ kind: 'standIns.answer', id: flow.id, token }, { ...resendForever, signal }));
+      });
+    const freed = flow.event('freed').then(() => undefined);
+    const work = async (): Promise<StandInOutcome | undefined> => {
+      const outcome = await take(coordinator, request).catch((error: unknown) => ({ failure: encodeFailure(error) }));
+      await answer(typeof outcome === 'number' ? outcome : undefined);
+      return typeof outcome === 'number' ? freed : outcome;
+    };
+    context.run(signalWhenFreed, undefined, coordinator, flow.id, request);
+    return Promise.race([work(), freed]);
+  };
+
+  /** A step would count each restart against the run, and keep a node from stopping at once. */
+  function signalWhenFreed({ tenure }: Coordinator, id: string, { home }: StandInRequest): void {
+    if (tenure.run.onVerdict !== undefined) return;
+    const { client, onError } = homes.at(home).store;
+    const following = client.follow({
+      topics: [freedTopic],
+      key: id,
+      everyMs: readMs,
+      async read(signal) {
+        if (parseReply(v.boolean(), unwrap(await client.query({ kind: 'standIns.isHeld', id }, { signal })))) return;
+        await workflows.get(id).signal('freed', undefined, { signal }).catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'));
+      },
+      onError: reportUnless(onError, `the stand-in '${id}'`, isExpected),
+    });
+    tenure.over.listen(() => following.stop());
+  }
+
+  workflows.define(standInWorkflow, code, { concurrency: 10_000, namedKeys: true });
+}
+
+/** Resolves with the token of a lock, or with the outcome. */
+async function take(
+  coordinator: Coordinator,
+  { what, name, options, zone }: StandInRequest,
+): Promise<number | StandInOutcome> {
+  if (what === 'arrive') return { value: (await coordinator.arrive(name, options, zone)) as unknown as Value };
+  if (what === 'lock' || what === 'semaphore') return (await coordinator[what](name, options as never)).token;
+  return { value: (await (await coordinator[what](name, options as never)).certificate()) as unknown as Value };
+}

@@ -1,0 +1,188 @@
+/** Locks, barriers, votes and auctions between agents of different homes. */
+import { describe, expect, it } from 'vitest';
+import { defineAgent, type Mesh, type MeshFlow } from '../../../src/index.ts';
+import { simulateMesh } from '../../../src/testing.ts';
+
+type Script = (flow: MeshFlow) => unknown;
+const day = 86_400_000;
+
+/** An office, whose kind `clerk` has no home, and a shop with the kind `till`. Each bids the number in its key. */
+async function chain(scripts: Record<string, Script>) {
+  const logged: string[] = [];
+  const [quiet, log] = [() => {}, (text: string) => void logged.push(text)];
+  const logger = { debug: quiet, info: quiet, warn: quiet, error: log };
+  const sim = await simulateMesh({ nodes: [{ logger }, { logger, mode: 'hybrid', zone: 'shop' }], validators: 1 });
+  const kind = (name: string, home?: 'zone') =>
+    defineAgent({
+      name,
+      ...(home && { home }),
+      idleMs: 2_000,
+      actions: { act: ({ flow }, script: string) => (scripts[script] as Script)(flow) },
+      vote: async ({ flow, key }) => !key.endsWith('slow') || (await flow.approve('vote', 'Well?')).approved,
+      bid: ({ key }) => Number(key.split('/').at(-1)),
+    });
+  const [clerks, tills] = [kind('clerk'), kind('till', 'zone')];
+  const office = sim.nodes[0];
+  office.agents.host(clerks);
+  sim.nodes[1].agents.host(tills);
+  await sim.advance(5_000);
+  return {
+    sim,
+    office,
+    clerk: (key: string) => office.agents.get(clerks, key),
+    till: (key: string) => sim.nodes[1].agents.get(tills, `shop/${key}`),
+    isFree: (name: string) =>
+      office.coordination.lock(name, { wait: false }).then(
+        (lock) => lock.release().then(() => true),
+        () => false,
+      ),
+    async restartShop(): Promise<Mesh> {
+      sim.crash(sim.nodes[1]);
+      const shop = await sim.restart(sim.nodes[1]);
+      shop.agents.host(tills);
+      return shop;
+    },
+    async [Symbol.asyncDispose]() {
+      await sim.stop();
+      expect(logged).toEqual([]);
+    },
+  };
+}
+
+describe('a lock of the mesh that a run in a home takes', () => {
+  const hold: Script = async (flow) => {
+    await using lock = await flow.lock('gpu');
+    await flow.event('done');
+    return lock.token;
+  };
+
+  it('excludes the office through sleep, crashes and a cut, until the run releases it', async () => {
+    await using all = await chain({ hold });
+    const { sim, office } = all;
+    const { id } = await all.till('1').act.start('hold');
+    await sim.advance(10_000);
+    expect(await all.isFree('gpu')).toBe(false);
+    const waiting = office.coordination.lock('gpu', { timeoutMs: day });
+    let isGranted = false;
+    void waiting.then(() => (isGranted = true));
+    for (let crash = 0; crash < 5; crash++) {
+      await all.restartShop();
+      await sim.advance(5_000);
+    }
+    sim.partition([sim.nodes[1]]);
+    await sim.advance(60_000);
+    const run = sim.nodes[1].workflows.get<number>(id);
+    await run.signal('done');
+    const token = await run.result();
+    expect(isGranted).toBe(false);
+    sim.heal();
+    expect((await waiting).token).toBeGreaterThan(token);
+  });
+
+  it.each(['cancel', 'delete'])('is freed by %s, and a run that gives up waiting never gets it', async (end) => {
+    const hasty: Script = (flow) => flow.lock('gpu', { timeoutMs: 5_000 });
+    const once: Script = (flow) => flow.lock('gpu', { wait: false });
+    await using all = await chain({ hold, hasty, once });
+    const run = await all.till('1').act.start('hold');
+    await all.sim.advance(1_000);
+    await expect(all.till('2').act('hasty')).rejects.toMatchObject({ cause: { code: 'TIMED_OUT' } });
+    await expect(all.till('3').act('once')).rejects.toMatchObject({ cause: { code: 'TIMED_OUT' } });
+    await (end === 'cancel' ? run.cancel() : all.sim.nodes[1].agents.delete('till/shop/1'));
+    await all.sim.advance(1_000);
+    expect([await all.isFree('gpu'), await all.office.workflows.list({ open: true })]).toEqual([true, []]);
+  });
+
+  it('is waited for across a cut, and the status says so', async () => {
+    await using all = await chain({ take: async (flow) => (await flow.lock('gpu')).name });
+    all.sim.partition([all.sim.nodes[1]]);
+    const run = await all.till('1').act.start('take');
+    await all.sim.advance(60_000);
+    expect((await run.status()).delay).toMatchObject({
+      message: expect.stringMatching(/ask the mesh for gpu.*validator/),
+    });
+    all.sim.heal();
+    expect(await run.result()).toBe('gpu');
+  });
+});
+
+describe('a site that is cut off', () => {
+  it('votes, sells, meets and locks among its own agents', async () => {
+    const [scope, team] = ['zone', ['till/shop/1', 'till/shop/2']] as const;
+    const chair: Script = async (flow) => {
+      await using _lock = await flow.lock('drawer', { scope });
+      await flow.event('go');
+      const { accepted } = await flow.propose('close', { scope, participants: team, proposal: 1, rule: 'unanimous' });
+      const sale = await flow.auction('stock', {
+        scope,
+        bidders: team,
+        resource: 1,
+        mechanism: 'sealedBidFirstPrice',
+        bidMs: day,
+      });
+      return [accepted, sale.price, (await flow.arrive('end', { scope, participants: 1 })).arrived];
+    };
+    await using all = await chain({ chair });
+    const shop = all.sim.nodes[1];
+    all.sim.partition([shop]);
+    const run = await all.till('1').act.start('chair');
+    await all.sim.advance(5_000);
+    await expect(shop.coordination.lock('drawer', { scope, wait: false })).rejects.toMatchObject({ code: 'TIMED_OUT' });
+    await run.signal('go');
+    expect(await run.result({ timeoutMs: 5_000 })).toEqual([true, 2, 1]);
+    await expect(all.clerk('1').act('chair')).rejects.toThrow("only in the calls of a kind with home: 'zone'");
+  });
+});
+
+describe.each(['clerk', 'till'] as const)('what a %s opens in the whole mesh', (opener) => {
+  const team = ['clerk/600', 'till/shop/900', 'till/shop/700'];
+
+  it.each([
+    ['sealedBidSecondPrice', {}, 700, 700],
+    ['english', { startPrice: 500 }, 700, 736],
+    ['dutch', { startPrice: 1_000, stepBy: 100, stepMs: 1_000 }, 900, 900],
+  ] as const)('has the votes and %s bids of all homes', async (mechanism, terms, least, most) => {
+    const chair: Script = async (flow) => {
+      const { votes } = await flow.propose('plan', { participants: team, proposal: 1, rule: 'unanimous' });
+      const timing = mechanism === 'dutch' ? {} : { bidMs: day };
+      const { winner, price } = await flow.auction('gpu', {
+        bidders: team,
+        resource: 1,
+        mechanism,
+        ...timing,
+        ...terms,
+      } as never);
+      return { voted: votes.length, winner: winner?.agent, price };
+    };
+    await using all = await chain({ chair });
+    const outcome = (await all[opener]('1').act('chair')) as { price: number };
+    expect(outcome).toMatchObject({ voted: 3, winner: 'till/shop/900' });
+    expect([outcome.price >= least, outcome.price <= most]).toEqual([true, true]);
+  });
+});
+
+it('agents of two homes meet at a barrier', async () => {
+  const participants = ['clerk/1', 'till/shop/1'];
+  await using all = await chain({ meet: async (flow) => (await flow.arrive('day', { participants })).arrived });
+  expect(await Promise.all([all.clerk('1').act('meet'), all.till('1').act('meet')])).toEqual([2, 2]);
+});
+
+it('a voter in another home stops waiting for its person at the deadline', async () => {
+  await using all = await chain({});
+  const asking = all.office.coordination.propose({ participants: ['till/shop/slow'], proposal: 1, deadlineMs: 20_000 });
+  expect((await asking).outcome).toBe('expired');
+
+  await all.sim.advance(5_000);
+  expect(await all.sim.nodes[1].workflows.list({ agent: 'till/shop/slow' })).toMatchObject([{ state: 'done' }]);
+});
+
+it('a child with a chosen id stays in the home of its parent', async () => {
+  const child =
+    (id: string): Script =>
+    (flow) =>
+      flow.child('wrap', 1, { id });
+  await using all = await chain({ own: child('till/shop/parcel'), other: child('parcel') });
+  all.sim.nodes[1].workflows.define('wrap', () => 'wrapped');
+  expect(await all.till('1').act('own')).toBe('wrapped');
+  await expect(all.till('1').act('other')).rejects.toThrow("must begin with 'till/shop/'");
+  await expect(all.clerk('1').act('own')).rejects.toThrow('names another home');
+});
