@@ -1,11 +1,11 @@
 /** What this node knows of homes: the rules of kinds, and which home has which name. */
 import { QuorateError } from '../../base/errors.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
-import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Groups, Home, Homes } from '../../work/homes/homes.ts';
 import { type HomeRule, zoneIn } from '../../work/homes/names.ts';
 import { kindAbove } from '../../work/host-rules.ts';
+import { isKindKey, kindOfKey } from '../supervision/entries.ts';
 
 export interface KnownHomesParts {
   readonly groups: Groups;
@@ -26,11 +26,10 @@ export class KnownHomes implements Homes {
     this.root = groups.root;
     this.own = groups.own;
     this.#events = new Emitter((error) => onError(error, 'applying the homes of kinds'));
-    const { prefix } = entryKeys.kind;
     const readKind = (key: string): void => {
-      if (!key.startsWith(prefix)) return;
-      const kind = key.slice(prefix.length);
-      for (const entry of entries.of(entryKeys.kind(kind)).values()) {
+      if (!isKindKey(key)) return;
+      const kind = kindOfKey(key);
+      for (const entry of entries.of(key).values()) {
         const { home } = Object(entry);
         if (home === 'zone' || home === 'spread') this.declare(kind, home);
       }
