@@ -24,7 +24,8 @@ export interface StoredIdsParts {
   readonly records: Pick<Records, 'get'>;
   readonly sleeps: (id: AgentId) => boolean;
   readonly isHost: (node: NodeId, kind: string) => boolean;
-  readonly hasQuorum: () => boolean;
+  /** Whether the validators that would have the agent can answer. */
+  readonly hasQuorum: (id: AgentId) => boolean;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -53,7 +54,7 @@ export class StoredIds implements IdGate {
 
   check(id: AgentId): Promise<void> | undefined {
     const { sleeps, hasQuorum } = this.#parts;
-    return sleeps(id) && hasQuorum() ? this.#refuseIfStored(id) : undefined;
+    return sleeps(id) && hasQuorum(id) ? this.#refuseIfStored(id) : undefined;
   }
 
   async #refuseIfStored(id: AgentId): Promise<void> {
@@ -71,7 +72,7 @@ export class StoredIds implements IdGate {
     if (answer !== undefined && answer.until > clock.now()) return answer.isAdmitted;
     keepNewest(this.#queue, node + id, record, maxQueued);
     if (!this.#isAsking) this.#askAll().catch(reportUnless(onError, 'checking the ids of registrations'));
-    return isShown || !hasQuorum();
+    return isShown || !hasQuorum(id);
   }
 
   async #askAll(): Promise<void> {
@@ -81,7 +82,8 @@ export class StoredIds implements IdGate {
     this.#isAsking = true;
     try {
       while (this.#queue.size > 0 && !signal.aborted) {
-        const answered = hasQuorum() ? await Promise.all([...this.#queue.values().take(batch)].map(ask)) : [];
+        const askable = this.#queue.values().filter(({ id }) => hasQuorum(id));
+        const answered = await Promise.all([...askable.take(batch)].map(ask));
         if (!answered.includes(true)) await delay(clock, askMs, signal);
       }
     } finally {

@@ -2,8 +2,8 @@
  * Keeps what the validators know of a kind in step with its code: its description, and the listings of the agents that
  * other code has saved (`states/listing-rows.ts`). It reads their stored states, and wakes none.
  *
- * Of the hosts of a kind, the one that has defined it last does this. So a deploy and a rollback both take effect with
- * their first host.
+ * Of the hosts of a kind in a home, the one that has defined it last does this. So a deploy and a rollback both take
+ * effect with their first host.
  */
 
 import { ignoring, isOneOf } from '../../base/catching.ts';
@@ -29,6 +29,8 @@ import { encodeDescription } from './metadata.ts';
 
 export interface IndexerParts {
   readonly clock: Clock;
+  /** The name of the home whose validators `client` asks. */
+  readonly home: string;
   readonly client: CommandClient;
   readonly records: Pick<AgentRecords, 'peek'>;
   readonly entries: Pick<SharedEntries, 'self' | 'onKey'>;
@@ -81,13 +83,13 @@ export class Indexer {
   }
 
   async #catchUp(signal: AbortSignal): Promise<void> {
-    const { client, entries, hosts } = this.#parts;
+    const { client, entries, hosts, home } = this.#parts;
     const { name: of, metadataRule } = this.#config;
     const { edition } = metadataRule;
     const description = this.#description;
     const send = async (command: Sent): Promise<void> =>
       void unwrap(await client.repeat({ ...command, of, edition }, { signal }));
-    for (let hasDescribed = false; indexerAmong(hosts.of(of))?.node === entries.self; ) {
+    for (let hasDescribed = false; indexerAmong(hosts.serving(of, home))?.node === entries.self; ) {
       const stored = parseReply(backlogSchema, unwrap(await client.query({ kind: 'states.backlog', of }, { signal })));
       if (stored.edition !== edition || !isSameBytes(stored.description, description)) {
         // Two hosts that both take themselves for the last must not overwrite each other without a pause.

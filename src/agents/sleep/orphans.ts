@@ -14,6 +14,8 @@ import type { MeshWaker, Supervised } from './waker.ts';
 export interface OrphansParts {
   readonly self: NodeId;
   readonly clock: Clock;
+  /** The name of the home whose validators `client` asks. */
+  readonly home: string;
   readonly client: CommandClient;
   readonly records: Pick<AgentRecords, 'orphans'>;
   readonly kinds: SleepingKinds;
@@ -57,8 +59,8 @@ export class Orphans {
   }
 
   async #read(signal: AbortSignal): Promise<void> {
-    const { self, clock, records, kinds, supervised } = this.#parts;
-    const hosts = kinds.hosts.staying(this.#kind);
+    const { self, clock, records, kinds, supervised, home } = this.#parts;
+    const hosts = kinds.hosts.staying(this.#kind, home);
     const seen = new Map<AgentId, number>();
     let isEarly = false;
     this.#hasMore = false;

@@ -20,6 +20,7 @@ import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { type Homes, servedBy } from '../../work/homes/homes.ts';
+import { rootName } from '../../work/homes/names.ts';
 import type { AgentStatus } from '../agents.ts';
 import type { PlainContext } from '../context.ts';
 import type { HostedKind, KindConfig } from '../kind-options.ts';
@@ -35,14 +36,23 @@ import { Activity, IdleWatch } from './idle.ts';
 import { kindOfId, SleepingKinds } from './kinds.ts';
 import { LastErrors } from './last-errors.ts';
 import { Orphans } from './orphans.ts';
-import { findRequest, hostId, kindRequest, type SleepOptions, sleepRequest, wakeRequest } from './requests.ts';
+import {
+  findRequest,
+  hostId,
+  kindRequest,
+  type SleepOptions,
+  sleepRequest,
+  type WakeAnswer,
+  type WakeRequest,
+  wakeRequest,
+} from './requests.ts';
 import { WakeFailures } from './wake-failures.ts';
 import { isCrowded, WakePlacer, type WakePlacerParts } from './wake-placer.ts';
-import { hasQuorum, MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
+import { homeNameOf, lacksQuorum, MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
 
 export interface SleepParts
   extends Pick<HostParts, 'clock' | 'durable' | 'suspects' | 'startChild' | 'onFailed' | 'onError' | 'onThrown'>,
-    Pick<WakerParts, 'status' | 'supervised'>,
+    Pick<WakerParts, 'supervised'>,
     Pick<WakePlacerParts, 'membership'> {
   readonly homes: Homes;
   readonly records: HomeRecords;
@@ -104,7 +114,7 @@ export class Sleep {
       ...parts,
       sleeps: (id) => kinds.mayWake(id),
       isHost: (node, kind) => parts.hosts.has(node, kind),
-      hasQuorum: () => hasQuorum(parts.status()),
+      hasQuorum: (id) => !lacksQuorum(parts.homes, this.#homeOf(id)),
     });
     parts.registry.gates.push(this.#storedIds);
     if ([...kinds.names()].length > 0) parts.registry.review();
@@ -112,14 +122,16 @@ export class Sleep {
   }
 
   #serve(): void {
-    const { registry, messaging, rules } = this.#parts;
+    const { registry, messaging, rules, homes } = this.#parts;
     messaging.setAgentLimits(hostId, { concurrency: maxRequests });
     registry.serve(hostId, {
       wake: (request: unknown, { callerNode }: CallContext) => {
         const wanted = v.parse(wakeRequest, request);
         // Any member may wake an agent, but its input is part of what it stores.
         if (wanted.input !== undefined) rules.require(wanted.id, senderOf(callerNode));
-        return this.#host.wake(wanted);
+        const home = homeNameOf(homes, wanted.id);
+        if (home !== undefined) return this.#wakeIn(home, wanted);
+        return homes.settle(wanted.id).then(({ name }) => this.#wakeIn(name, wanted));
       },
       ...this.lastErrors.methods,
       sleep: async (request: unknown, { callerNode }: CallContext) => {
@@ -139,6 +151,20 @@ export class Sleep {
         return this.#waker.findForOther(id, refused && { node: refused.node, claim: refused.claim });
       },
     });
+  }
+
+  /** A sender of 0.2.0 asks any host of the kind. */
+  #wakeIn(home: string, request: WakeRequest): Promise<WakeAnswer> | WakeAnswer {
+    if (servedBy(this.#parts.homes).some(({ name }) => name === home)) return this.#host.wake(request);
+    const node = this.#placer.choose(request.id, kindOfId(request.id), home, []);
+    return typeof node === 'string'
+      ? { is: 'elsewhere', node }
+      : { is: 'refused', why: `it lives in the home '${home}', where ${node.why}` };
+  }
+
+  /** The root stands in for a home that only the root can tell. */
+  #homeOf(id: AgentId): string {
+    return homeNameOf(this.#parts.homes, id) ?? rootName;
   }
 
   /** Whether an agent of this node takes a message that is meant for the registration with that claim, if for any. */
@@ -199,7 +225,7 @@ export class Sleep {
       const { homes, records } = this.#parts;
       const served = servedBy(homes).filter((home) => homes.all(name).includes(home));
       const keepers = served.flatMap((home) => {
-        const parts = { ...this.#parts, client: home.store.client, records: records.at(home) };
+        const parts = { ...this.#parts, home: home.name, client: home.store.client, records: records.at(home) };
         const orphans = new Orphans({ ...parts, self: this.#self, kinds: this.kinds, waker: this.#waker }, name);
         return [orphans, new Indexer(parts, kind.config)];
       });
@@ -238,23 +264,25 @@ export class Sleep {
   }
 
   async #leave(kind: string, mustEnd: boolean): Promise<void> {
-    const { clock, messaging, hosts, registry, status } = this.#parts;
+    const { clock, messaging, hosts, registry, homes } = this.#parts;
     for (const keeper of this.#keepers.get(kind) ?? []) keeper.stop();
     this.#keepers.delete(kind);
-    const hasOther = (): boolean => hosts.staying(kind).some((node) => node !== this.#self);
-    if (!mustEnd && !hasOther()) return;
+    const hasOther = (id: AgentId): boolean =>
+      hosts.staying(kind, this.#homeOf(id)).some((node) => node !== this.#self);
     const { startTimeoutMs, stopTimeoutMs, answerMs } = (this.#hosted.get(kind) as SleepingKind).config;
     const leave = async (id: AgentId): Promise<void> => {
       await this.#host.end(id, { why: 'leaving' });
       // The casts that were left in the agent's mailbox must reach its next host.
-      if (hasOther()) await messaging.sendQueues.handedOver(id);
+      if (hasOther(id)) await messaging.sendQueues.handedOver(id);
     };
-    const ids = this.#host.ids().filter((id) => kindOfId(id) === kind);
+    const ids = this.#host.ids().filter((id) => kindOfId(id) === kind && (mustEnd || hasOther(id)));
     const left = Promise.all(ids.map(leave));
     const lastAt = clock.now() + Math.max(startTimeoutMs, answerMs) + 3 * stopTimeoutMs;
+    // Without a quorum, nothing can be released or handed over.
+    const isWaitedFor = (id: AgentId): boolean =>
+      registry.lookup(id)?.node === this.#self || !lacksQuorum(homes, this.#homeOf(id));
     while ((await within(clock, checkMs, left)) === undefined && clock.now() < lastAt) {
-      // Without a quorum, nothing can be released or handed over.
-      if (!hasQuorum(status()) && ids.every((id) => registry.lookup(id)?.node !== this.#self)) return;
+      if (!ids.some(isWaitedFor)) return;
     }
   }
 
@@ -339,7 +367,16 @@ export class Sleep {
       throw new QuorateError('NOT_FOUND', `Agent '${id}' cannot move: it is not awake. See agents.list().`, { id });
     }
     if (to === from) return;
-    const next = to ?? this.#placer.choose(id, kind, [from]);
+    const home = (await this.#parts.homes.find(id, options)).name;
+    if (
+      to !== undefined &&
+      this.kinds.wakesAt(to, kind) &&
+      !this.kinds.hosts.serving(kind, home).some(({ node }) => node === to)
+    ) {
+      const text = `Agent '${id}' cannot move there: it runs only on the nodes of its home '${home}'.`;
+      throw new QuorateError('NO_MATCH', text, { id, kind, to, home });
+    }
+    const next = to ?? this.#placer.choose(id, kind, home, [from]);
     const refusal = typeof next === 'string' ? this.#placer.refusalAt(next, id, kind) : undefined;
     if (typeof next !== 'string' || next === from || (refusal !== undefined && !isCrowded(refusal))) {
       const why = refusal ? `That node was refused: ${refusalInWords(refusal, kind)}.` : 'No other node can take it.';

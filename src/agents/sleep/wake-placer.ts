@@ -38,9 +38,9 @@ export class WakePlacer {
   }
 
   /** Returns a host for the agent, or why there is none. */
-  choose(id: AgentId, kind: string, avoid: readonly NodeId[]): NodeId | { readonly why: string } {
+  choose(id: AgentId, kind: string, home: string, avoid: readonly NodeId[]): NodeId | { readonly why: string } {
     const agent = { ...this.#request(id, kind), ...(avoid.length > 0 && { avoid }) };
-    const candidates = this.#parts.hosts.of(kind).flatMap((host) => this.#candidateOf(host, kind) ?? []);
+    const candidates = this.#parts.hosts.serving(kind, home).flatMap((host) => this.#candidateOf(host, kind) ?? []);
     candidates.sort((a, b) => byId(a.node, b.node));
     const fitting = candidates.filter((candidate) => candidate.refusalOf(agent) === undefined);
     const able = fitting.length > 0 ? fitting : candidates.filter((candidate) => isCrowded(candidate.refusalOf(agent)));

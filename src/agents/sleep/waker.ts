@@ -1,6 +1,7 @@
 /** The side of the sender: finds an agent that may be asleep, and has a host wake it. */
 
 import * as v from 'valibot';
+import { isOneOf } from '../../base/catching.ts';
 import { decodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -16,6 +17,8 @@ import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { recordLeaseMs } from '../../work/holds.ts';
+import { type Homes, servedBy } from '../../work/homes/homes.ts';
+import { rootName, zoneIn } from '../../work/homes/names.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
 import { kindOfId, type SleepingKinds } from './kinds.ts';
 import { findMs, hostId, type WakeAnswer, type WakeRequest, wakeAnswer } from './requests.ts';
@@ -37,7 +40,7 @@ export interface WakerParts {
   readonly entries: Pick<SharedEntries, 'self' | 'livenessOf' | 'nameOf'>;
   readonly registry: Pick<LocalRegistry, 'lookup' | 'late'>;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
-  readonly status: () => Pick<OrderingStatus, 'present' | 'quorum'>;
+  readonly homes: Homes;
   readonly kinds: SleepingKinds;
   readonly rules: Pick<KnownRules, 'isBehind'>;
   readonly placer: WakePlacer;
@@ -114,7 +117,7 @@ export class MeshWaker implements Waker {
     first: NodeId | undefined,
     search: WakeAttempt,
   ): Promise<AgentAddress | 'absent' | undefined> {
-    const { kinds, supervised, failures, status } = this.#parts;
+    const { kinds, supervised, failures, homes } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
     if (this.#parts.rules.isBehind) {
@@ -122,15 +125,31 @@ export class MeshWaker implements Waker {
       return undefined;
     }
     if (supervised.has(id) || !kinds.sleeps(kind)) return this.#supervise(request, search);
-    const found = await this.#askHosts(request, first, search);
+    const home = homeNameOf(homes, id) ?? (await this.#settle(id, search));
+    if (home === undefined) return undefined;
+    const found = await this.#askHosts(request, home, first, search);
     // Health reports a lost quorum itself.
-    if (found === undefined && hasQuorum(status()))
-      failures.note(id, kinds.hosts.of(kind).length === 0 ? 'noHost' : 'refused', this.#whyLate(id, search.why));
+    if (found === undefined && !lacksQuorum(homes, home)) {
+      const cause = kinds.hosts.serving(kind, home).length === 0 ? 'noHost' : 'refused';
+      failures.note(id, cause, this.#whyLate(id, search.why));
+    }
     return found;
+  }
+
+  /** Resolves with undefined if the validators that know the home do not answer now. */
+  async #settle(id: AgentId, search: WakeAttempt): Promise<string | undefined> {
+    try {
+      return (await this.#parts.homes.settle(id, { timeoutMs: askMs })).name;
+    } catch (error) {
+      if (!isOneOf(error, 'NO_QUORUM', 'TIMED_OUT', 'UNKNOWN_OUTCOME')) throw error;
+      search.why = `its home is not known yet. ${messageOf(error)}`;
+      return undefined;
+    }
   }
 
   async #askHosts(
     request: WakeRequest,
+    home: string,
     first: NodeId | undefined,
     search: WakeAttempt,
   ): Promise<AgentAddress | 'absent' | undefined> {
@@ -141,7 +160,7 @@ export class MeshWaker implements Waker {
     const tooOld: NodeId[] = [];
     let next = first !== undefined && kinds.wakesAt(first, kind) ? first : undefined;
     for (let hops = 0; hops < maxHops && search.isWanted(); hops++) {
-      const node = next ?? placer.choose(id, kind, asked);
+      const node = next ?? placer.choose(id, kind, home, asked);
       if (typeof node !== 'string') search.why = node.why;
       if (typeof node !== 'string' || asked.includes(node)) return undefined;
       asked.push(node);
@@ -162,7 +181,8 @@ export class MeshWaker implements Waker {
       if (answer.is === 'refused' && answer.isTooOld) {
         hops -= 1;
         tooOld.push(node);
-        if (kinds.hosts.of(kind).every((host) => tooOld.includes(host.node))) failures.note(id, 'tooNew', answer.why);
+        if (kinds.hosts.serving(kind, home).every((host) => tooOld.includes(host.node)))
+          failures.note(id, 'tooNew', answer.why);
       }
       if (answer.is === 'refused') search.why = `${entries.nameOf(node)} has not woken it: ${answer.why}`;
       else {
@@ -217,18 +237,28 @@ export class MeshWaker implements Waker {
 
   #whyLate(id: AgentId, why = 'its host still waits for a quorum of validators, or for its factory'): string {
     const kind = kindOfId(id);
-    if (this.#parts.kinds.hosts.of(kind).length === 0)
-      return `no live node hosts the kind '${kind}'. Start a process that calls agents.host or agents.define('${kind}', …)`;
-    if (this.#parts.status().quorum === 0)
-      return "the validators keep an agent that sleeps, and this node knows none. See 'quorate doctor'";
-    if (!hasQuorum(this.#parts.status()))
-      return "an agent wakes only with a quorum of validators, and too few are reachable. See 'quorate doctor'";
-    return withoutStop(printable(why));
+    const { kinds, homes } = this.#parts;
+    const home = homeNameOf(homes, id) ?? rootName;
+    const ofHome = home === rootName ? '' : ` of the home '${home}'`;
+    if (kinds.hosts.serving(kind, home).length === 0)
+      return `no live node${ofHome} hosts the kind '${kind}'. Start a process that calls agents.host or agents.define('${kind}', …)`;
+    if (!lacksQuorum(homes, home)) return withoutStop(printable(why));
+    return homes.at(home).coordination.status().quorum === 0
+      ? `the validators${ofHome} keep an agent that sleeps, and this node knows none. See 'quorate doctor'`
+      : `an agent wakes only with a quorum of validators${ofHome}, and too few are reachable. See 'quorate doctor'`;
   }
 }
 
-export const hasQuorum = ({ present, quorum }: ReturnType<WakerParts['status']>): boolean =>
+export const hasQuorum = ({ present, quorum }: Pick<OrderingStatus, 'present' | 'quorum'>): boolean =>
   present.length >= Math.max(1, quorum);
+
+/** A node can tell this only of its own homes, because a caller does not follow the group of another. */
+export const lacksQuorum = (homes: Homes, home: string): boolean =>
+  servedBy(homes).some(({ name, coordination }) => name === home && !hasQuorum(coordination.status()));
+
+/** Returns undefined if only the root can tell. A key names its zone also while this node has not heard of that. */
+export const homeNameOf = (homes: Homes, id: AgentId): string | undefined =>
+  homes.known(id)?.name ?? (homes.ruleOf(kindOfId(id)) === 'zone' ? zoneIn(id) : undefined);
 
 const withoutStop = (text: string): string => text.replace(/\.$/, '');
 

@@ -6,7 +6,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import { maxTimeoutMs } from '../../protocols/messaging/limits.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { HomeRule } from '../../work/homes/names.ts';
+import { type HomeRule, rootName } from '../../work/homes/names.ts';
 import { placementRules } from '../kind-options.ts';
 import type { PlacementRules } from '../placement/placement.ts';
 import { isKindKey, isPlaceholder, kindKey, kindOfKey, parseOnce, reportKey } from './entries.ts';
@@ -116,9 +116,14 @@ export class KindHosts {
     return [...this.#hosts(kind).values()];
   }
 
-  /** Returns the hosts of the kind that are not shutting down. */
-  staying(kind: string): NodeId[] {
-    return this.of(kind).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
+  /** Returns the hosts that may run the agents of a home. Those of the root run anywhere. */
+  serving(kind: string, home: string): readonly KindHost[] {
+    return home === rootName ? this.of(kind) : this.of(kind).filter(({ servesHome }) => servesHome === home);
+  }
+
+  /** Like `serving`, without the hosts that are shutting down. */
+  staying(kind: string, home = rootName): NodeId[] {
+    return this.serving(kind, home).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
   }
 
   has(node: NodeId, kind: string): boolean {
