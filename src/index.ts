@@ -97,6 +97,7 @@ export type {
 } from './crdt/registry/record.ts';
 export type { FindOptions, FoundAgent, FoundAgents } from './crdt/registry/search.ts';
 export * from './deprecated/exports.ts';
+export type { HomeGroup, HomeStatus, MeshHomes } from './node/health/mesh-homes.ts';
 export { createMesh, type Mesh, type MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';
 export type { Libp2pOptions, MeshLibp2p } from './p2p/libp2p-options.ts';

@@ -52,6 +52,7 @@ import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
 import { agentsOver } from './wiring/agents.ts';
+import { watchHomes } from './wiring/homes.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
 import { revealWhileNamed } from './wiring/ownership.ts';
 import { sleepersOver } from './wiring/sleepers.ts';
@@ -316,6 +317,14 @@ export async function assemble<Custom>(
     await Promise.all([coordination.drain(), workflows.stop()]);
   });
   const scheduleDrivers = fireSchedules(of('coordination'), homes, messaging, stores.entries);
+  const homeDirectory = watchHomes(of('coordination'), {
+    homes,
+    groups: coordination.groups,
+    entries: stores.entries,
+    hosts,
+    runStoreOf,
+    alarmsFailing: () => scheduleDrivers[1]?.failingAlarms,
+  });
   const stuckWork = watchStuckWork(of('coordination'), {
     store: runStoreOf(homes.root),
     entries: stores.entries,
@@ -358,9 +367,10 @@ export async function assemble<Custom>(
     membership,
     coordination: coordination.coordination,
     lookAtStorage: coordination.lookAtStorage,
+    homes: homeDirectory,
     agents: supervised,
     agentsStuck: () => supervised.stuck(),
-    alarmsFailing: () => scheduleDrivers.find(({ failingAlarms }) => failingAlarms !== undefined)?.failingAlarms,
+    alarmsFailing: () => scheduleDrivers[0]?.failingAlarms,
     stuckWork: () => [...stuckWork.findings(), ...hostsFindings(rules, stores.entries)],
     agentsHeld: () => platform.resumption?.warning,
     workflows,
@@ -395,7 +405,7 @@ function streamsOver<Custom>({ options, lifecycle }: Assembly<Custom>, homes: Ho
   return streams;
 }
 
-/** Returns a driver for each home that this node may validate. */
+/** Returns a driver for each home that this node may validate, the root's first. */
 function fireSchedules<Custom>(
   { options, lifecycle }: Assembly<Custom>,
   homes: Homes,

@@ -27,6 +27,7 @@ import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
 import { assemble } from './assemble.ts';
+import type { MeshHomes } from './health/mesh-homes.ts';
 import type { MeshStatus } from './health/status.ts';
 import { localPlatform } from './modes/local.ts';
 import { type Environment, Node } from './node.ts';
@@ -62,6 +63,13 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * const ada = await mesh.agents.start('researcher', { id: 'ada' });
    */
   readonly agents: Agents;
+  /**
+   * The sites, regions and shards in which agents live, each with its validators, storage, hosts and problems.
+   *
+   * @example
+   * const away = mesh.homes.list().filter(({ state }) => state !== 'up');
+   */
+  readonly homes: MeshHomes;
   /**
    * Multi-step jobs that continue in another process if the process that runs them ends.
    *

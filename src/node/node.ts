@@ -37,6 +37,7 @@ import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
 import { HealthWatch } from './health/health.ts';
+import type { MeshHomes } from './health/mesh-homes.ts';
 import type { MeshStatus } from './health/status.ts';
 import type { ResolvedOptions } from './options.ts';
 import { type Assembly, checkEventName, type MeshEvents, type MeshParts } from './parts.ts';
@@ -127,7 +128,7 @@ export class Node<Custom> {
       if (telemetry !== undefined)
         this.#lifecycle.add(
           'telemetry',
-          telemetry.observe(() => ({ ...this.status(), health: this.health() })),
+          telemetry.observe(() => ({ ...this.status(), health: this.health(), homes: this.homes.list() })),
         );
       signal?.throwIfAborted();
     } catch (error) {
@@ -165,6 +166,10 @@ export class Node<Custom> {
 
   get agents(): Agents {
     return this.#running.agents;
+  }
+
+  get homes(): MeshHomes {
+    return this.#running.homes;
   }
 
   get workflows(): Workflows {
@@ -311,6 +316,7 @@ export class Node<Custom> {
         isReplaced: this.#retirement !== undefined,
         mode: this.#options.mode,
         coordination: coordination.status(),
+        homes: this.homes.list(),
         isPinned: this.#options.coordination.group !== undefined,
         agentsStuck: this.#running.agentsStuck(),
         alarmsFailing: this.#running.alarmsFailing(),

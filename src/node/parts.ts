@@ -30,6 +30,7 @@ import type { Outbox, Undelivered } from '../work/outbox/outbox.ts';
 import type { FailingCalls, Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
+import type { MeshHomes } from './health/mesh-homes.ts';
 import type { FeedStatus, MeshStatus, PeerStatus } from './health/status.ts';
 import type { ResolvedOptions } from './options.ts';
 import type { NodeTelemetry } from './telemetry/figures.ts';
@@ -122,6 +123,7 @@ export interface MeshParts<Custom> {
   readonly coordination: Coordination;
   /** As in `CoordinationParts`. */
   readonly lookAtStorage: () => void;
+  readonly homes: MeshHomes;
   readonly agents: Agents & { drain(): Promise<void> };
   /** Why agents cannot run here yet, and what to do. Undefined if they can, or if the mesh has no kinds. */
   readonly agentsHeld: () => string | undefined;

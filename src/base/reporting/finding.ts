@@ -7,7 +7,10 @@ export interface Finding {
    * The checks of stored data are `storage` (80 % of the quota is in use), `retention` (ended work was dropped early in
    * the last hour), `disk` (this node's), `disks` (those of validators), `values` (large values are missing here),
    * `damage` (found in the last day), `archive`, `writer` (whether this mesh is the archive's current one),
-   * `lease`, and `upgrade`. Those of a hybrid node's zone begin with `zone`.
+   * `lease`, and `upgrade`. Those of a hybrid node's zone begin with `zone`, and all of a cluster node's home with `home`.
+   *
+   * Cluster nodes also report other homes, and stay ready: `offline` names the edge sites that cannot be reached, and
+   * `homes` the worst problem of any other. `home hosts` and `zone hosts` name kinds that have agents but no host there.
    *
    * `equivocation` names a validator that has signed two contradicting statements. Each node checks the signatures
    * itself, and stays ready. The finding ends when that validator is replaced, or all validators restart together.
@@ -40,7 +43,8 @@ export interface NodeHealth {
    * @remarks
    * A node is not ready while:
    * - it knows no validators. With `discover: false`, this counts only once it has needed them;
-   * - too few validators are present for a quorum, they do not answer, or the mesh has two groups of them;
+   * - too few validators are present for a quorum, they do not answer, or the mesh has two groups of them. A node with
+   *   a `home` needs a quorum only there;
    * - its own validator is far behind or copies the state, or it is about to become one and has no state yet;
    * - its agents wait for the nodes that stopped last;
    * - its event loop is blocked most of the time, or it cannot write to its data directory;

@@ -6,24 +6,26 @@
  */
 
 import type { StuckAgents } from '../../agents/agents.ts';
-import { byteSize } from '../../base/reporting/byte-size.ts';
 import { duration } from '../../base/reporting/duration.ts';
-import { type Finding, fail, type NodeHealth, needed, unready, warn } from '../../base/reporting/finding.ts';
+import { type Finding, fail, type NodeHealth, unready, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
 import type { FailingPart } from '../../base/runtime/fault-boundary.ts';
 import type { CoordinationStatus } from '../../protocols/coordination/coordination.ts';
 import type { DocumentProblems } from '../../protocols/documents/documents.ts';
-import { describeFounding } from '../../protocols/store/group/founding.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';
 import type { MeshEvents } from '../parts.ts';
-import { ofEquivocation } from './equivocation.ts';
+import { ofAgreement, ofRivals, ofState, ofValidator } from './group.ts';
+import { aimedAt, inHome, ofOtherHomes, ofOwnWork } from './homes.ts';
+import { exceeds, fallsBelow, type Measure } from './measure.ts';
+import type { HomeStatus } from './mesh-homes.ts';
 import { ofOnlyCopy } from './only-copy.ts';
 import type { MeshStatus } from './status.ts';
-import { ofStorage, wantedDiskBytes } from './storage.ts';
+import { wantedDiskBytes } from './storage.ts';
+import { ofAlarms } from './stuck-work.ts';
 
 /** The inputs of the health checks. */
 export interface HealthFacts {
@@ -32,6 +34,7 @@ export interface HealthFacts {
   readonly isReplaced?: boolean;
   readonly mode: MeshStatus['mode'];
   readonly coordination: CoordinationStatus;
+  readonly homes?: readonly HomeStatus[];
   /** True if the options pin the group of validators. No other group then makes this node unready. */
   readonly isPinned?: boolean;
   /** Why agents cannot run here yet. */
@@ -55,17 +58,14 @@ const lookMs = 1_000;
 const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
 /** The checks whose findings are reported at once. */
-const neverTransient = /^(zone )?(stopping|storage|retention|documents|damage|disks|writer|runs|wakes|equivocation)$/;
+const neverTransient =
+  /^(zone |home )?(stopping|storage|retention|documents|damage|disks|writer|runs|wakes|equivocation)$/;
 /** The number of recent timers whose median lateness is checked. */
 const looks = 5;
 /** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
 const stalledLooks = 10;
 /** The thresholds at which a finding starts and ends. They are estimates. */
 const lateMs: Measure = { begins: 500, ends: 250 };
-/** A slow validator alone does not explain a command that is pending for this long. */
-const longWaitMs: Measure = { begins: 5_000, ends: 1_000 };
-/** Two healthy validators may be 16 batches apart. */
-const manyBatches: Measure = { begins: 64, ends: 16 };
 /** A validator needs tens of megabytes to rewrite its log. */
 const littleRoomBytes: Measure = { begins: 64 << 20, ends: 96 << 20 };
 const noRoomBytes: Measure = { begins: 1 << 20, ends: 4 << 20 };
@@ -89,22 +89,16 @@ export function* symptoms(
     const advice = 'Stop it, or start it again to have agents run here.';
     yield unready('stopping', 'this node was drained, and takes no more agents', advice);
   }
-  // A hybrid node depends only on the validators of its zone.
-  const group = mode === 'hybrid' ? coordination.zone : coordination;
-  if (disk !== undefined) yield* ofDisk(disk, group ? wantedDiskBytes(group) : 0, open('disk'));
+  const validated = mode === 'hybrid' ? [coordination.zone] : [coordination, coordination.zone];
+  const wantedBytes = validated.reduce((sum, group) => sum + (group ? wantedDiskBytes(group) : 0), 0);
+  if (disk !== undefined) yield* ofDisk(disk, wantedBytes, open('disk'));
   if (exceeds(latenessMs, lateMs, open('event loop'))) {
     const advice =
       'A long computation is blocking this process. Move it to a worker thread, or split it into short steps.';
     yield unready('event loop', `this process is too busy: its timers fire ${duration(latenessMs)} late`, advice);
   }
-  const lost = group && (ofGroups(group, facts) ?? ofAgreement(group, open('agreement'), facts.nameOf));
-  if (lost !== undefined) yield lost;
-  if (group !== undefined) yield* ofValidator(group, open('validator'));
-  if (group !== undefined) yield* ofOnlyCopy(group, facts.nameOf);
-  yield* ofState(coordination, facts);
-  for (const finding of coordination.zone ? ofState(coordination.zone, facts) : []) {
-    yield { ...finding, check: `zone ${finding.check}`, found: `in this zone, ${finding.found}` };
-  }
+  const ofGroups = [...(mode === 'hybrid' ? ofEdgeNode : ofClusterNode)(facts, open)];
+  yield* ofGroups;
   if (facts.agentsHeld !== undefined) {
     yield unready('agents', 'agents wait for saved states that this node may lack', facts.agentsHeld);
   } else if (facts.agentsStuck !== undefined) {
@@ -119,25 +113,52 @@ export function* symptoms(
   if (isolation !== undefined && mode !== 'hybrid') {
     const advice = 'Are those nodes up, and the addresses right? This node tries them again for as long as it runs.';
     // If this node can still decide, it is the working part of the mesh, and the others are the ones cut off.
-    const decides = lost === undefined && coordination.quorum > 0;
+    const isLost = ofGroups.some(({ check, unready: isUnready }) => isUnready && check.endsWith('agreement'));
+    const decides = !isLost && coordination.quorum > 0;
     yield (decides ? warn : unready)('link', isolation, advice);
   }
 }
 
-/** Checks what one group of validators keeps. */
-function* ofState(group: OrderingStatus, { now, nameOf }: HealthFacts): Generator<Finding> {
-  yield* ofStorage(group, now, nameOf);
-  const equivocation = ofEquivocation(group, nameOf);
-  if (equivocation !== undefined) yield equivocation;
+type Open = (check: string) => Finding | undefined;
+
+/** Checks a group without which this node cannot work. */
+function* ofNeeded(group: OrderingStatus, { isPinned = false, nameOf }: HealthFacts, open: Open): Generator<Finding> {
+  const lost = ofRivals(group, isPinned, nameOf) ?? ofAgreement(group, open('agreement'), nameOf);
+  if (lost !== undefined) yield lost;
+  yield* ofValidator(group, open('validator'));
+  yield* ofOnlyCopy(group, nameOf);
 }
 
-function ofAlarms({ count, final, key, error }: FailingCalls): Finding {
-  const [fail, are] = count === 1 ? ['an alarm fails', 'is'] : [`${count} alarms fail`, 'are'];
-  const found =
-    final === 0 || final === count
-      ? `${fail}, and ${are}${final > 0 ? ' not' : ''} tried again`
-      : `${fail}, ${final} of them for good`;
-  return warn('alarms', found, printable(`Mend the cause, or delete the alarm. The last error of ${key}: ${error}`));
+/** A hybrid node depends only on the validators of its zone. */
+function* ofEdgeNode(facts: HealthFacts, open: Open): Generator<Finding> {
+  const { coordination, homes = [], now, nameOf } = facts;
+  const { zone } = coordination;
+  if (zone !== undefined) yield* ofNeeded(zone, facts, open);
+  yield* ofState(coordination, now, nameOf);
+  for (const finding of zone ? [...ofState(zone, now, nameOf), ...ofOwnWork(homes)] : []) {
+    yield { ...finding, check: `zone ${finding.check}`, found: `in this zone, ${finding.found}` };
+  }
+}
+
+function* ofClusterNode(facts: HealthFacts, open: Open): Generator<Finding> {
+  const { coordination, homes = [], now, nameOf } = facts;
+  const { zone: own } = coordination;
+  const name = homes.find(({ isOwn }) => isOwn)?.name;
+  // The root's outage must not take every region out of its load balancer, because their own agents still answer.
+  const goesOn = own !== undefined && coordination.rival === undefined && coordination.lacksValidators !== true;
+  for (const finding of ofNeeded(coordination, facts, open)) {
+    const { check, found, advice = '' } = finding;
+    yield goesOn && check === 'agreement' ? fail(check, `in the root, ${found}`, advice) : finding;
+  }
+  yield* ofState(coordination, now, nameOf);
+  if (own !== undefined && name !== undefined) {
+    const required = ofNeeded(own, { ...facts, isPinned: false }, (check) => open(`home ${check}`));
+    const local = [...required, ...ofState(own, now, nameOf)].map((finding) => aimedAt(name, finding));
+    for (const finding of [...local, ...ofOwnWork(homes)]) {
+      yield { ...inHome(name, finding), check: `home ${finding.check}` };
+    }
+  }
+  yield* ofOtherHomes(homes);
 }
 
 function* ofDocuments({ content: [first, ...more], awareness: [state] }: DocumentProblems): Generator<Finding> {
@@ -156,16 +177,6 @@ function ofPart({ part, failures, error }: FailingPart): Finding {
   return fail(`part ${part}`, found, advice);
 }
 
-interface Measure {
-  readonly begins: number;
-  readonly ends: number;
-}
-
-const exceeds = (value: number, { begins, ends }: Measure, open: Finding | undefined): boolean =>
-  value > (open === undefined ? begins : ends);
-const fallsBelow = (value: number, { begins, ends }: Measure, open: Finding | undefined): boolean =>
-  value < (open === undefined ? begins : ends);
-
 function* ofDisk({ freeBytes, problem }: DiskRoom, wantedBytes: number, open: Finding | undefined): Generator<Finding> {
   const found = `${Math.floor(freeBytes / 2 ** 20)} MiB are left where this node keeps its data`;
   const advice = 'Free some disk space. This node then recovers by itself.';
@@ -180,89 +191,6 @@ function* ofDisk({ freeBytes, problem }: DiskRoom, wantedBytes: number, open: Fi
   else if (freeBytes < wantedBytes) {
     const lower = 'Free some disk space, or lower coordination.quotaBytes (--quota): a full disk stops this validator.';
     yield warn('disk', `${found}, which is less than the quota still admits`, lower);
-  }
-}
-
-/** Checks that there is exactly one group of validators. */
-function ofGroups(status: OrderingStatus, { isPinned, nameOf }: HealthFacts): Finding | undefined {
-  const { group, validators, present, quorum, rival, founding, lacksValidators } = status;
-  if (lacksValidators === true) {
-    const found = 'this node knows no validators';
-    if (founding === undefined) {
-      return unready('agreement', found, "Start the nodes that decide, or correct this node's bootstrap addresses.");
-    }
-    const advice =
-      "Start those hosts, with the same list. To found a new mesh without them, start this node once with --found now (coordination.found: 'now').";
-    return unready('agreement', `${found}: ${describeFounding(founding)}`, advice);
-  }
-  if (rival === undefined || group === undefined) return undefined;
-  // Precedence does not say whose data matters: an old laptop can outrank a mesh. So name the hosts, and both choices.
-  const named = (id: string, nodes: readonly string[]): string =>
-    `${id.slice(0, 8)} (${nodes.map(nameOf).sort().join(', ')})`;
-  const [own, other] = [named(group, validators), named(rival.group, rival.validators)];
-  const keep = (kept: string): string => `To keep ${kept}, run: quorate validators follow ${kept.slice(0, 8)}`;
-  const givenUp = 'The locks, tasks and shared data of the other are given up.';
-  if (!rival.stands) {
-    if (isPinned === true || rival.isBlank === true) return undefined;
-    const found = `there are two groups of validators, ${own} and ${other}, and both hold data`;
-    return unready('agreement', found, `Choose one. ${givenUp} ${keep(own)}. ${keep(other)}`);
-  }
-  const found = `nothing can be decided: the validators that this node follows, ${own}, give way to another group, ${other}`;
-  const keepOwn =
-    present.length >= quorum
-      ? keep(own)
-      : `To keep ${group.slice(0, 8)}, start its validators, or if their disks are lost, use 'quorate recover' on one that is left`;
-  const hint = rival.isBlank === true ? ', which has decided nothing' : '';
-  return unready('agreement', found + hint, `Choose one. ${givenUp} ${keepOwn}. ${keep(other)}`);
-}
-
-function ofAgreement(
-  { validators, present, quorum, pending, waitingMs }: OrderingStatus,
-  open: Finding | undefined,
-  nameOf: HealthFacts['nameOf'],
-): Finding | undefined {
-  if (present.length < quorum) {
-    const missing = validators
-      .filter((id) => !present.includes(id))
-      .map(nameOf)
-      .sort();
-    const found = `nothing can be decided: ${present.length} of ${validators.length} validators are there, ${needed(quorum)}`;
-    const advice = `Start ${quorum - present.length} of these again, or repair the network to them: ${missing.join(', ')}. If their disks are lost, use 'quorate recover'.`;
-    return unready('agreement', found, advice);
-  }
-  if (!exceeds(waitingMs, longWaitMs, open)) return undefined;
-  const found = `commands wait for the validators: ${pending}, one of them for ${duration(waitingMs)}`;
-  return unready(
-    'agreement',
-    found,
-    "'quorate validators' shows which validators do not answer: check their logs, disks and network.",
-  );
-}
-
-function* ofValidator(status: OrderingStatus, open: Finding | undefined): Generator<Finding> {
-  const { failure, replica, awaitsSeat, copying } = status;
-  const behind = replica?.behind ?? 0;
-  if (failure !== undefined) {
-    const advice =
-      'Follow the advice in that message. The other validators decide without this one while enough of them answer.';
-    yield fail('validator', `the validator here does not run: ${failure}`, advice);
-  } else if (copying !== undefined) {
-    const found = `the validator here copies the state from the others: ${byteSize(copying.bytes)} so far`;
-    const advice = 'Stop no other validator until it is done. If the number does not grow, check the network to them.';
-    // A rolling update must wait for a copy that the group needs, but not for that of a further candidate.
-    const isNeeded = awaitsSeat === true || replica !== undefined;
-    yield (isNeeded ? unready : warn)('validator', found, advice);
-  } else if (awaitsSeat === true) {
-    // A rolling update must not stop the next host before this one has the state.
-    const advice = "It gets the state within seconds, if the others can decide. See 'quorate validators'.";
-    yield unready('validator', 'this node is about to become a validator, and has no copy of the state yet', advice);
-  } else if (exceeds(behind, manyBatches, open)) {
-    const found = `the validator here is ${behind.toLocaleString('en-US')} batches behind the others`;
-    yield unready(
-      'validator',
-      found,
-      'It catches up by itself. If not, look at its disk, and at the network to the others.',
-    );
   }
 }
 
@@ -316,7 +244,7 @@ export class Findings {
 }
 
 /** The checks that other members cannot observe. A lost quorum is omitted, because every node sees it itself. */
-const unseen = ['disk', 'event loop', 'validator'];
+const unseen = ['disk', 'event loop', 'validator', 'home validator'];
 
 /** Announces to other members why this node is not ready. Findings last for seconds, so announcements are rare. */
 export function announceUnready(events: Emitter<MeshEvents>, announce: (unready: readonly string[]) => void): void {

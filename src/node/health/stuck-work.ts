@@ -12,6 +12,7 @@ import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
+import type { FailingCalls } from '../../work/schedules/schedules.ts';
 import type { RunReader } from '../../work/workflows/run-reader.ts';
 import type { WorkflowStatus } from '../../work/workflows/workflows.ts';
 
@@ -111,6 +112,15 @@ export class StuckWork {
     for (const subject of this.#logged) if (!lines.has(subject)) logger.info(printable(`No ${subject} are stuck now.`));
     this.#logged = new Set(lines.keys());
   }
+}
+
+export function ofAlarms({ count, final, key, error }: FailingCalls): Finding {
+  const [fail, are] = count === 1 ? ['an alarm fails', 'is'] : [`${count} alarms fail`, 'are'];
+  const found =
+    final === 0 || final === count
+      ? `${fail}, and ${are}${final > 0 ? ' not' : ''} tried again`
+      : `${fail}, ${final} of them for good`;
+  return warn('alarms', found, printable(`Mend the cause, or delete the alarm. The last error of ${key}: ${error}`));
 }
 
 const someOf = (noun: string, id: string, count: number): string =>

@@ -6,6 +6,7 @@ import type { NodeHealth } from '../../base/reporting/finding.ts';
 import type { Facts, Telemetry } from '../../base/reporting/telemetry.ts';
 import type { StorageUsage } from '../../protocols/store/quota/usage.ts';
 import type { ArchiveHealth } from '../../protocols/store/status.ts';
+import type { HomeStatus } from '../health/mesh-homes.ts';
 import type { MeshStatus } from '../health/status.ts';
 
 export interface Figure {
@@ -23,6 +24,7 @@ export interface Figure {
 
 export interface Now extends MeshStatus {
   readonly health: NodeHealth;
+  readonly homes: readonly HomeStatus[];
 }
 
 /** A node's telemetry sink. It uses no OpenTelemetry types, because users may not have them installed. */
@@ -64,7 +66,7 @@ const endingAtZero = (figure: Figure): Figure => ({ ...figure, endsAtZero: true 
 const sum = <Item>(items: readonly Item[], of: (item: Item) => number): number =>
   items.reduce((total, item) => total + of(item), 0);
 
-/** Returns the storage of the mesh, and that of a hybrid node's zone, each with its label. */
+/** Returns the storage of the mesh, and that of this node's zone or home, each with its label. */
 const storagesOf = ({ coordination }: Now): (readonly [StorageUsage, Facts])[] =>
   Object.entries({ cluster: coordination.storage, zone: coordination.zone?.storage }).flatMap(([scope, usage]) =>
     usage === undefined ? [] : [[usage, { 'quorate.scope': scope }] as const],
@@ -181,6 +183,26 @@ export const figures: readonly Figure[] = [
   gauge('quorate.validator.log', 'By', 'Size of the validator log on this node', ({ coordination }) => {
     return coordination.replica?.logBytes;
   }),
+
+  // Homes
+  gauge(
+    'quorate.homes',
+    '{home}',
+    'Homes other than the root by state, as this node sees them',
+    ({ homes: [, ...all] }) =>
+      (all.length === 0 ? [] : (['up', 'noQuorum', 'absent'] as const)).map(
+        (state): Reading => [all.filter((home) => home.state === state).length, { 'quorate.state': state }],
+      ),
+  ),
+  gauge(
+    'quorate.home.validators.spare',
+    '{node}',
+    "How many more validators of this node's home may fail; below 0, its agents do not answer",
+    ({ homes: [, ...all] }) =>
+      all
+        .filter(({ isOwn, quorum }) => isOwn && quorum > 0)
+        .map(({ name, present, quorum }): Reading => [present.length - quorum, { 'quorate.home': name }]),
+  ),
 
   // Storage and archive
   gauge('quorate.storage.used', 'By', 'What the validators store; new work is refused from 90 % of the quota', (now) =>

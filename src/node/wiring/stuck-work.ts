@@ -4,6 +4,7 @@ import { unwakeable } from '../../agents/sleep/wake-failures.ts';
 import { kindKey } from '../../agents/supervision/entries.ts';
 import { agentInIds } from '../../base/access/owned-ids.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { rootName } from '../../work/homes/names.ts';
 import type { AgentFacts } from '../../work/workflows/delay-reader.ts';
 import { type ReaderStore, RunReader } from '../../work/workflows/run-reader.ts';
 import { StuckWork, type StuckWorkParts } from '../health/stuck-work.ts';
@@ -25,7 +26,9 @@ export function watchStuckWork<Custom>(
 ): StuckWork {
   const { self, onError } = store;
   const runs = new RunReader(store, (text) => logger.warn(text));
-  const watch = new StuckWork({ self, clock, logger, onError, status, runs, unwakeable: () => unwakeable(entries) });
+  // The root's watch reports the agents of all homes that cannot wake.
+  const agents = () => (store.home === rootName ? unwakeable(entries) : { count: 0, some: [] });
+  const watch = new StuckWork({ self, clock, logger, onError, status, runs, unwakeable: agents });
   lifecycle.add('stuck work', () => watch.stop());
   return watch;
 }

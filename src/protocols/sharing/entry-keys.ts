@@ -26,6 +26,7 @@ export const entryKeys = {
   equivocators: single('equivocators'),
   evidence: family('evidence/'),
   zone: family('zone/'),
+  homeReport: family('report/'),
 
   supervisor: single('supervisor'),
   kind: family('kind '),

@@ -1,0 +1,58 @@
+/** The public view of a mesh's homes. */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Finding } from '../../base/reporting/finding.ts';
+import type { Validators } from '../../protocols/store/group/validators.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import type { StorageUsage } from '../../protocols/store/quota/usage.ts';
+
+/** Shows and manages the *homes* of a mesh: the groups of validators that keep its agents. */
+export interface MeshHomes {
+  /**
+   * Returns the root, whose name is `''`, and then the other homes by name. It sends nothing: it reads what their
+   * validators announce. A node with `replicate: 'zone'` hears only those of its own home.
+   */
+  list(): readonly HomeStatus[];
+  /** Returns the validators of one home, to ask or change them. Throws `NOT_FOUND` unless `list` has that name. */
+  at(name: string): HomeGroup;
+  /**
+   * Resolves with the name of the home that keeps an agent, or a run, stream or document of it. That is the root while
+   * a `spread` key is unused. Rejects with `NO_VALIDATORS` if the key of a `zone` agent names no home.
+   */
+  of(id: string, options?: OrderingOptions): Promise<string>;
+}
+
+/** The validators of one home. */
+export interface HomeGroup {
+  /** As `coordination.validators`. Only a validator of this home can vote for a change. */
+  readonly validators: Validators;
+  /** As `coordination.storage`. */
+  storage(options?: OrderingOptions): Promise<StorageUsage>;
+}
+
+/** One home, as this node sees it. */
+export interface HomeStatus {
+  readonly name: string;
+  /** Whether this node belongs to it. A node without a home belongs to the root. */
+  readonly isOwn: boolean;
+  /** Whether it is a site of `hybrid` nodes, which is made to be offline at times. */
+  readonly isEdge: boolean;
+  /**
+   * - `up`: a quorum of its validators is present.
+   * - `noQuorum`: too few are, so its agents do not answer.
+   * - `absent`: none is. It is down, or cut off and working on its own.
+   */
+  readonly state: 'up' | 'noQuorum' | 'absent';
+  /** Empty if this node does not know them. */
+  readonly validators: readonly NodeId[];
+  readonly present: readonly NodeId[];
+  /** How many validators must agree; 0 while none are known. */
+  readonly quorum: number;
+  /** For another home, `usedBytes` may be a tenth or a minute out of date. `at(name).storage()` is exact. */
+  readonly storage: Pick<StorageUsage, 'usedBytes' | 'quotaBytes' | 'level'> | undefined;
+  /** The location of its archive. `findings` says if that fails or is behind. */
+  readonly archive: string | undefined;
+  /** The kinds that have agents or hosts in this home, each with the live nodes that can run those agents. */
+  readonly kinds: readonly { readonly kind: string; readonly hosts: readonly NodeId[] }[];
+  /** Its problems, worst first. Empty for the root, whose problems are in every node's `health()`. */
+  readonly findings: readonly Finding[];
+}

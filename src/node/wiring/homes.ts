@@ -1,0 +1,41 @@
+/** Connects the homes with health: this node reports on the one that it validates, and reads the reports on all. */
+import type { KindHosts } from '../../agents/supervision/kind-hosts.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { Groups, Home, Homes } from '../../work/homes/homes.ts';
+import type { FailingCalls } from '../../work/schedules/schedules.ts';
+import type { ReaderStore } from '../../work/workflows/run-reader.ts';
+import { HomeDirectory } from '../health/home-directory.ts';
+import { HomeReporter } from '../health/home-report.ts';
+import { ofAlarms } from '../health/stuck-work.ts';
+import type { Assembly } from '../parts.ts';
+import { watchStuckWork } from './stuck-work.ts';
+
+interface WatchedHomes {
+  readonly homes: Homes;
+  readonly groups: Groups;
+  readonly entries: SharedEntries;
+  readonly hosts: KindHosts | undefined;
+  readonly runStoreOf: (home: Home) => ReaderStore;
+  /** Those of this node's own home. */
+  readonly alarmsFailing: () => FailingCalls | undefined;
+}
+
+export function watchHomes<Custom>(assembly: Assembly<Custom>, parts: WatchedHomes): HomeDirectory {
+  const { options, clock, lifecycle } = assembly;
+  const { homes, entries, runStoreOf, alarmsFailing } = parts;
+  const isEdge = options.mode === 'hybrid';
+  const report = (home: Home): void => {
+    const status = () => home.coordination.status();
+    const stuck = watchStuckWork(assembly, { store: runStoreOf(home), entries, status });
+    const work = () => {
+      const alarms = alarmsFailing();
+      return [...stuck.findings(), ...(alarms === undefined ? [] : [ofAlarms(alarms)])];
+    };
+    const reporter = new HomeReporter({ home, isEdge, clock, entries, work });
+    lifecycle.add('report on the home', () => reporter.stop());
+  };
+  const { own } = homes;
+  if (own !== undefined && isEdge) homes.whenUsed(() => report(own));
+  else if (own !== undefined) report(own);
+  return new HomeDirectory({ ...parts, isEdge, seatsOf: (name) => homes.at(name).coordination.status() });
+}
