@@ -213,8 +213,11 @@ export interface ClientBarrier {
  * agent that they name.
  */
 export interface TakingPart {
-  /** Lists the open votes that invite the subject, oldest first. That includes those in which it has voted. */
-  openProposals<Proposed = Value>(options?: RequestOptions): Promise<Proposal<Proposed>[]>;
+  /**
+   * Lists the open votes that invite the subject, oldest first. That includes those in which it has voted. `zone` lists
+   * those of a zone or home. A token that a home has signed does so by default.
+   */
+  openProposals<Proposed = Value>(options?: RequestOptions & Some<{ zone: string }>): Promise<Proposal<Proposed>[]>;
   /** Casts the subject's vote, which is final. */
   vote(id: string, ballot: boolean | Ballot, options?: RequestOptions): Promise<void>;
   /** Waits for the decision, through any outage. */
@@ -222,8 +225,8 @@ export interface TakingPart {
   /** Opens a vote, and waits for its decision. Unlike on a node, `signal` only ends the wait. */
   propose<Chosen = Value>(options: ProposeOptions & OutcomeOptions): Promise<Proved<Decision<Chosen>>>;
 
-  /** Lists the open auctions in which the subject may bid, oldest first. */
-  openAuctions(options?: RequestOptions): Promise<AuctionSummary[]>;
+  /** Lists the open auctions in which the subject may bid, oldest first. `zone` is as for `openProposals`. */
+  openAuctions(options?: RequestOptions & Some<{ zone: string }>): Promise<AuctionSummary[]>;
   joinAuction(id: string, options?: RequestOptions): Promise<ClientAuction>;
   auction(options: AuctionOptions): Promise<ClientAuction>;
 

@@ -349,7 +349,7 @@ export async function assemble<Custom>(
     ...of('coordination'),
     self,
     mesh: options.mesh,
-    coordination: coordination.coordination,
+    homes,
     stopping: stopping.signal,
     member: platform.member,
     definitions,

@@ -120,6 +120,8 @@ export interface Principal {
   readonly subject: string;
   /** Milliseconds since 1970. */
   readonly expiresAt: number;
+  /** The home that has signed the token, if any. Only that home vouches for the subject, and only for its own names. */
+  readonly home?: string;
   readonly limits: ClientLimits;
   may(need: Need): boolean;
   /** Returns the kinds that keep this method from the holder, even with a grant of all agents. Criteria must skip them. */
@@ -154,21 +156,38 @@ export interface Access {
    * Ed25519 key that it keeps only in memory, and the validators store the public part. So tokens outlast the process,
    * and a stolen disk cannot forge one. A node in the `hosts` of a kind accepts only the tokens of those hosts.
    *
+   * **A home signs for its own names,** once any kind has a `home`. Those begin with `zone/HOME/`, or are the agents
+   * `KIND/HOME/…` of a kind with `home: 'zone'`, and their runs, streams and documents. If a grant has only names of this
+   * node's home, that home's validators store the key. Then granting and checking need no link to the rest of the mesh.
+   * Other nodes accept such a token while they can reach the home, and nodes of 0.2.0 refuse it. Any other grant needs
+   * the validators of the whole mesh, and without them rejects with an error that names what lies outside.
+   *
    * @example
    * const token = await mesh.access.grant({ subject: 'ada', agents: ['chat/ada'] });
    */
   grant(grant: AccessGrant & { readonly expiresInMs?: number }): Promise<string>;
   /**
    * Checks a token, for routes of your own. Rejects with `NOT_PERMITTED`, whose `data.reason` is `token`, `expired`,
-   * `revoked` or `not-a-host`, and with `NO_QUORUM` if this node has not been able to learn of revocations for 30 s. That includes a
-   * hybrid node without its link.
+   * `revoked` or `not-a-host`, and with `NO_QUORUM` if this node has not been able to learn of revocations for 30 s.
+   * So a hybrid node without its link accepts only the tokens that its home has signed, and none of an identity provider.
    */
   verify(token: string): Promise<Principal>;
-  /** Ends one token, or all that a subject has got so far, and their connections on every node. */
+  /**
+   * Ends one token, or all that a subject has got so far, and their connections on every node.
+   *
+   * @remarks
+   * **A home that is cut off goes on serving the tokens that it has signed,** until they expire or its link is back. It
+   * then applies the revocation for good, also to the tokens that it has granted the subject in the meantime.
+   *
+   * To end them during the cut, call this on a node of that home. For a token of the home, that is enough. For a
+   * subject, it ends the home's tokens, and then rejects because the others remain: repeat it when the link is back.
+   */
   revoke(what: { readonly token: string } | { readonly subject: string }): Promise<void>;
   /**
    * Makes every process sign with a new key. Earlier tokens end after `graceMs`, and by default when they expire. With
    * `node`, it applies only to the keys of that node. Use `graceMs: 0` if a key may have leaked.
+   *
+   * It reaches the keys of a home as `revoke` reaches its tokens of a subject.
    */
   rotateSigningKey(options?: { readonly graceMs?: number; readonly node?: string }): Promise<void>;
   /**

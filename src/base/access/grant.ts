@@ -23,6 +23,9 @@ const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
   auctions: ['bid', 'read', 'manage'],
   barriers: ['arrive', 'read', 'manage'],
 };
+export const resources = Object.keys(verbs) as readonly Resource[];
+/** These live with the agent whose id begins their name. A map or a lock of such a name is the root's. */
+export const ofAgents: readonly Resource[] = ['agents', 'runs', 'streams', 'documents'];
 const usualVerbs: readonly string[] = [
   'read',
   'call',
@@ -90,10 +93,7 @@ export const grantEntries = {
       maxBytes: v.optional(wholeFrom(1_024, 128 * 2 ** 20)),
     }),
   ),
-  ...(Object.fromEntries(Object.keys(verbs).map((of) => [of, permissionsOf(of as Resource)])) as Record<
-    Resource,
-    v.GenericSchema
-  >),
+  ...(Object.fromEntries(resources.map((of) => [of, permissionsOf(of)])) as Record<Resource, v.GenericSchema>),
 };
 
 interface Rule {

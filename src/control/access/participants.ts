@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import type { Need, Principal, Verbs } from '../../base/access/access.ts';
 import { personPrefix } from '../../base/access/owned-ids.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { text, wholeFrom } from '../field.ts';
+import { option, text, wholeFrom } from '../field.ts';
 import { allNames, needs } from '../operation.ts';
 import { notGranted } from './guard.ts';
 
@@ -40,10 +40,14 @@ export const takingPart = <Of extends Gathering>(verb: Verbs[Of], resource: Of) 
   confine: asItself,
 });
 
-/** A client lists its own invitations, unless it manages all. */
+export const zoneOfList = option('--zone <name>', "list those of this zone or home (default: the token's home)", text);
+
+/** A client lists its own invitations, unless it manages all. The token of a home opens none elsewhere. */
 export const listingInvitations = (resource: Gathering) => ({
-  confine: <Input extends { readonly as?: string }>(input: Input, client: Principal): Input =>
-    client.may({ verb: 'manage', resource, name: allNames }) ? input : asItself(input, client),
+  confine<Input extends { readonly as?: string }>(given: Input, client: Principal): Input {
+    const input = client.home === undefined ? given : { zone: client.home, ...given };
+    return client.may({ verb: 'manage', resource, name: allNames }) ? input : asItself(input, client);
+  },
   needs: (): [Need] => [{ verb: 'read', resource, name: undefined }],
   needsFor: needs('read', resource, 'id').needs,
 });

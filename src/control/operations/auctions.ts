@@ -10,6 +10,7 @@ import {
   opening,
   speakerOf,
   takingPart,
+  zoneOfList,
 } from '../access/participants.ts';
 import { argument, certificate, json, type Kind, names, option, overHttp, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
@@ -179,6 +180,7 @@ export const auctions: readonly Operation[] = [
     isDefault: true,
     input: {
       as: option('--as <agent>', "only those in which it may bid (default: the token's subject, or all)", text),
+      zone: zoneOfList,
       timeoutMs: timeout(),
     },
     run: (mesh, { as: agent, ...options }, { signal }) => mesh.coordination.openAuctions({ agent, ...options, signal }),

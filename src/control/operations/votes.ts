@@ -10,6 +10,7 @@ import {
   speakerOf,
   takingPart,
   voter,
+  zoneOfList,
 } from '../access/participants.ts';
 import { argument, flag, json, type Kind, names, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
 import { needs, type Operation, operation } from '../operation.ts';
@@ -60,6 +61,7 @@ export const votes: readonly Operation[] = [
     summary: 'list the open votes that invite the caller, oldest first',
     input: {
       as: option('--as <participant>', "whose votes to list (default: the token's subject, or all)", text),
+      zone: zoneOfList,
       limit: option('--limit <n>', 'maximum number of votes (default: all)', wholeFrom(1)),
       timeoutMs: timeout(),
     },

@@ -65,18 +65,19 @@ function stateAfter({ code, status }: Problem): KeyRecord['state'] {
 
 export class IdempotencyKeys {
   readonly #mesh: Mesh;
-  readonly #scope: { readonly scope?: 'zone' };
+  readonly #prefix: string;
   readonly #settings: KeySettings;
   readonly #records: StrongMap<KeyRecord>;
   readonly #expiries: StrongMap<null>;
   #sweeper: NodeJS.Timeout | undefined;
 
-  constructor(mesh: Mesh, isOfZone: boolean, settings: KeySettings) {
+  /** Keeps the keys in a zone or home, or with `''` in the whole mesh. */
+  constructor(mesh: Mesh, zone: string, settings: KeySettings) {
     this.#mesh = mesh;
-    this.#scope = isOfZone ? { scope: 'zone' } : {};
+    this.#prefix = zone && `zone/${zone}/`;
     this.#settings = settings;
-    this.#records = mesh.coordination.map(recordsName, this.#scope);
-    this.#expiries = mesh.coordination.map(expiriesName, this.#scope);
+    this.#records = mesh.coordination.map(this.#prefix + recordsName);
+    this.#expiries = mesh.coordination.map(this.#prefix + expiriesName);
     this.#sweepLater();
     mesh.on('stopped', () => clearTimeout(this.#sweeper));
   }
@@ -122,7 +123,7 @@ export class IdempotencyKeys {
 
   async #lock(key: string): Promise<Lock> {
     try {
-      return await this.#mesh.coordination.lock(`${recordsName}/${key}`, { ...this.#scope, wait: false });
+      return await this.#mesh.coordination.lock(`${this.#prefix}${recordsName}/${key}`, { wait: false });
     } catch (error) {
       throw isQuorateError(error, 'TIMED_OUT') && 'holder' in error.data ? inFlight() : error;
     }
@@ -158,7 +159,11 @@ export class IdempotencyKeys {
   #sweepLater(): void {
     this.#sweeper = setTimeout(
       async () => {
-        await this.#sweep().catch((error) => this.#report('Expired idempotency keys were not deleted', error));
+        // A home may be out of reach for days.
+        const isAway = (error: unknown): boolean => this.#prefix !== '' && isQuorateError(error, 'NO_QUORUM');
+        await this.#sweep().catch(
+          (error) => isAway(error) || this.#report('Expired idempotency keys were not deleted', error),
+        );
         if (this.#isRunning) this.#sweepLater();
       },
       Math.min(sweepEveryMs, this.#settings.keepKeysMs),

@@ -1,4 +1,5 @@
 /** Runs the operations of admitted requests, for HTTP and for WebSocket. */
+import { ofAgents } from '../../base/access/grant.ts';
 import { stopped } from '../../base/errors.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
@@ -6,7 +7,7 @@ import { type Facts, gatherFacts } from '../../control/facts.ts';
 import { writeValue } from '../../control/json-form.ts';
 import type { Fields, Input, Operation, OperationContext } from '../../control/operation.ts';
 import type { Mesh, Principal } from '../../index.ts';
-import { IdempotencyKeys, type KeySettings } from './idempotency.ts';
+import { IdempotencyKeys, type KeyedRequest, type KeySettings } from './idempotency.ts';
 import { type Problem, problemForClients, problemOf } from './problems.ts';
 import type { Replies } from './replies.ts';
 import { withFields } from './routes.ts';
@@ -46,10 +47,8 @@ class Context implements OperationContext {
 export class Runner {
   readonly #mesh: Mesh;
   readonly #settings: KeySettings;
-  /**
-   * The idempotency keys of the zone (true) and the cluster (false). A hybrid node reaches the zone's without its link.
-   */
-  readonly #keys = new Map<boolean, IdempotencyKeys>();
+  /** The idempotency keys, by the zone or home that keeps them. */
+  readonly #keys = new Map<string, IdempotencyKeys>();
   #facts: Facts | undefined;
   /** Gathering begins with the first operation that asks, as most handlers never need it. */
   readonly #gather = (): Facts => {
@@ -66,7 +65,7 @@ export class Runner {
     const run = (given: Input<Fields>): Replies => this.#run(operation, given, signal, client);
     if (key === undefined) return run(input);
     const describe = (error: unknown): Problem => problemFor(client, operation, error);
-    return this.#keysFor(input).once({ key, subject: client?.subject, operation, input, run, describe, onReplay });
+    return this.#once({ key, subject: client?.subject, operation, input, run, describe, onReplay }, client);
   }
 
   /** Resolves with the JSON of a single reply. Calls come this way, so it avoids the generators where it can. */
@@ -107,10 +106,20 @@ export class Runner {
     if (operation.isReading && this.#mesh.status().state !== 'running') throw stopped();
   }
 
-  #keysFor({ scope }: Input<Fields>): IdempotencyKeys {
-    const isOfZone = scope === 'zone';
-    const keys = this.#keys.get(isOfZone) ?? new IdempotencyKeys(this.#mesh, isOfZone, this.#settings);
-    this.#keys.set(isOfZone, keys);
-    return keys;
+  async *#once(request: KeyedRequest, client: Principal | undefined): Replies {
+    const zone = await this.#zoneOf(request, client);
+    const keys = this.#keys.get(zone) ?? new IdempotencyKeys(this.#mesh, zone, this.#settings);
+    this.#keys.set(zone, keys);
+    yield* keys.once(request);
+  }
+
+  /** A key is kept with what its request changes. So it needs no link to the root, and its answer stays in that home. */
+  async #zoneOf({ operation: { access }, input }: KeyedRequest, client: Principal | undefined): Promise<string> {
+    if (input['scope'] === 'zone') return this.#mesh.status().zone;
+    if (client?.home !== undefined) return client.home;
+    const [need] = typeof access === 'object' ? access.needs(input) : [];
+    if (!need?.name || !ofAgents.includes(need.resource)) return '';
+    // A repeat must find the same home, so an unused `spread` key gets one now.
+    return this.#mesh.homes.of(need.name, { settle: true });
   }
 }

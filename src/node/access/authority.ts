@@ -4,18 +4,32 @@ import { LRUCache } from 'lru-cache';
 import * as v from 'valibot';
 import type { Definitions } from '../../agents/definition/callers.ts';
 import type { KnownRules } from '../../agents/ownership/known-rules.ts';
-import type { Access, IdentityProvider, Principal } from '../../base/access/access.ts';
+import type { Access, IdentityProvider, Permissions, Principal } from '../../base/access/access.ts';
 import { allows, defaultLimits, grantEntries, subjectSchema } from '../../base/access/grant.ts';
 import { checkCall, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import { type Entry, Ledger, type LedgerParts } from './ledger.ts';
-import { keyPrefix, makerOf, Signer, type SignerParts } from './signer.ts';
+import { isRetryable } from '../../protocols/store/store.ts';
+import { type Home, type Homes, PerHome } from '../../work/homes/homes.ts';
+import {
+  type Entry,
+  keyPrefix,
+  Ledger,
+  type LedgerParts,
+  raised,
+  rotationPrefix,
+  subjectPrefix,
+  tokenPrefix,
+} from './ledger.ts';
+import { beyondHome, opensAnything } from './own-names.ts';
+import { makerOf, Signer, type SignerParts } from './signer.ts';
+import { Site } from './site.ts';
 import * as tokens from './tokens.ts';
 
-export interface AuthorityParts extends LedgerParts, SignerParts {
+export interface AuthorityParts extends Omit<LedgerParts, 'coordination'>, SignerParts {
+  readonly homes: Homes;
   readonly rules: KnownRules;
   readonly stopping: AbortSignal;
   readonly definitions?: Definitions | undefined;
@@ -27,6 +41,9 @@ interface Known extends tokens.Token {
   readonly subjectKey: string;
   /** The node that vouches for it, if that is proved. For a token of an identity provider, it is this node. */
   readonly maker: NodeId | undefined;
+  /** The home that has signed it, unless that is the root. */
+  readonly site: Site | undefined;
+  readonly ledger: Ledger;
 }
 
 const checkMs = 1_000;
@@ -45,50 +62,93 @@ const rotateArguments = v.object({
   node: v.optional(v.string()),
 });
 
-const keyOfSubject = (subject: string): string => `subject/${tokens.digestOf(subject)}`;
-const keyOfToken = (token: string): string => `token/${tokens.idOfToken(token)}`;
-const cutOff = (): QuorateError =>
-  new QuorateError('NO_QUORUM', 'This node cannot reach the validators, so it cannot check tokens. Try another node.');
+const keyOfSubject = (subject: string): string => subjectPrefix + tokens.digestOf(subject);
+const keyOfToken = (token: string): string => tokenPrefix + tokens.idOfToken(token);
+
+function cutOff(site?: Site): QuorateError {
+  const whose = site === undefined ? '' : ` of the home '${site.name}'`;
+  const text = `This node cannot reach the validators${whose}, so it cannot check tokens. Try another node.`;
+  return new QuorateError('NO_QUORUM', text, site && { home: site.name });
+}
+
+/** Adds a sentence to an error that says that the root is out of reach. Returns any other error as it is. */
+const withoutRoot = (error: unknown, text: string): unknown =>
+  isQuorateError(error) && isRetryable(error)
+    ? new QuorateError(error.code, `${text} ${error.message}`, error.data, { cause: error })
+    : error;
 
 export class Authority implements Omit<Access, 'trust' | 'assignHosts' | 'exclude' | 'rotateNetworkKey'> {
   readonly #parts: AuthorityParts;
   readonly #providers: ReadonlyMap<string, IdentityProvider>;
-  readonly #ledger: Ledger;
+  readonly #root: Ledger;
   readonly #signer: Signer;
+  readonly #sites: PerHome<Site>;
+  /** This node's home signs tokens once any kind has a home. */
+  #own: Site | undefined;
   /** The mesh's own tokens whose signatures are checked. An HTTP client sends its token with each request. */
   readonly #verified = new LRUCache<string, Known>({ max: 1_000 });
   readonly #open = new Set<readonly [Known, (error: Error) => void]>();
   readonly #alarm: Alarm;
 
   constructor(parts: AuthorityParts, providers: ReadonlyMap<string, IdentityProvider>) {
+    const { homes } = parts;
     this.#parts = parts;
     this.#providers = providers;
     this.#alarm = new Alarm(parts.clock, () => this.#checkOpen());
-    this.#ledger = new Ledger(parts, () => this.#checkIn(gatherMs));
-    this.#signer = new Signer(this.#ledger, parts);
+    const ledgerOf = ({ coordination }: Home): Ledger => {
+      const ledger = new Ledger({ ...parts, coordination });
+      ledger.onChange(() => this.#checkIn(gatherMs));
+      return ledger;
+    };
+    this.#root = ledgerOf(homes.root);
+    this.#signer = new Signer(this.#root, parts);
+    this.#sites = new PerHome((home) => new Site(home, ledgerOf(home), this.#root, parts));
+    homes.whenUsed(() => {
+      this.#own = homes.own && this.#sites.at(homes.own);
+    });
     parts.stopping.addEventListener('abort', () => this.#checkOpen());
   }
 
   readonly grant: Access['grant'] = async (given) => {
-    const { subject: sub, expiresInMs, ...grant } = checkCall('grant', grantArguments, given);
-    // Not a time of this machine: a token that follows a revocation is valid, whatever the clocks say.
-    const after = (await this.#ledger.read(keyOfSubject(sub)))?.at;
-    const now = this.#parts.clock.wallNow();
-    const times = { iat: Math.floor(now / 1_000), exp: Math.ceil((now + expiresInMs) / 1_000) };
-    const names = { iss: tokens.ownIssuer, aud: this.#parts.mesh, sub, jti: randomUUID() };
-    const token = await this.#signer.sign({ ...names, ...times, after, grant });
+    const { subject: sub, expiresInMs, ...rest } = checkCall('grant', grantArguments, given);
+    const grant = rest as Permissions;
+    const own = this.#own;
+    const beyond = own && beyondHome(grant, own.name, this.#parts.homes);
+    const site = beyond === undefined && opensAnything(grant) ? own : undefined;
+    const token = await this.#sign(site, sub, expiresInMs, grant).catch((error: unknown) => {
+      if (own === undefined || site !== undefined) throw error;
+      const what = beyond === undefined ? 'nothing of' : `${beyond}, which lies outside`;
+      const text = `No token was granted. It would open ${what} the home '${own.name}', so it needs the validators of the whole mesh. Without them, grant only names that begin with 'zone/${own.name}/', or with 'KIND/${own.name}/' for a kind with home: 'zone'.`;
+      throw withoutRoot(error, text);
+    });
     if (token.length <= tokens.maxTokenLength) return token;
     const text = `This token would have ${token.length} characters, and a header holds ${tokens.maxTokenLength}. Grant a prefix in place of many names.`;
     throw new QuorateError('PAYLOAD_TOO_LARGE', text, { limit: tokens.maxTokenLength });
   };
 
+  async #sign(site: Site | undefined, sub: string, expiresInMs: number, grant: Permissions): Promise<string> {
+    await site?.catchUp(keyOfSubject(sub));
+    // Not a time of this machine: a token that follows a revocation is valid, whatever the clocks say.
+    const after = (await (site?.ledger ?? this.#root).read(keyOfSubject(sub)))?.at;
+    const now = this.#parts.clock.wallNow();
+    const times = { iat: Math.floor(now / 1_000), exp: Math.ceil((now + expiresInMs) / 1_000) };
+    const names = { iss: tokens.ownIssuer, aud: this.#parts.mesh, sub, jti: randomUUID(), home: site?.name };
+    return (site?.signer ?? this.#signer).sign({ ...names, ...times, after, grant });
+  }
+
+  /** Makes this node pass the revocations of the root on to its home, whether or not it serves clients. */
+  async follow(): Promise<void> {
+    await this.#own?.follow();
+  }
+
   async verify(token: string): Promise<Principal> {
     const known = this.#verified.get(token) ?? (await this.#read(token));
-    if (this.#staleMs > checkMs) {
-      const confirming = this.#ledger.confirm();
-      await (this.#staleMs > maxStaleMs - checkMs ? confirming : within(this.#parts.clock, checkMs, confirming));
+    const { ledger, site } = known;
+    if (ledger.staleMs > checkMs) {
+      const confirming = ledger.confirm();
+      await (ledger.staleMs > maxStaleMs - checkMs ? confirming : within(this.#parts.clock, checkMs, confirming));
     }
-    await this.#parts.rules.caughtUp();
+    await (site === undefined ? this.#parts.rules.caughtUp() : site.follow());
     const error = this.#endOf(known);
     if (error !== undefined) throw error;
     const { grant, expiresAt } = known;
@@ -98,6 +158,7 @@ export class Authority implements Omit<Access, 'trust' | 'assignHosts' | 'exclud
     return {
       subject: grant.subject,
       expiresAt,
+      ...(site && { home: site.name }),
       limits: { ...defaultLimits, ...Object.fromEntries(chosen) },
       may,
       closedKinds: (part) =>
@@ -117,36 +178,54 @@ export class Authority implements Omit<Access, 'trust' | 'assignHosts' | 'exclud
     const { subject, token } = checkCall('revoke', revokeArguments, what as object);
     const now = this.#parts.clock.wallNow();
     const longest = now + tokens.maxLifeMs;
-    const exp = token === undefined ? undefined : tokens.claimsIn(token.trim())?.exp;
+    const { exp, home } = (token === undefined ? undefined : tokens.claimsIn(token.trim())) ?? {};
     if (subject !== undefined && token === undefined) {
-      const raised = (at = 0): number => Math.max(now, at + 1);
-      await this.#ledger.update(keyOfSubject(subject), (entry) => ({ at: raised(entry?.at), until: longest }));
-    } else if (subject === undefined && token !== undefined && typeof exp === 'number')
-      await this.#ledger.update(keyOfToken(token), () => ({ until: Math.min(longest, exp * 1_000) }));
-    else throw invalid('Nothing was revoked', { token: 'must be a whole token, unless subject is given in its place' });
+      const key = keyOfSubject(subject);
+      await this.#inBoth(key, (ledger) => ledger.update(key, (entry) => raised(entry, now, longest)));
+    } else if (subject === undefined && token !== undefined && typeof exp === 'number') {
+      const entry = { until: Math.min(longest, exp * 1_000), ...(typeof home === 'string' && { home }) };
+      const site = home === this.#own?.name ? this.#own : undefined;
+      await (site?.ledger ?? this.#root).update(keyOfToken(token), () => entry);
+    } else
+      throw invalid('Nothing was revoked', { token: 'must be a whole token, unless subject is given in its place' });
   };
 
   readonly rotateSigningKey: Access['rotateSigningKey'] = async (options) => {
     const { graceMs, node } = checkCall('rotateSigningKey', rotateArguments, options);
-    const until = graceMs === 0 ? 0 : this.#parts.clock.wallNow() + graceMs;
-    for (const key of await this.#ledger.keysUnder(keyPrefix)) {
-      await this.#ledger.update(key, (entry) =>
-        entry === undefined || (node ?? entry.node) !== entry.node
-          ? undefined
-          : { ...entry, isRetired: true, until: Math.min(entry.until, until) },
-      );
-    }
+    const now = this.#parts.clock.wallNow();
+    const rotation = { until: now + tokens.maxLifeMs, keysUntil: graceMs === 0 ? 0 : now + graceMs };
+    const key = rotationPrefix + randomUUID();
+    await this.#inBoth(key, (ledger) => ledger.rotate(key, node === undefined ? rotation : { ...rotation, node }));
   };
+
+  /** Changes the root's ledger, from which every home learns, and that of this node's home, which may be cut off. */
+  async #inBoth(key: string, change: (ledger: Ledger) => Promise<unknown>): Promise<void> {
+    const own = this.#own;
+    if (own === undefined) return void (await change(this.#root));
+    const [inRoot, atHome] = await Promise.allSettled([change(this.#root), change(own.ledger)]);
+    if (atHome.status === 'rejected' && !isRetryable(atHome.reason)) throw atHome.reason;
+    if (inRoot.status === 'fulfilled') return atHome.status === 'fulfilled' ? own.catchUp(key) : undefined;
+    const text = `This is in force for the tokens of the home '${own.name}' only. Repeat it when the validators of the whole mesh are in reach.`;
+    throw atHome.status === 'fulfilled' ? withoutRoot(inRoot.reason, text) : inRoot.reason;
+  }
 
   async #read(token: string): Promise<Known> {
     const { clock, mesh, onError } = this.#parts;
-    const issuer = typeof token === 'string' ? tokens.claimsIn(token)?.iss : undefined;
+    const { iss: issuer, home } = (typeof token === 'string' ? tokens.claimsIn(token) : undefined) ?? {};
     const provider = this.#providers.get(issuer as string);
     if (provider === undefined && issuer !== tokens.ownIssuer) throw tokens.refusedToken('token');
+    const site = provider === undefined && home !== undefined ? this.#siteNamed(home) : undefined;
+    const ledger = site?.ledger ?? this.#root;
     // The maker must come from the very entry whose key has checked the token, since any member can replace that.
     let key: Entry | undefined;
     const publicKeyOf = async (kid: string): Promise<string | undefined> => {
-      key = await this.#key(kid);
+      const find = () => ledger.copy.get(keyPrefix + kid);
+      if ((find()?.until ?? 0) <= clock.wallNow()) {
+        const askedAt = clock.now();
+        await ledger.confirm();
+        if (ledger.confirmedAt < askedAt) throw cutOff(site);
+      }
+      key = find();
       return key?.x;
     };
     const read = await (provider === undefined
@@ -156,37 +235,42 @@ export class Authority implements Omit<Access, 'trust' | 'assignHosts' | 'exclud
           if (!isQuorateError(error, 'NOT_PERMITTED')) onError(error, `checking a token of '${issuer}'`);
           throw error;
         }));
+    // The holder of a home's key can write any grant, so the node that serves the token checks it.
+    const beyond = site && beyondHome(read.grant, site.name, this.#parts.homes);
+    if (beyond !== undefined) {
+      const text = `The home '${site?.name}' has signed this token, but ${beyond} is not among its names, as far as this node knows. Get a new token.`;
+      throw new QuorateError('NOT_PERMITTED', text, { reason: 'token' });
+    }
     const maker = provider === undefined ? key && makerOf(key, mesh) : this.#parts.rules.self;
-    const known = { ...read, maker, tokenKey: keyOfToken(token), subjectKey: keyOfSubject(read.grant.subject) };
+    const keys = { tokenKey: keyOfToken(token), subjectKey: keyOfSubject(read.grant.subject) };
+    const known = { ...read, ...keys, maker, site, ledger };
     if (provider === undefined) this.#verified.set(token, known);
     return known;
   }
 
-  async #key(kid: string): Promise<Entry | undefined> {
-    const { clock } = this.#parts;
-    const find = () => this.#ledger.copy.get(keyPrefix + kid);
-    if ((find()?.until ?? 0) <= clock.wallNow()) {
-      const askedAt = clock.now();
-      await this.#ledger.confirm();
-      if (this.#ledger.confirmedAt < askedAt) throw cutOff();
-    }
-    return find();
-  }
-
-  get #staleMs(): number {
-    return this.#parts.clock.now() - this.#ledger.confirmedAt;
+  /** No signature is checked yet, so the name must not make this node follow a group that it does not know. */
+  #siteNamed(name: unknown): Site {
+    const { homes } = this.#parts;
+    const home = [homes.own, ...homes.all()].find((one) => one !== homes.root && one?.name === name);
+    if (home === undefined) throw tokens.refusedToken('token');
+    return this.#sites.at(home);
   }
 
   /** Returns why a token is not valid now. */
-  #endOf({ expiresAt, after, kid, tokenKey, subjectKey, maker }: Known): Error | undefined {
-    const { copy } = this.#ledger;
+  #endOf({ expiresAt, after, kid, tokenKey, subjectKey, maker, site, ledger }: Known): Error | undefined {
+    const { copy } = ledger;
     const now = this.#parts.clock.wallNow();
     if (this.#parts.stopping.aborted) return stopped();
     if (expiresAt <= now) return tokens.refusedToken('expired');
-    const hasLostKey = kid !== undefined && (copy.get(keyPrefix + kid)?.until ?? 0) <= now;
-    if (hasLostKey || copy.has(tokenKey) || (copy.get(subjectKey)?.at ?? 0) > after)
+    const key = copy.get(keyPrefix + kid);
+    const hasLostKey = kid !== undefined && (key?.until ?? 0) <= now;
+    const isRevoked = copy.has(tokenKey) || (copy.get(subjectKey)?.at ?? 0) > after;
+    if (hasLostKey || isRevoked || (key && site?.willEnd(key, tokenKey, subjectKey)))
       return tokens.refusedToken('revoked');
-    return this.#staleMs > maxStaleMs || this.#parts.rules.isBehind ? cutOff() : this.#lackOfRights(maker);
+    if (ledger.staleMs > maxStaleMs) return cutOff(site);
+    // A kind with a home names no hosts, so their rules do not concern the token of a home.
+    if (site !== undefined) return undefined;
+    return this.#parts.rules.isBehind ? cutOff() : this.#lackOfRights(maker);
   }
 
   /** This node acts for a client in its own name. So the maker of the token must have all rights that this node has. */
@@ -217,7 +301,7 @@ export class Authority implements Omit<Access, 'trust' | 'assignHosts' | 'exclud
       }
     }
     this.#alarm.cancel();
-    if (this.#open.size > 0) void this.#ledger.confirm();
+    for (const ledger of new Set([...this.#open].map(([known]) => known.ledger))) void ledger.confirm();
     this.#checkIn(checkMs);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The public signing keys and the revocations, in an ordered map, and this node's copy of it. A watch keeps the copy up
- * to date, and a read of the *head*, which follows every change, proves that it is.
+ * The public signing keys and the revocations of one home, in an ordered map, and this node's copy of it. A watch keeps
+ * the copy up to date, and a read of the *head*, which follows every change, proves that it is.
  */
 
 import * as v from 'valibot';
@@ -16,6 +16,12 @@ const entrySchema = v.object({
   until: v.number(),
   /** Of a subject: when its tokens were revoked. It only rises. */
   at: v.optional(v.number()),
+  /** Of a subject in a home: the last `at` of the root that was applied. */
+  rootAt: v.optional(v.number()),
+  /** Of a token: the home that has signed it. */
+  home: v.optional(v.string()),
+  /** Of a rotation: when the keys end that it has retired. With `node`, it concerns only the keys of that node. */
+  keysUntil: v.optional(v.number()),
   /** Of a key: its public part, the node that made it, and whether that may still sign with it. */
   x: v.optional(v.string()),
   node: v.optional(v.string()),
@@ -31,6 +37,20 @@ export interface LedgerParts {
   readonly onError: (error: unknown, where: string) => void;
 }
 
+export const keyPrefix = 'key/';
+export const subjectPrefix = 'subject/';
+export const tokenPrefix = 'token/';
+export const rotationPrefix = 'rotation/';
+
+/** Returns a subject's entry with one more revocation. */
+export const raised = (entry: Entry | undefined, now: number, until: number): Entry => ({
+  ...entry,
+  at: Math.max(now, (entry?.at ?? 0) + 1),
+  until: Math.max(until, entry?.until ?? 0),
+});
+
+export const retires = (rotation: Entry, key: Entry): boolean => (rotation.node ?? key.node) === key.node;
+
 /** The last key in the order of a listing. */
 const head = '~';
 const confirmMs = 5_000;
@@ -43,9 +63,11 @@ export class Ledger {
   readonly copy = new Map<string, Entry>();
   /** The copy has all changes from before this time, on the monotonic clock. */
   confirmedAt = Number.NEGATIVE_INFINITY;
+  /** The last attempt to confirm the copy has failed. */
+  isAway = false;
   readonly #parts: LedgerParts;
   readonly #map;
-  readonly #onChange: () => void;
+  readonly #listeners: ((key: string) => void)[] = [];
   #head = 0;
   #onHead: (() => void) | undefined;
   #watching: Promise<void> | undefined;
@@ -53,18 +75,34 @@ export class Ledger {
   #next: Promise<void> | undefined;
   #sweptAt = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: LedgerParts, onChange: () => void) {
+  constructor(parts: LedgerParts) {
     this.#parts = parts;
     this.#map = parts.coordination.map<unknown>(accessMap);
-    this.#onChange = onChange;
+  }
+
+  get staleMs(): number {
+    return this.#parts.clock.now() - this.confirmedAt;
+  }
+
+  /** Calls the listener with each key that has changed in the copy. */
+  onChange(listener: (key: string) => void): void {
+    this.#listeners.push(listener);
   }
 
   async read(key: string): Promise<Entry | undefined> {
     return entryIn((await this.#map.get(key))?.value);
   }
 
-  keysUnder(prefix: string): Promise<string[]> {
-    return Array.fromAsync(this.#map.entries({ prefix }), ({ key }) => key);
+  /** Retires the signing keys, and then records the rotation under `name`. So one that was cut short is made again. */
+  async rotate(name: string, rotation: Entry): Promise<void> {
+    for (const { key } of await Array.fromAsync(this.#map.entries({ prefix: keyPrefix }))) {
+      await this.update(key, (entry) =>
+        entry !== undefined && retires(rotation, entry)
+          ? { ...entry, isRetired: true, until: Math.min(entry.until, rotation.keysUntil ?? 0) }
+          : undefined,
+      );
+    }
+    await this.update(name, () => rotation);
   }
 
   /** Changes an entry atomically, unless `change` returns undefined. Resolves with whether it did. */
@@ -85,15 +123,19 @@ export class Ledger {
   confirm(): Promise<void> {
     this.#next ??= whenSettled(this.#running).then(() => {
       this.#next = undefined;
-      this.#running = this.#confirm().catch(reportUnless(this.#parts.onError, 'reading revocations', isExpected));
+      const beganAt = this.#parts.clock.now();
+      this.#running = this.#confirm(beganAt)
+        .catch(reportUnless(this.#parts.onError, 'reading revocations', isExpected))
+        .then(() => {
+          this.isAway = this.confirmedAt < beganAt;
+        });
       return this.#running;
     });
     return this.#next;
   }
 
-  async #confirm(): Promise<void> {
+  async #confirm(beganAt: number): Promise<void> {
     const { clock, onError } = this.#parts;
-    const beganAt = clock.now();
     this.#watching ??= this.#watch()
       .catch(reportUnless(onError, 'watching revocations', isExpected))
       .then(() => {
@@ -114,7 +156,7 @@ export class Ledger {
       else this.copy.set(key, entry);
       if (key === head) this.#head = version;
       this.#onHead?.();
-      this.#onChange();
+      for (const listener of this.#listeners) listener(key);
     }
   }
 

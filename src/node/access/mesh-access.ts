@@ -2,8 +2,13 @@
 import * as v from 'valibot';
 import { assignArguments } from '../../agents/ownership/arguments.ts';
 import type { Access, IdentityProvider } from '../../base/access/access.ts';
+import { ignoring, reportUnless } from '../../base/catching.ts';
 import { checkCall, checked, custom, functionOf, invalid, text } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { delay } from '../../base/runtime/clock.ts';
+import { accessMap } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
+import { isExpected } from '../../protocols/store/client/client.ts';
+import type { Home } from '../../work/homes/homes.ts';
 import type { Authority, AuthorityParts } from './authority.ts';
 import { type MemberParts, Members } from './members.ts';
 
@@ -33,6 +38,19 @@ export function accessOver(parts: AuthorityParts & { readonly member?: MemberPar
     loading ??= import('./authority.ts').then((loaded) => new loaded.Authority(parts, providers));
     return loading;
   };
+  const { homes, clock, stopping, onError } = parts;
+  /** A home that has granted tokens must hear of revocations while it can, even if no client comes before a cut. */
+  const followIfGranted = async ({ coordination }: Home): Promise<void> => {
+    const isGranted = async () => (await Array.fromAsync(coordination.map(accessMap).entries({ limit: 1 }))).length > 0;
+    while (!stopping.aborted) {
+      const found = await isGranted().catch(ignoring(isExpected));
+      if (found !== undefined) return found ? (await authority()).follow() : undefined;
+      await delay(clock, 1_000, stopping);
+    }
+  };
+  const { own } = homes;
+  if (own !== undefined)
+    homes.whenUsed(() => void followIfGranted(own).catch(reportUnless(onError, 'following revocations', isExpected)));
   const endTokens = async (node: string): Promise<void> => (await authority()).rotateSigningKey({ node, graceMs: 0 });
   const members = parts.member && new Members({ ...parts, ...parts.member, endTokens });
   return {

@@ -1,12 +1,11 @@
-/** The signing key of this process. Only its public part is stored, so no disk or backup can forge a token. */
+/** The signing key of this process in one ledger. Only its public part is stored, so no disk or backup can forge a token. */
 import { type CryptoKey, calculateJwkThumbprint, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { whenSettled } from '../../base/catching.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { isSigned } from '../../protocols/store/certificates/verify.ts';
-import type { Entry, Ledger } from './ledger.ts';
+import { type Entry, keyPrefix, type Ledger } from './ledger.ts';
 
 export const algorithm = 'Ed25519';
-export const keyPrefix = 'key/';
 /** A key is published for this much longer than a token needs, so that few grants write. */
 const spareMs = 86_400_000;
 

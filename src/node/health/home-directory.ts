@@ -10,7 +10,6 @@ import type { Finding } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import type { Value } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { orderingOptions } from '../../protocols/store/store.ts';
 import type { Groups, Home, Homes } from '../../work/homes/homes.ts';
@@ -35,7 +34,11 @@ export interface HomeDirectoryParts {
   readonly isEdge: boolean;
 }
 
-const ofArguments = v.object({ id: v.string('must be the id of an agent'), ...orderingOptions });
+const ofArguments = v.object({
+  id: v.string('must be the id of an agent'),
+  settle: v.optional(v.boolean('must be true or false')),
+  ...orderingOptions,
+});
 
 const stateOf = ({ present, quorum }: Seats): HomeStatus['state'] =>
   present.length === 0 ? 'absent' : present.length < quorum ? 'noQuorum' : 'up';
@@ -88,9 +91,10 @@ export class HomeDirectory implements MeshHomes {
     };
   }
 
-  async of(id: string, options?: OrderingOptions): Promise<string> {
-    checkCall('of', ofArguments, options, { id });
-    return (await this.#parts.homes.find(id, options)).name;
+  async of(id: string, given?: Parameters<MeshHomes['of']>[1]): Promise<string> {
+    checkCall('of', ofArguments, given, { id });
+    const { settle, ...options } = given ?? {};
+    return (await this.#parts.homes[settle ? 'settle' : 'find'](id, options)).name;
   }
 
   #require(name: string): Home {

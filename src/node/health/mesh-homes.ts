@@ -16,9 +16,10 @@ export interface MeshHomes {
   at(name: string): HomeGroup;
   /**
    * Resolves with the name of the home that keeps an agent, or a run, stream or document of it. That is the root while
-   * a `spread` key is unused. Rejects with `NO_VALIDATORS` if the key of a `zone` agent names no home.
+   * a `spread` key is unused, unless `settle` gives it its home now, for good.
+   * Rejects with `NO_VALIDATORS` if the key of a `zone` agent names no home.
    */
-  of(id: string, options?: OrderingOptions): Promise<string>;
+  of(id: string, options?: OrderingOptions & { readonly settle?: boolean | undefined }): Promise<string>;
 }
 
 /** The validators of one home. */

@@ -1,4 +1,5 @@
 /** The ways in which a method of `Coordination` finds the validators of its scope. `scope.ts` explains scopes. */
+import { invalid } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { InScope } from '../../store/options.ts';
 
@@ -62,14 +63,20 @@ export const byId =
 
 /**
  * For a list. The method must return only the names that start with `prefix`. It has to filter them itself, because
- * only it can do so before it applies its limit.
+ * only it can do so before it applies its limit. The option `zone` lists those of any zone.
  */
 export const byPrefix =
   <Given extends Options, Result>(route: Route<[options: Given, prefix: string], Promise<Result>>) =>
   async (options: Given): Promise<Result> => {
     const { scope, rest } = split(route, options);
-    const prefix = scope === 'zone' ? route.prefix : '';
-    return route.call(prefix, [rest, prefix]);
+    const { zone, ...others }: { readonly zone?: unknown } = rest ?? {};
+    if (zone === undefined) {
+      const prefix = scope === 'zone' ? route.prefix : '';
+      return route.call(prefix, [rest, prefix]);
+    }
+    if (typeof zone !== 'string' || zone === '' || scope !== undefined)
+      throw invalid(`Cannot list with ${route.method}`, { zone: 'must name a zone, and stands in place of scope' });
+    return route.call(`zone/${zone}/`, [others as Given, `zone/${zone}/`]);
   };
 
 /** For a method that registers an agent of this node to answer in every scope, until its result is called. */

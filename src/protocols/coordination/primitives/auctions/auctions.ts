@@ -37,9 +37,12 @@ export interface Auctions {
    * read.
    */
   inspectAuction(id: string, options?: OrderingOptions & InScope): Promise<AuctionState>;
-  /** Lists the auctions that are not over, oldest first. With `agent`, only those in which it may bid. */
+  /**
+   * Lists the auctions that are not over, oldest first. With `agent`, only those in which it may bid. In place of
+   * `scope`, `zone` names any zone or home.
+   */
   openAuctions(
-    options?: OrderingOptions & InScope & { readonly agent?: AgentId | undefined },
+    options?: OrderingOptions & InScope & { readonly zone?: string | undefined; readonly agent?: AgentId | undefined },
   ): Promise<readonly AuctionSummary[]>;
   /**
    * Bids automatically for an agent of this node in every auction that invites it. With `open: true` it also bids in

@@ -188,9 +188,17 @@ export interface Proposals {
    * the `data.reason` `not-a-participant`, `lives-elsewhere`, `voted-already` or `decided`.
    */
   vote(id: string, ballot: Ballot & OrderingOptions & InScope & { readonly as: AgentId }): Promise<void>;
-  /** Lists up to `limit` (default 100) open proposals, oldest first. With `agent`, only those that it may vote on. */
+  /**
+   * Lists up to `limit` (default 100) open proposals, oldest first. With `agent`, only those that it may vote on. In
+   * place of `scope`, `zone` names any zone or home.
+   */
   openProposals(
-    options?: OrderingOptions & InScope & { readonly agent?: AgentId | undefined; readonly limit?: number | undefined },
+    options?: OrderingOptions &
+      InScope & {
+        readonly zone?: string | undefined;
+        readonly agent?: AgentId | undefined;
+        readonly limit?: number | undefined;
+      },
   ): Promise<readonly Proposal[]>;
   /**
    * Waits for the decision on a proposal from any node. With `wait: false` it returns or throws immediately. Decisions
