@@ -3,5 +3,5 @@
 export type { MeshToolsOptions } from './integrations/agent-tools.ts';
 export { type DurableOptions, type DurableRunner, durable } from './integrations/openai-agents/durable.ts';
 export { meshTools } from './integrations/openai-agents/mesh-tools.ts';
-export { MeshSession } from './integrations/openai-agents/session.ts';
+export { MeshSession, type MeshSessionOptions } from './integrations/openai-agents/session.ts';
 export { stepOf, type ToolStepOptions } from './integrations/openai-agents/tool-steps.ts';

@@ -4,11 +4,11 @@ import asyncio
 import json
 from collections.abc import Awaitable
 from contextlib import suppress
-from typing import Any
+from typing import Any, Literal
 from weakref import WeakValueDictionary
 
 from . import sync
-from ._rows import R, Rows, digest, each
+from ._rows import Homes, R, Rows, digest, each
 from .errors import ConflictError, InvalidArgumentError
 from .mesh import Mesh
 
@@ -36,6 +36,8 @@ class MeshSession:
     Args:
         session_id: Any text.
         name: The map that holds the sessions, and that a grant must name.
+        home: With `"zone"`, the session is kept in the home that begins its id, as in `shop-7/ada`. Its map is
+            `zone/HOME/NAME`.
         session_settings: Its `limit` is the default of `get_items`.
     """
 
@@ -45,6 +47,7 @@ class MeshSession:
         session_id: str,
         *,
         name: str = "openai-agents.python.sessions",
+        home: Literal["zone"] | None = None,
         session_settings: SessionSettings | None = None,
     ) -> None:
         if not isinstance(session_id, str) or not session_id:
@@ -52,6 +55,7 @@ class MeshSession:
         self.session_id = session_id
         self.session_settings: SessionSettings | None = SessionSettings().resolve(session_settings)
         self._rows = Rows(mesh, name)
+        self._homes = Homes(mesh, name, home) if home is not None else None
         self._prefix = f"{digest(session_id)}/"
         self._turns: WeakValueDictionary[asyncio.AbstractEventLoop, asyncio.Lock] = WeakValueDictionary()
 
@@ -62,6 +66,7 @@ class MeshSession:
         if limit is not None and limit < 0:  # As in the SDK's SQLiteSession.
             limit = None
         items: list[TResponseInputItem] = []
+        await self._find_home()
         async for row in self._rows.scan(self._prefix, page=512 if limit is None else 8):
             if row.value == _CLEARED:
                 break
@@ -92,7 +97,12 @@ class MeshSession:
 
         return await await_session_mutation(in_turn())
 
+    async def _find_home(self) -> None:
+        if self._homes is not None:
+            self._rows = await self._homes.of(self.session_id)
+
     async def _append(self, value: str) -> dict[str, Any]:
+        await self._find_home()
         while True:
             newest = await anext(self._rows.listed(self._prefix, page=1), None)
             number = int(newest["key"].removeprefix(self._prefix)) - 1 if newest else _FIRST_ROW
@@ -101,6 +111,7 @@ class MeshSession:
                 return {"key": key, "version": await self._rows.set(key, value, if_version=0)}
 
     async def _pop(self) -> TResponseInputItem | None:
+        await self._find_home()
         while (row := await self._rows.first(self._prefix)) and row.value != _CLEARED:
             items: list[TResponseInputItem] = json.loads(row.value)
             with suppress(ConflictError):  # Another caller has got this item.

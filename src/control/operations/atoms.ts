@@ -1,8 +1,10 @@
 /** Operations on shared counters and maps. */
 
 import * as v from 'valibot';
+import { invalid } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { argument, json, type Kind, option, text, timeout, wholeFrom } from '../field.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { argument, flag, json, type Kind, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { isFields } from '../json-form.ts';
 import { needs, type Operation, operation } from '../operation.ts';
@@ -33,6 +35,13 @@ const versions: Kind<Readonly<Record<string, number>>> = {
 
 function missing(name: string, wanted: string): never {
   throw new QuorateError('NOT_FOUND', `Map '${name}' has no entry '${wanted}'.`, { name, key: wanted });
+}
+
+/** The root keeps the maps of a zone without validators. One process stands for all homes. */
+function requireHome(mesh: Mesh, name: string): void {
+  const home = /^zone\/([^/]+)\//.exec(name)?.[1];
+  if (home === undefined) throw invalid('The map is in no home', { map: 'must be named zone/HOME/NAME' });
+  if (mesh.status().mode !== 'local') mesh.homes.at(home);
 }
 
 export const atoms: readonly Operation[] = [
@@ -66,10 +75,12 @@ export const atoms: readonly Operation[] = [
       map,
       prefix: option('--prefix <text>', 'only keys with this prefix', text),
       after: option('--after <key>', 'only keys after this one, for the next page', text),
+      inHome: option('--in-home', "fail unless the map's name is zone/HOME/NAME, and that home exists", flag),
       limit,
       timeoutMs,
     },
-    run(mesh, { map: name, limit: most, ...options }, { signal }) {
+    run(mesh, { map: name, limit: most, inHome, ...options }, { signal }) {
+      if (inHome) requireHome(mesh, name);
       const entries = mesh.coordination.map(name).entries({ ...options, largeValues: false, signal });
       return collect(entries, { limit: most, values: ['value'], narrowing: '--prefix' });
     },

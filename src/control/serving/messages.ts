@@ -40,6 +40,7 @@ export const offerSchema = v.variant('type', [
     type: v.literal('kind'),
     ...ofAgents,
     idleMs: v.number(),
+    home: v.exactOptional(v.picklist(['zone', 'spread'])),
     concurrency: number,
     initialState: v.exactOptional(fields),
     /** The state fields that watchers see, each with its default value. */

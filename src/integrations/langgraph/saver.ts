@@ -20,7 +20,7 @@ import { whenSettled } from '../../base/catching.ts';
 import { invalid } from '../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { Mesh } from '../../index.ts';
+import { type MeshOfMaps, mapsOf } from '../homed-maps.ts';
 import { checkMesh, update } from '../rows.ts';
 import { Answers, caller, questionsAfter, runIdOf } from './answers.ts';
 import { checkOrder, waitForClock } from './clocks.ts';
@@ -34,6 +34,12 @@ import type { Draft } from './values.ts';
 export interface MeshSaverOptions {
   /** The map that holds the threads. Checkpointers with different names share none. Default `langgraph.checkpoints`. */
   readonly name?: string | undefined;
+  /**
+   * Keeps each thread in the home that begins its id, as in `shop-7/ada`. It goes on there while that home is cut off,
+   * and other nodes reach it while they have a link. An id that names no home gets `NOT_FOUND`. What reads all threads
+   * needs all homes. Threads that were stored without this option stay with a checkpointer that lacks it.
+   */
+  readonly home?: 'zone' | undefined;
   /** Turns values into bytes. Default: LangGraph's own serializer. */
   readonly serde?: SerializerProtocol | undefined;
   /**
@@ -88,12 +94,12 @@ export class MeshSaver extends BaseCheckpointSaver {
   /** The threads that are being pruned because of `keep`. */
   readonly #pruning = new Set<string>();
 
-  constructor(mesh: Pick<Mesh, 'coordination'>, options?: MeshSaverOptions) {
+  constructor(mesh: MeshOfMaps, options?: MeshSaverOptions) {
     super(options?.serde);
     checkMesh('MeshSaver', mesh);
-    refuseUnknown('MeshSaver', options, { name: true, serde: true, keep: true });
+    refuseUnknown('MeshSaver', options, { name: true, home: true, serde: true, keep: true });
     this.#keep = checkKeep('Cannot create a MeshSaver', options?.keep);
-    this.#threads = new Threads(mesh, options?.name ?? 'langgraph.checkpoints');
+    this.#threads = new Threads(mapsOf('MeshSaver', mesh, options?.name ?? 'langgraph.checkpoints', options?.home));
     this.#answers = new Answers(this.#threads);
   }
 

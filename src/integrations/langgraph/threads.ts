@@ -1,5 +1,5 @@
 /**
- * The threads of a checkpointer, in one map:
+ * The threads of a checkpointer, in one map, or in one for each home:
  *
  *   thread/THREAD        the head. Its version names the present life of the thread
  *   rows/THREAD/LIFE/…   the rows of a life (thread.ts)
@@ -9,7 +9,8 @@
  */
 import { LRUCache } from 'lru-cache';
 import { QuorateError } from '../../base/errors.ts';
-import type { Mesh, StrongMap, Versioned } from '../../index.ts';
+import type { StrongMap, Versioned } from '../../index.ts';
+import type { Maps } from '../homed-maps.ts';
 import { digest, inBatches, scan } from '../rows.ts';
 import { type Fence, prefixOfLife, Thread, unpruned } from './thread.ts';
 import { ValueCache } from './values.ts';
@@ -24,23 +25,25 @@ const format = 1;
 const headKey = (id: string): string => `thread/${digest(id)}`;
 
 export class Threads {
-  readonly #map: StrongMap<Head>;
+  readonly #maps: Maps<Head>;
   readonly #cache = new ValueCache();
   readonly #known = new LRUCache<string, Thread>({ max: 1000 });
 
-  constructor(mesh: Pick<Mesh, 'coordination'>, name: string) {
-    this.#map = mesh.coordination.map(name);
+  constructor(maps: Maps<Head>) {
+    this.#maps = maps;
   }
 
   async find(id: string): Promise<Thread | undefined> {
     const known = this.#known.get(id);
-    const [head, fence] = await Promise.all([this.#map.get(headKey(id)), known && this.#fence(id, known.life)]);
+    const [head, fence] = await Promise.all([this.#maps.of(id).get(headKey(id)), known && this.#fence(id, known.life)]);
     if (head === undefined) this.#known.delete(id);
     return head && this.#thread(head, head.version === known?.life ? fence : undefined);
   }
 
   async *all(): AsyncGenerator<Thread, void> {
-    for await (const head of scan(this.#map, 'thread/')) yield await this.#thread(head);
+    for (const map of this.#maps.all()) {
+      for await (const head of scan(map, 'thread/')) yield await this.#thread(head);
+    }
   }
 
   /** Begins again if the thread is deleted or pruned before `work` ends: what it read may be incomplete. */
@@ -61,59 +64,38 @@ export class Threads {
       const thread = this.#known.get(id) ?? (await this.#create(id));
       const [outcome] = await Promise.allSettled([work(thread)]);
       const now = await this.find(id);
-      if (now?.life !== thread.life) await this.#sweep(digest(id));
+      if (now?.life !== thread.life) await sweep(this.#maps.of(id), digest(id));
       else if (outcome.status === 'fulfilled') return outcome.value;
       else if (now.fence.generation === thread.fence.generation) throw outcome.reason;
     }
   }
 
   async delete(id: string): Promise<void> {
-    await this.#map.delete(headKey(id));
+    await this.#maps.of(id).delete(headKey(id));
     this.#known.delete(id);
-    await this.#sweep(digest(id));
+    await sweep(this.#maps.of(id), digest(id));
   }
 
   async sweepIfEnded({ id, life }: Thread): Promise<void> {
-    if ((await this.find(id))?.life !== life) await this.#sweep(digest(id));
+    if ((await this.find(id))?.life !== life) await sweep(this.#maps.of(id), digest(id));
   }
 
   /** Finishes the deletions that were cut short. Of a living thread it reads one row. */
   async sweepAll(): Promise<void> {
-    for (let after = 'rows/'; ; ) {
-      const [first] = await Array.fromAsync(
-        this.#map.entries({ prefix: 'rows/', after, limit: 1, largeValues: false }),
-      );
-      if (first === undefined) return;
-      const [, thread = '', life] = first.key.split('/');
-      if (life !== (await this.#lifeOf(thread))) await this.#sweep(thread);
-      after = `rows/${thread}/${life}/~`;
-    }
-  }
-
-  /** Removes the rows of lives that have ended. */
-  async #sweep(thread: string): Promise<void> {
-    for await (const batch of inBatches(this.#map.entries({ prefix: `rows/${thread}/`, largeValues: false }))) {
-      // A head is written before its rows, so one that is read after them tells which of them live.
-      const life = await this.#lifeOf(thread);
-      await Promise.all(batch.filter(({ key }) => key.split('/')[2] !== life).map(({ key }) => this.#map.delete(key)));
-    }
-  }
-
-  async #lifeOf(thread: string): Promise<string | undefined> {
-    return (await this.#map.get(`thread/${thread}`))?.version.toString(36);
+    for (const map of this.#maps.all()) await sweepAll(map);
   }
 
   async #create(id: string): Promise<Thread> {
     for (;;) {
       const head = { format, id, createdAt: Date.now() };
-      const swap = await this.#map.compareAndSet(headKey(id), 0, head);
+      const swap = await this.#maps.of(id).compareAndSet(headKey(id), 0, head);
       if (swap.ok) return this.#thread({ value: head, version: swap.version }, unpruned);
       if (swap.value !== undefined) return this.#thread({ value: swap.value, version: swap.version });
     }
   }
 
   async #fence(id: string, life: number): Promise<Fence> {
-    const found = await (this.#map as StrongMap<unknown>).get(`${prefixOfLife({ id, life })}fence`);
+    const found = await (this.#maps.of(id) as StrongMap<unknown>).get(`${prefixOfLife({ id, life })}fence`);
     return (found?.value as Fence | undefined) ?? unpruned;
   }
 
@@ -127,8 +109,31 @@ export class Threads {
     const fence = read ?? (await this.#fence(id, life));
     const known = this.#known.get(id);
     const isKnown = known?.life === life && known.fence.generation === fence.generation;
-    const thread = isKnown ? known : new Thread(this.#map, { id, life, createdAt }, fence, this.#cache);
+    const thread = isKnown ? known : new Thread(this.#maps.of(id), { id, life, createdAt }, fence, this.#cache);
     this.#known.set(id, thread);
     return thread;
   }
+}
+
+async function sweepAll(map: StrongMap<Head>): Promise<void> {
+  for (let after = 'rows/'; ; ) {
+    const [first] = await Array.fromAsync(map.entries({ prefix: 'rows/', after, limit: 1, largeValues: false }));
+    if (first === undefined) return;
+    const [, thread = '', life] = first.key.split('/');
+    if (life !== (await lifeOf(map, thread))) await sweep(map, thread);
+    after = `rows/${thread}/${life}/~`;
+  }
+}
+
+/** Removes the rows of lives that have ended. */
+async function sweep(map: StrongMap<Head>, thread: string): Promise<void> {
+  for await (const batch of inBatches(map.entries({ prefix: `rows/${thread}/`, largeValues: false }))) {
+    // A head is written before its rows, so one that is read after them tells which of them live.
+    const life = await lifeOf(map, thread);
+    await Promise.all(batch.filter(({ key }) => key.split('/')[2] !== life).map(({ key }) => map.delete(key)));
+  }
+}
+
+async function lifeOf(map: StrongMap<Head>, thread: string): Promise<string | undefined> {
+  return (await map.get(`thread/${thread}`))?.version.toString(36);
 }

@@ -11,7 +11,8 @@ import {
   UserError,
 } from '@openai/agents';
 import { invalid } from '../../base/checks/arguments.ts';
-import type { Mesh } from '../../index.ts';
+import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { type MeshOfMaps, mapsOf } from '../homed-maps.ts';
 import { checkMesh, digest } from '../rows.ts';
 import { History, type Once, type Revision, type Row } from './history.ts';
 import { stored } from './steps.ts';
@@ -34,6 +35,14 @@ export interface SessionStep {
 /** It is no parameter, so that it also reaches a `MeshSession` inside a subclass or another session. */
 export const sessionStep = new AsyncLocalStorage<SessionStep>();
 
+export interface MeshSessionOptions {
+  /**
+   * Keeps the session in the home that begins its id, as in `shop-7/ada`. It goes on there while that home is cut off.
+   * An id that names no home throws `NOT_FOUND`. A session that was stored without this option is another one.
+   */
+  readonly home?: 'zone' | undefined;
+}
+
 /**
  * The history of a conversation, which any process of the mesh can continue. The id is any text.
  *
@@ -51,13 +60,14 @@ export class MeshSession implements SessionHistoryRewriteAwareSession, SessionHi
   /** Calls take effect in their order, even if they are not awaited. */
   #last: Promise<unknown> = Promise.resolve();
 
-  constructor(mesh: Pick<Mesh, 'coordination'>, id: string) {
+  constructor(mesh: MeshOfMaps, id: string, options?: MeshSessionOptions) {
     checkMesh('MeshSession', mesh);
+    refuseUnknown('MeshSession', options, { home: true });
     if (typeof id !== 'string' || id === '') {
       throw invalid('Cannot create a MeshSession', { id: 'must be a text that names the conversation' });
     }
     this.id = id;
-    this.#history = new History(mesh.coordination.map<Row>('openai-agents/sessions'), id);
+    this.#history = new History(mapsOf<Row>('MeshSession', mesh, 'openai-agents/sessions', options?.home).of(id), id);
   }
 
   async getSessionId(): Promise<string> {

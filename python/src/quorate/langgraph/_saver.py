@@ -1,11 +1,12 @@
 """LangGraph's checkpointer. `_threads` has the layout of its rows."""
 
 import asyncio
+import copy
 import re
 from collections.abc import AsyncIterator, Iterator, Sequence
 from datetime import datetime
 from time import time
-from typing import Any
+from typing import Any, Literal, Self
 
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import (
@@ -23,7 +24,7 @@ from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from .. import sync
 from .._blocking import wait
-from .._rows import Row, Rows, digest, each
+from .._rows import Homes, Row, Rows, digest, each
 from ..errors import ConflictError, InvalidArgumentError, NotFoundError
 from ..mesh import Mesh
 from ._chains import Ref
@@ -42,6 +43,10 @@ def _place(config: RunnableConfig) -> tuple[str, str]:
 
 def _config(thread_id: object, namespace: str, checkpoint_id: str) -> RunnableConfig:
     return {"configurable": {"thread_id": thread_id, "checkpoint_ns": namespace, "checkpoint_id": checkpoint_id}}
+
+
+def _thread_in(config: RunnableConfig | None) -> object:
+    return config.get("configurable", {}).get("thread_id") if config else None
 
 
 def _ids(ids: Sequence[str]) -> set[str]:
@@ -68,6 +73,9 @@ class MeshSaver(BaseCheckpointSaver[int]):
 
     Args:
         name: The map that holds the threads, and that a grant must name.
+        home: With `"zone"`, each thread is kept in the home that begins its id, as in `shop-7/ada`, and goes on there
+            while that is cut off. Its map is `zone/HOME/NAME`. Listing needs a thread then, and `delete_for_runs` is
+            refused. Threads that were stored without this option stay with a checkpointer that lacks it.
         serde: Default: LangGraph's serializer, without pickle.
     """
 
@@ -76,17 +84,36 @@ class MeshSaver(BaseCheckpointSaver[int]):
         mesh: Mesh | sync.Mesh,
         *,
         name: str = "langgraph.python.checkpoints",
+        home: Literal["zone"] | None = None,
         serde: SerializerProtocol | None = None,
     ) -> None:
         super().__init__(serde=serde)
         self._rows = Rows(mesh, name)
         self._threads = Threads(self._rows)
+        self._homes = Homes(mesh, name, home) if home is not None else None
+        self._threads_in: dict[Rows, Threads] = {}
+
+    async def _of(self, thread_id: object) -> Self:
+        """Return a checkpointer that has only the map of this thread."""
+        if self._homes is None:
+            return self
+        if thread_id is None:
+            raise InvalidArgumentError(
+                "A checkpointer with a home cannot read all threads. Name a thread, or use one for a single home, "
+                "with name='zone/HOME/NAME'."
+            )
+        rows = await self._homes.of(str(thread_id))
+        # A new copy each time, since LangGraph may replace `serde`.
+        one = copy.copy(self)
+        one._homes, one._rows, one._threads = None, rows, self._threads_in.setdefault(rows, Threads(rows))
+        return one
 
     async def aget_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
         place, wanted = _place(config), get_checkpoint_id(config)
+        one = await self._of(_thread_in(config))
         key = checkpoint_key(*place, wanted) if wanted else namespace_key(*place)
-        while row := await (self._rows.entry(key) if wanted else self._rows.first(key)):
-            if found := await self._load(row):
+        while row := await (one._rows.entry(key) if wanted else one._rows.first(key)):
+            if found := await one._load(row):
                 # The next id comes from this host's clock, and must be greater.
                 ahead = datetime.fromisoformat(found.checkpoint["ts"]).timestamp() - time()
                 if 0 < ahead <= _MAX_CLOCK_WAIT:
@@ -102,8 +129,9 @@ class MeshSaver(BaseCheckpointSaver[int]):
         before: RunnableConfig | None = None,
         limit: int | None = None,
     ) -> AsyncIterator[CheckpointTuple]:
-        for row in await self._find(config, filter, before, limit):
-            if found := await self._load(row):
+        one = await self._of(_thread_in(config))
+        for row in await one._find(config, filter, before, limit):
+            if found := await one._load(row):
                 yield found
 
     async def aput(
@@ -131,7 +159,8 @@ class MeshSaver(BaseCheckpointSaver[int]):
             "checkpoint": self._encode({**checkpoint, "channel_values": {}}),
             "metadata": self._encode(get_checkpoint_metadata(config, metadata)),
         }
-        parent = await self._rows.entry(checkpoint_key(thread, namespace, parent_id)) if parent_id else None
+        one = await self._of(thread_id)
+        parent = await one._rows.entry(checkpoint_key(thread, namespace, parent_id)) if parent_id else None
         versions = self._decode(parent, "checkpoint")["channel_versions"] if parent else {}
         same = frozenset(name for name, _ in versions.items() & checkpoint["channel_versions"].items())
 
@@ -140,9 +169,9 @@ class MeshSaver(BaseCheckpointSaver[int]):
 
         async def write(refs: Sequence[Ref]) -> None:
             pairs = [[name, ref] for name, ref in zip(channels, refs, strict=True)]
-            await self._rows.set(checkpoint_key(thread, namespace, own), {**row, "values": pairs})
+            await one._rows.set(checkpoint_key(thread, namespace, own), {**row, "values": pairs})
 
-        await self._threads.commit(thread, parent, channels, encode, write, same.difference(changed))
+        await one._threads.commit(thread, parent, channels, encode, write, same.difference(changed))
         return _config(thread_id, namespace, own)
 
     async def aput_writes(
@@ -152,6 +181,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
         key = writes_key(checkpoint_key(thread, namespace, config["configurable"]["checkpoint_id"])) + digest(task_id)
         channels, values = [name for name, _ in writes], [self._encode(value) for _, value in writes]
         written: set[str] = set()
+        one = await self._of(_thread_in(config))
 
         async def write(refs: Sequence[Ref]) -> None:
             def merge(present: Any) -> Any:
@@ -163,43 +193,45 @@ class MeshSaver(BaseCheckpointSaver[int]):
                         slots[slot] = name, refs[index]
                 return {"task": task_id, "path": task_path, "values": [[slot, *slots[slot]] for slot in sorted(slots)]}
 
-            await self._rows.update(key, merge)
+            await one._rows.update(key, merge)
             written.update(ref["key"] for ref in refs if "key" in ref)
 
-        await self._threads.commit(thread, None, channels, values.__getitem__, write)
+        await one._threads.commit(thread, None, channels, values.__getitem__, write)
 
     async def adelete_thread(self, thread_id: str) -> None:
-        thread = thread_key(thread_id)
+        thread, one = thread_key(thread_id), await self._of(thread_id)
         # Also those whose checkpoint was never stored.
-        await each(self._rows.delete, await self._rows.keys(f"w/{thread}"))
-        await self._threads.delete(thread, await self._rows.keys(f"c/{thread}"))
+        await each(one._rows.delete, await one._rows.keys(f"w/{thread}"))
+        await one._threads.delete(thread, await one._rows.keys(f"c/{thread}"))
 
     async def adelete_for_runs(self, run_ids: Sequence[str]) -> None:
         if not (runs := _ids(run_ids)):
             return
         doomed: dict[str, list[str]] = {}
-        async for row in self._rows.scan("c/"):
+        async for row in (await self._of(None))._rows.scan("c/"):
             if (run := self._decode(row, "metadata").get("run_id")) and str(run) in runs:
                 doomed.setdefault(thread_key(row.value["thread"]), []).append(row.key)
         for thread, keys in doomed.items():
             await self._threads.delete(thread, keys)
 
     async def acopy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
-        for row in reversed(await self._find({"configurable": {"thread_id": source_thread_id}})):
-            if found := await self._load(row):
+        source = await self._of(source_thread_id)
+        for row in reversed(await source._find({"configurable": {"thread_id": source_thread_id}})):
+            if found := await source._load(row):
                 parent = _config(target_thread_id, row.value["namespace"], row.value["parent"])
-                copy = await self.aput(parent, found.checkpoint, found.metadata, found.checkpoint["channel_versions"])
-                for task in await self._tasks(row):
+                made = await self.aput(parent, found.checkpoint, found.metadata, found.checkpoint["channel_versions"])
+                for task in await source._tasks(row):
                     # Regular writes first, since their position is their slot.
                     slots = sorted(task["values"], key=lambda one: one[0] < 0)
-                    writes = [(name, await self._value(ref)) for _, name, ref in slots]
-                    await self.aput_writes(copy, writes, task["task"], task["path"])
+                    writes = [(name, await source._value(ref)) for _, name, ref in slots]
+                    await self.aput_writes(made, writes, task["task"], task["path"])
 
     async def aprune(self, thread_ids: Sequence[str], *, strategy: str = "keep_latest") -> None:
         if strategy not in ("keep_latest", "delete"):
             raise InvalidArgumentError(f"There is no strategy {strategy!r}. Use 'keep_latest' or 'delete'.")
         for thread_id in _ids(thread_ids):
-            await (self.adelete_thread(thread_id) if strategy == "delete" else self._keep_latest(thread_key(thread_id)))
+            one = await self._of(thread_id)
+            await (self.adelete_thread(thread_id) if strategy == "delete" else one._keep_latest(thread_key(thread_id)))
 
     async def _keep_latest(self, thread: str) -> None:
         doomed = {(row.value["namespace"], row.value["id"]): row for row in await self._rows.all(f"c/{thread}")}
@@ -284,8 +316,9 @@ class MeshSaver(BaseCheckpointSaver[int]):
         before: RunnableConfig | None = None,
         limit: int | None = None,
     ) -> Iterator[CheckpointTuple]:
-        for row in wait(self._find(config, filter, before, limit)):
-            if found := wait(self._load(row)):
+        one = wait(self._of(_thread_in(config)))
+        for row in wait(one._find(config, filter, before, limit)):
+            if found := wait(one._load(row)):
                 yield found
 
     def put(

@@ -7,7 +7,7 @@ import threading
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from functools import cached_property
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 
 from .._connection import pauses
 from .._fields import Duration, given, milliseconds, seconds
@@ -42,6 +42,7 @@ class Serving:
         description: str | None = None,
         timeout: Duration | None = None,
         idle: Duration | None = None,
+        home: Literal["zone", "spread"] | None = None,
         initial_state: object = None,
         publish: Sequence[str] = (),
         metadata: Sequence[str] = (),
@@ -62,6 +63,8 @@ class Serving:
         Args:
             timeout: How long callers wait, unless they say otherwise. Default: a minute.
             idle: When an agent for a key falls asleep. Default: 30 seconds.
+            home: Where the agents live. With `"zone"` it is the home that begins the key, as in `shop-7/3`, and with
+                `"spread"` one that is chosen at first use. Connect to a node of each home that this process shall serve.
             initial_state: Default: the defaults of the state's class, or an empty dict.
             publish: The fields of the state that watchers may see.
             metadata: The fields of the state by which searches find the agent, also while it sleeps. Criteria name them
@@ -69,6 +72,8 @@ class Serving:
             concurrency: How many plain calls run at once for each key. Default: 1, unless it has durable methods.
         """
         _check_name(name)
+        if home not in (None, "zone", "spread"):
+            raise ValueError(f"{home!r} is no value of home. Pass 'zone' or 'spread', and name the home in the key.")
         if any(isinstance(names, str) for names in (capabilities, publish, metadata)):
             raise TypeError("capabilities, publish and metadata take several names. Put the name into a list.")
 
@@ -95,6 +100,7 @@ class Serving:
                 offer |= given(
                     type="kind",
                     idleMs=milliseconds(30 if idle is None else idle),
+                    home=home,
                     concurrency=1 if concurrency is None and not definition.is_durable else concurrency,
                     initialState=None if initial_state is None else ordered(initial_state, [*publish, *metadata]),
                     publish=_fields_of(first, publish),
@@ -106,11 +112,11 @@ class Serving:
                 definition.is_durable
                 or publish
                 or metadata
-                or given(idle=idle, state=initial_state, concurrency=concurrency)
+                or given(idle=idle, home=home, state=initial_state, concurrency=concurrency)
             ):
                 raise TypeError(
-                    "Durable methods, voters, bidders, idle, initial_state, publish, metadata and concurrency need an "
-                    f"agent for each key. Make '{name}' a subclass of quorate.Agent."
+                    "Durable methods, voters, bidders, idle, home, initial_state, publish, metadata and concurrency "
+                    f"need an agent for each key. Make '{name}' a subclass of quorate.Agent."
                 )
             elif kind:
                 definition.receiver = (kind(),)

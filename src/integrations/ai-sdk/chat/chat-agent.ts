@@ -24,6 +24,7 @@ const chatArguments = v.object({
   promptTurns: v.optional(wholeFrom(0, all), all),
   maxMessageBytes: v.optional(wholeFrom(1, 32 * mebibyte), 4 * mebibyte),
   idleMs: ofKind,
+  home: ofKind,
   replace: ofKind,
   placement: ofKind,
   requires: ofKind,

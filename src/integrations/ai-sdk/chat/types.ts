@@ -25,8 +25,9 @@ export type ChatSettings<Tools extends ToolSet = ToolSet> = Omit<
   readonly ui?: Pick<UIMessageStreamOptions<UIMessage>, 'messageMetadata' | 'sendReasoning' | 'sendSources'>;
 };
 
-/** `idleMs` is 60,000 by default. */
-export interface ChatAgentOptions extends Pick<AgentKindOptions, 'idleMs' | 'replace' | 'placement' | 'requires'> {
+/** `idleMs` is 60,000 by default. With `home: 'zone'`, a key begins with the name of a home, as in `shop-7/ada`. */
+export interface ChatAgentOptions
+  extends Pick<AgentKindOptions, 'idleMs' | 'home' | 'replace' | 'placement' | 'requires'> {
   /**
    * How many earlier turns, each a question with its answer, the model reads. Default: all. Set it if a chat may
    * outgrow the model's context.
