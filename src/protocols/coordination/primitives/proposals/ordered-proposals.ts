@@ -91,7 +91,7 @@ export class OrderedProposals implements Proposals {
   }
 
   async openProposals(
-    options: Omit<NonNullable<Parameters<Proposals['openProposals']>[0]>, 'scope'> = {},
+    options: Omit<NonNullable<Parameters<Proposals['openProposals']>[0]>, 'scope' | 'zone'> = {},
     prefix = '',
   ): Promise<readonly Proposal[]> {
     const { agent, limit, ...how } = checkCall('openProposals', openArguments, options);
