@@ -1,6 +1,6 @@
 /** Assembles all commands into one program, and runs it. */
 
-import { Command, CommanderError, Help } from 'commander';
+import { Command, CommanderError } from 'commander';
 import { currentCommit } from '../base/commit.ts';
 import { describeVersion, formats, version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
@@ -79,6 +79,9 @@ const otherWords = new Map<string, string>([
   ['queues', 'tasks'],
   ['jobs', 'tasks'],
   ['nodes', 'members'],
+  ['regions', 'homes'],
+  ['shards', 'homes'],
+  ['zones', 'homes'],
   ['query', 'agents'],
   ['start', 'up'],
   ['ps', 'status'],
@@ -145,8 +148,9 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
   program.configureHelp({
     ...wrapping,
     subcommandTerm: (command) => command.name(),
-    // The list of commands fits a screen only without the blank line after the usage.
-    formatHelp: (command, help) => Help.prototype.formatHelp.call(help, command, help).replace('\n\n', '\n'),
+    // The list of commands fits a screen only if the usage names the two options.
+    commandUsage: () => 'quorate <command> [options] | --help | --version',
+    visibleOptions: () => [],
   });
   return program;
 }

@@ -18,6 +18,7 @@ import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
 import { documents } from './operations/documents.ts';
 import { forGranted } from './operations/granted.ts';
+import { homes } from './operations/homes.ts';
 import { infrastructure } from './operations/infrastructure.ts';
 import { keyedAgents } from './operations/keyed-agents.ts';
 import { leases } from './operations/leases.ts';
@@ -49,6 +50,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     top,
     members,
     endMember,
+    ...homes,
     ...access,
     ...forGranted(operationNamed),
     agents,
@@ -83,6 +85,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
 /** The descriptions of the command groups. */
 export const groups: Readonly<Record<string, string>> = {
   access: 'grant and revoke access, and rotate keys',
+  homes: 'show the sites, regions and shards in which agents live',
   tasks: 'add, inspect and manage tasks and their queues',
   validators: 'show and change the validators',
   map: 'read and write shared key-value maps',

@@ -31,6 +31,7 @@ export const input = {
   mesh: option('--mesh <name>', 'the mesh to join; meshes with different names never merge (default: default)', text),
   name: option('--name <name>', 'the display name of this node (default: the host name and a number)', text),
   zone: option('--zone <zone>', 'where this node is, e.g. eu-west-1a', text),
+  home: option('--home <name>', 'the region or shard whose agents this node runs and keeps', text),
   hybrid: option('--hybrid', 'keep this zone working while it is cut off from the rest of the mesh', flag),
   replicate: option(
     '--replicate <part>',
@@ -81,7 +82,7 @@ export const input = {
   ),
   quotaBytes: option(
     '--quota <size>',
-    'how much the mesh may store, e.g. 50GB (default: a third of the free disk)',
+    'how much the mesh, and this home, may store, e.g. 50GB (default: a third of the free disk)',
     size,
   ),
   archive: option(
@@ -89,6 +90,7 @@ export const input = {
     'back up continuously to s3://bucket/prefix or a folder (or in QUORATE_ARCHIVE)',
     text,
   ),
+  homeArchive: option('--home-archive <url>', "back up this node's home here instead", text),
   archiveKeep: option('--archive-keep <time>', 'how far back a restore can go (default: 7d)', period),
   coldAfter: option(
     '--cold-after <time>',
@@ -148,7 +150,7 @@ export type Options = Input<typeof input>;
 /** Converts the flags to mesh options. Does not validate them, because `createMesh` does. */
 export function meshOptions(options: Options, logger: Logger, piped: string): MeshOptions {
   const { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow } = options;
-  const { validators, f, group, found, durable, trustChanges } = options;
+  const { home, validators, f, group, found, durable, trustChanges } = options;
   const coordination = {
     validators,
     f,
@@ -158,12 +160,13 @@ export function meshOptions(options: Options, logger: Logger, piped: string): Me
     durable: durable === false || (options.ephemeral && dataDir === undefined) ? false : undefined,
     changes: trustChanges ? 'trust' : undefined,
   };
-  const chosen = { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow };
+  const chosen = { mesh, name, zone, home, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow };
   const discover = options.ephemeral ? false : undefined;
   const { networkKeyFile: keyFile } = options;
   const networkKey = isStandardInput(keyFile) ? networkKeyIn(piped, 'standard input') : readNetworkKey(keyFile);
   const archive = given({
     url: options.archive,
+    homeUrl: options.homeArchive,
     keepMs: options.archiveKeep,
     coldAfterMs: options.coldAfter,
     takeOver: options.takeOver,

@@ -90,6 +90,7 @@ export function announce(
   row('id', mesh.id);
   row('mesh', `${meshName}${hasNetworkKey ? ' (with a pre-shared key)' : ''}`);
   row('zone', zone);
+  if (options.home !== undefined) row('home', options.home);
   row('identity', dataDir === undefined ? 'new; gone when it stops (--data-dir keeps one)' : `kept in ${dataDir}`);
   const archive = (coordination.zone ?? coordination).archive?.location;
   if (archive !== undefined) row('archive', printable(archive));

@@ -21,6 +21,7 @@ export async function diagnoseAgreement(
   { coordination: { validators }, membership }: Mesh,
   { pending, zone }: Status,
   signal: AbortSignal,
+  isEdge = true,
 ): Promise<Finding[]> {
   const set = known(validators);
   const ofMesh =
@@ -28,30 +29,30 @@ export async function diagnoseAgreement(
       ? withoutValidators(pending)
       : checkHealth(set, await validators.health({ timeoutMs: answerWithinMs, signal }), (id) => membership.nameOf(id));
   if (zone === undefined) return [ofMesh];
+  const nameOf = (id: string): string => membership.nameOf(id);
+  if (!isEdge) return [ofMesh, { ...checkZone(zone, 'home', nameOf), check: 'home agreement' }];
   // A hybrid node keeps working without the rest of the mesh, so this is only a warning.
   const isWell = ofMesh.level !== 'fail' && set !== undefined;
   const found = `the zone keeps working, but mesh-wide operations wait: ${ofMesh.found.replace(decidesNothing, '')}`;
-  return [
-    checkZone(zone, (id) => membership.nameOf(id)),
-    { ...ofMesh, check: 'mesh', ...(!isWell && { level: 'warn', found }) },
-  ];
+  return [checkZone(zone, 'zone', nameOf), { ...ofMesh, check: 'mesh', ...(!isWell && { level: 'warn', found }) }];
 }
 
-/** Checks the validators of the zone. A lost quorum is reported by `mesh.health()`, not here. */
+/** Checks the validators of the node's own home. A lost quorum is reported by `mesh.health()`, not here. */
 function checkZone(
   { group, validators, present, quorum }: NonNullable<Status['zone']>,
+  noun: 'zone' | 'home',
   nameOf: (id: string) => string,
 ): Finding {
   if (group !== undefined) {
-    const found = `${present.length} of ${validators.length} validators of the zone are reachable, ${needed(quorum)}`;
+    const found = `${present.length} of ${validators.length} validators of the ${noun} are reachable, ${needed(quorum)}`;
     const missing = validators.filter((id) => !present.includes(id)).map(nameOf);
     return missing.length === 0 ? ok(check, found) : warn(check, found, adviceOnSilent(missing));
   }
-  const found = 'this node knows no validators of its zone yet';
+  const found = `this node knows no validators of its ${noun} yet`;
   return warn(
     check,
     found,
-    'The first node of a zone becomes a validator within seconds. If it does not, check its log.',
+    `The first node of a ${noun} becomes a validator within seconds. If it does not, check its log.`,
   );
 }
 

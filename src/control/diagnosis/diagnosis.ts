@@ -53,15 +53,16 @@ export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortS
     ...checkRefusals(status),
     checkMailboxes(status),
     ...checkArchives(status),
-    ...(await diagnoseAgreement(mesh, status.coordination, signal)),
+    ...(await diagnoseAgreement(mesh, status.coordination, signal, mode === 'hybrid')),
     ...diagnoseTuning(status, mesh.variables.announced(), (node) => mesh.membership.nameOf(node)),
   ];
   // Findings from continuous health monitoring take precedence over these one-off checks.
   return [...findings, ...checks.filter(({ check }) => !findings.some((known) => known.check === check))];
 }
 
-function checkArchives({ coordination }: Status): Finding[] {
-  const found = { archive: describeArchive(coordination), 'zone archive': describeArchive(coordination.zone) };
+function checkArchives({ coordination, mode }: Status): Finding[] {
+  const own = mode === 'hybrid' ? 'zone archive' : 'home archive';
+  const found = { archive: describeArchive(coordination), [own]: describeArchive(coordination.zone) };
   return Object.entries(found).flatMap(([check, text]) => (text === undefined ? [] : [ok(check, text)]));
 }
 

@@ -4,6 +4,7 @@ import { deploys, deploysOf } from '../../base/forwarding.ts';
 import { type Finding, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
+import { checkHomes } from '../diagnosis/homes.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { operation } from '../operation.ts';
 import { nothingHeld, readHeld } from '../overview/agreed-state.ts';
@@ -27,9 +28,10 @@ export const doctor = operation({
     const work = await checkWork(mesh, signal);
     // The finding of health names one of the runs. It adds nothing if the work was read.
     const isCovered = ({ check, advice = '' }: Finding): boolean =>
-      check === 'runs' && work.some(({ found }) => found.includes(advice));
+      /^(zone |home )?runs$/.test(check) && work.some(({ found }) => found.includes(advice));
     return [
-      ...findings.filter((finding) => !isCovered(finding)),
+      ...findings.filter((finding) => !isCovered(finding) && !['homes', 'offline'].includes(finding.check)),
+      ...checkHomes(mesh),
       ...others,
       ...work,
       ...(await checkDeployedCode(mesh, signal)),

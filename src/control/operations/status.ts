@@ -10,10 +10,13 @@ import { ago, figure, inUse, milliseconds, paint, plural, seconds, usedOf } from
 import { askValidators, describeValidators } from './validators.ts';
 
 type MeshStatus = ReturnType<Mesh['status']>;
+type HomeStatus = ReturnType<Mesh['homes']['list']>[number];
 interface Status extends MeshStatus {
   /** Null if the mesh has no validators. Such a mesh is healthy, but cannot agree on anything. */
   readonly validators: Awaited<ReturnType<typeof askValidators>> | null;
   readonly health: ReturnType<Mesh['health']>;
+  /** All but the root. Absent if there are none. */
+  readonly homes?: readonly Pick<HomeStatus, 'name' | 'isOwn' | 'state'>[];
 }
 
 export const status = operation({
@@ -31,7 +34,8 @@ export const status = operation({
       throw error;
     });
     await Promise.all([totals, usage]);
-    return { ...mesh.status(), validators, health: mesh.health() };
+    const [, ...homes] = mesh.homes.list().map(({ name, isOwn, state }) => ({ name, isOwn, state }));
+    return { ...mesh.status(), validators, health: mesh.health(), ...(homes.length > 0 && { homes }) };
   },
   text: describe,
 });
@@ -53,7 +57,8 @@ function describe(found: Status, reader: Reader): string {
     row('members', states.map(([state, count]) => `${count} ${state}`).join(', ')),
     row('agents', `${agents.here} here, ${agents.total} in all; ${plural(calls.pending, 'call')} unanswered`),
     row('lag', `timers ${milliseconds(lag.eventLoopMs)} late, ${behind}`),
-    ...describeAgreement(found.coordination),
+    ...describeAgreement(found.coordination, mode === 'hybrid' ? 'zone' : 'home'),
+    ...describeHomes(found.homes),
     ...describeTuning(found),
   ];
   const none = `No validators yet, so there are no locks, votes and maps. ${founding}`;
@@ -70,12 +75,15 @@ function describeHealth({ ready, findings }: Status['health']): string[] {
 }
 
 /** Formats the storage, the node's pending commands, and any rival validator group. */
-function describeAgreement({ pending, rival, storage, archive, zone }: MeshStatus['coordination']): string[] {
+function describeAgreement(
+  { pending, rival, storage, archive, zone }: MeshStatus['coordination'],
+  own: string,
+): string[] {
   const lines: string[] = [];
   if (storage !== undefined) lines.push(row('storage', inUse(storage)));
-  if (zone?.storage !== undefined) lines.push(row('storage', `${inUse(zone.storage)} in this zone`));
+  if (zone?.storage !== undefined) lines.push(row('storage', `${inUse(zone.storage)} in this ${own}`));
   if (archive !== undefined) lines.push(row('archive', `${describeArchive({ archive })}`));
-  if (zone?.archive !== undefined) lines.push(row('archive', `for this zone, ${describeArchive(zone)}`));
+  if (zone?.archive !== undefined) lines.push(row('archive', `for this ${own}, ${describeArchive(zone)}`));
   if (pending > 0) lines.push(row('agreement', `${plural(pending, 'command')} unanswered`));
   if (rival?.stands === false) {
     lines.push(
@@ -86,6 +94,13 @@ function describeAgreement({ pending, rival, storage, archive, zone }: MeshStatu
     );
   }
   return lines;
+}
+
+function describeHomes(homes: Status['homes']): string[] {
+  if (homes === undefined) return [];
+  const own = homes.find(({ isOwn }) => isOwn);
+  const up = homes.filter(({ state }) => state === 'up').length;
+  return [row('homes', `${up} of ${homes.length} up${own === undefined ? '' : `; this node belongs to ${own.name}`}`)];
 }
 
 /** Summarizes the node's variables, breakers, limits and monitors, with details only for problems. */

@@ -3,14 +3,16 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 import { timeout } from '../field.ts';
 import { operation } from '../operation.ts';
 import { ago, inUse, paint, table } from '../text.ts';
+import { homeOption } from './homes.ts';
 
 export const storage = operation({
   name: 'storage',
   access: 'administration',
   isReading: true,
   summary: 'show what the mesh stores, and its quota',
-  input: { timeoutMs: timeout() },
-  run: (mesh, options, { signal }) => mesh.coordination.storage({ ...options, signal }),
+  input: { home: homeOption, timeoutMs: timeout() },
+  run: (mesh, { home, ...options }, { signal }) =>
+    (home === undefined ? mesh.coordination : mesh.homes.at(home)).storage({ ...options, signal }),
   text(usage, { nameOf }) {
     const { level, largest, nodes, forgotten, forgottenAt, refusedAt } = usage;
     const state = { ok: '', warning: paint.yellow(': nearly full'), full: paint.red(': full, new work is refused') };

@@ -7,6 +7,7 @@ import { argument, type Field, option, text, timeout, wholeFrom } from '../field
 import { findNode } from '../find-node.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { paint, plural, table } from '../text.ts';
+import { homeOption } from './homes.ts';
 
 type Validators = Mesh['coordination']['validators'];
 type ValidatorSet = ReturnType<Validators['list']>;
@@ -20,8 +21,10 @@ interface ValidatorsAnswer {
   /** Null if the node is hybrid and has not learned the validators of the whole mesh. */
   readonly set: ValidatorSet | null;
   readonly health: Awaited<ReturnType<Validators['health']>>;
-  /** The zone's validators, if the node is hybrid. */
+  /** The validators of the node's home, if it has one. */
   readonly zone?: Zone;
+  /** The name of that home, unless the node is hybrid. */
+  readonly home?: string;
 }
 
 /** Returns the validators and their health. Throws `NO_VALIDATORS` if there are none. */
@@ -30,12 +33,23 @@ export async function askValidators(
   options: { readonly timeoutMs?: number; readonly signal: AbortSignal },
 ): Promise<ValidatorsAnswer> {
   const { id: self, coordination } = mesh;
-  const { group, zone } = mesh.status().coordination;
-  if (zone !== undefined && group === undefined) return { self, set: null, health: [], zone };
+  const { group, zone } = coordination.status();
+  const home = mesh.homes.list().find(({ isOwn, isEdge }) => isOwn && !isEdge)?.name;
+  const own = zone && { zone, ...(home && { home }) };
+  if (zone !== undefined && group === undefined) return { self, set: null, health: [], ...own };
   const set = coordination.validators.list();
-  return { self, set, health: await coordination.validators.health(options), ...(zone && { zone }) };
+  return { self, set, health: await coordination.validators.health(options), ...own };
 }
 
+/** Returns the validators of a home, once this node has learnt who they are. */
+async function validatorsOf(mesh: Mesh, home: string | undefined, signal: AbortSignal): Promise<Validators> {
+  if (home === undefined) return mesh.coordination.validators;
+  const { validators } = mesh.homes.at(home);
+  await validators.health({ signal, timeoutMs: findMs });
+  return validators;
+}
+
+const findMs = 3_000;
 const node = argument('<node>', 'the name or id of the node', text);
 
 /** Declares an operation that votes for a change of the validators. `by` is the member that replaces `node`. */
@@ -57,10 +71,11 @@ function vote(
         'how many of the new set may be malicious (default: the most that it can tolerate, or 0 if f is 0 now)',
         wholeFrom(0),
       ),
+      home: homeOption,
       timeoutMs: timeout(),
     },
-    async run(mesh, { node: wanted, by: other, ...options }, { signal }) {
-      const { validators } = mesh.coordination;
+    async run(mesh, { node: wanted, by: other, home, ...options }, { signal }) {
+      const validators = await validatorsOf(mesh, home, signal);
       const { validators: present, quorum: needed } = validators.list();
       // Also search the validators, because a dead validator may no longer be a member.
       const voted = findNode(mesh, wanted, present);
@@ -78,8 +93,12 @@ export const validators: readonly Operation[] = [
     isReading: true,
     summary: 'list the validators, and show how far each one is behind',
     isDefault: true,
-    input: { timeoutMs: timeout('1000') },
-    run: (mesh, options, { signal }) => askValidators(mesh, { ...options, signal }),
+    input: { home: homeOption, timeoutMs: timeout('1000') },
+    async run(mesh, { home, ...options }, { signal }): Promise<ValidatorsAnswer> {
+      if (home === undefined) return askValidators(mesh, { ...options, signal });
+      const validators = await validatorsOf(mesh, home, signal);
+      return { self: mesh.id, set: validators.list(), health: await validators.health({ ...options, signal }) };
+    },
     text: describeValidators,
   }),
   vote('add', 'vote to add a member as a validator; the member needs a --data-dir', {}, (all, node, options) =>
@@ -108,11 +127,11 @@ export const validators: readonly Operation[] = [
   }),
 ];
 
-export function describeValidators({ self, set, health, zone }: ValidatorsAnswer, reader: Reader): string {
+export function describeValidators({ self, set, health, zone, home }: ValidatorsAnswer, reader: Reader): string {
   const ofMesh =
     set === null ? `${paint.dim(`None is known. ${founding}`)}\n` : describeSet(self, set, health, reader, zone);
   if (zone === undefined) return ofMesh;
-  return `${paint.bold('For the zone')}\n${describeZone(zone, self, reader)}\n${paint.bold('For the whole mesh')}\n${ofMesh}`;
+  return `${paint.bold(home === undefined ? 'For the zone' : `For the home ${home}`)}\n${describeZone(zone, self, reader)}\n${paint.bold('For the whole mesh')}\n${ofMesh}`;
 }
 
 function describeZone(

@@ -36,6 +36,11 @@ export function toneOfSchedule({ state, last }: ScheduleRow): Tone {
 export const kindInWords = ({ agents, awake }: KindRow): string =>
   `${awake.toLocaleString('en-US')} awake, ${(agents - awake).toLocaleString('en-US')} asleep`;
 
+export const homeInWords = (name: string): string => (name === '' ? '(root)' : name);
+
+export const stateOfHome = ({ state, isEdge }: { readonly state: string; readonly isEdge: boolean }): string =>
+  state === 'noQuorum' ? 'no quorum' : state === 'absent' && isEdge ? 'offline' : state;
+
 /** Counts all agents, and returns those that no row of `kinds` stands for. */
 export function censusOf({ agents, kinds = [] }: Overview): { readonly total: number; readonly others: AgentRow[] } {
   const counted = new Set<string | undefined>(kinds.map(({ kind }) => kind));

@@ -13,29 +13,34 @@ export function invocation(script: string | undefined = process.argv[1], env: No
 export interface MeshFacts {
   readonly mesh: string;
   readonly zone?: string | undefined;
+  readonly home?: string | undefined;
   readonly hybrid?: boolean | undefined;
 }
 
 /** Returns the words of the command that starts a node in that mesh. */
-export function upWords({ mesh, zone, hybrid }: MeshFacts, command = invocation()): string[] {
+export function upWords({ mesh, zone, home, hybrid }: MeshFacts, command = invocation()): string[] {
   const words = [command, 'up'];
   if (mesh !== 'default') words.push('--mesh', quote(mesh));
   if (hybrid === true) words.push('--hybrid');
-  if (zone !== undefined && zone !== 'default') words.push('--zone', quote(zone));
+  if (home !== undefined) words.push('--home', quote(home));
+  if (zone !== undefined && zone !== (home ?? 'default')) words.push('--zone', quote(zone));
   return words;
 }
 
 export interface StorageFacts {
   readonly archive?: string | undefined;
+  readonly homeArchive?: string | undefined;
   readonly archiveKeep?: number | undefined;
   readonly coldAfter?: number | undefined;
   readonly encryptionKeyFile?: string | undefined;
 }
 
 /** Returns the flags that every node needs that may become a validator. */
-export function storageWords({ archive, archiveKeep, coldAfter, encryptionKeyFile }: StorageFacts): string[] {
+export function storageWords(facts: StorageFacts): string[] {
+  const { archive, homeArchive, archiveKeep, coldAfter, encryptionKeyFile } = facts;
   const flags = {
     '--archive': archive,
+    '--home-archive': homeArchive,
     '--archive-keep': periodWord(archiveKeep),
     '--cold-after': periodWord(coldAfter),
     '--encryption-key-file': encryptionKeyFile,

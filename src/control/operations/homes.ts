@@ -1,0 +1,79 @@
+/** The homes of the mesh, and the flag that points another command at one of them. */
+import { isOneOf } from '../../base/catching.ts';
+import { Semaphore } from '../../base/runtime/semaphore.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { option, text, timeout } from '../field.ts';
+import { type Operation, operation, type Reader } from '../operation.ts';
+import { homeInWords, stateOfHome } from '../overview/words.ts';
+import { few, inUse, paint, table } from '../text.ts';
+
+type HomeStatus = ReturnType<Mesh['homes']['list']>[number];
+type WaitOptions = NonNullable<Parameters<Mesh['homes']['of']>[1]>;
+
+interface AskedHome extends HomeStatus {
+  /** Whether a quorum of its validators has answered just now. */
+  readonly answers: boolean;
+}
+
+export const homeOption = option('--home <name>', "act on the validators of this home (default: the root's)", text);
+
+/** Each home that is asked needs connections to its validators. */
+const askedAtOnce = 16;
+const maxNamed = 3;
+
+async function ask({ homes }: Mesh, home: HomeStatus, options: WaitOptions): Promise<AskedHome> {
+  if (home.state !== 'up') return { ...home, answers: false };
+  try {
+    const { usedBytes, quotaBytes, level } = await homes.at(home.name).storage(options);
+    return { ...home, storage: { usedBytes, quotaBytes, level }, answers: true };
+  } catch (error) {
+    if (!isOneOf(error, 'NO_QUORUM', 'NO_VALIDATORS', 'TIMED_OUT', 'NOT_FOUND', 'WRONG_VERSION')) throw error;
+    return { ...home, answers: false };
+  }
+}
+
+export const homes: readonly Operation[] = [
+  operation({
+    name: 'homes list',
+    access: 'administration',
+    isReading: true,
+    isDefault: true,
+    summary: 'ask each home whether it answers, and show its validators, storage and hosts',
+    input: { timeoutMs: timeout('3000') },
+    run(mesh, { timeoutMs = 3_000 }, { signal }) {
+      const turns = new Semaphore(askedAtOnce);
+      const inTurn = async (home: HomeStatus): Promise<AskedHome> => {
+        await turns.acquire(signal);
+        return ask(mesh, home, { timeoutMs, signal }).finally(() => turns.release());
+      };
+      return Promise.all(mesh.homes.list().map(inTurn));
+    },
+    text: describeHomes,
+  }),
+];
+
+function describeHomes(all: readonly AskedHome[], { nameOf }: Reader): string {
+  const rows = all.map((home) => {
+    const { validators, present, storage, archive, kinds, answers, isEdge, isOwn } = home;
+    const state = home.state === 'up' && !answers ? 'does not answer' : stateOfHome(home);
+    const seats = validators.map((id) => (present.includes(id) ? nameOf(id) : paint.red(`${nameOf(id)} (away)`)));
+    const hosted = kinds.map(({ kind, hosts }) => `${kind} (${hosts.length})`);
+    return [
+      `${homeInWords(home.name)}${isOwn && all.length > 1 ? ' (this node)' : ''}`,
+      (answers ? paint.green : isEdge ? paint.yellow : paint.red)(state),
+      seats.join(', ') || '–',
+      home.quorum === 0 ? '–' : String(home.quorum),
+      storage === undefined ? '–' : inUse(storage),
+      archive ?? '–',
+      few(hosted, maxNamed) || '–',
+    ];
+  });
+  const problems = all.flatMap(({ name, findings }) =>
+    findings.map(
+      ({ level, found, advice }) =>
+        `${(level === 'fail' ? paint.red : paint.yellow)(`${name}: ${found}`)}\n  ${paint.dim('→')} ${advice}\n`,
+    ),
+  );
+  const drawn = table(['HOME', 'STATE', 'VALIDATORS', 'QUORUM', 'STORAGE', 'ARCHIVE', 'KINDS (HOSTS)'], rows);
+  return problems.length === 0 ? drawn : `${drawn}\n${problems.join('')}`;
+}
