@@ -17,10 +17,10 @@ export interface Host {
   readonly epoch: number;
   /** Not started yet. */
   readonly network: Network;
-  /** The storage of this node's validator. */
+  /** The storage of the root's group. */
   readonly files: ValidatorFiles;
-  /** The storage for the mesh-wide group, if `files` belongs to a zone's group. */
-  readonly meshFiles?: ValidatorFiles;
+  /** The storage for the group of this node's home. Default: in memory. */
+  readonly homeFiles?: ValidatorFiles | undefined;
   /** Persists the feeds of all nodes. Undefined if the node persists nothing. */
   readonly journal?: FeedJournal | undefined;
   /** Undefined unless the options name an archive. */

@@ -44,9 +44,16 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   /**
    * The location of this node, such as `eu-west-1a`. Its agents inherit it. Calls by criteria prefer an agent on this
    * node, then one in this zone, then the nearest. Zones do not change which nodes monitor each other.
-   * @defaultValue `'default'`, or the host name in `hybrid` mode
+   * @defaultValue `home`. Without it `'default'`, or the host name in `hybrid` mode
    */
   readonly zone?: string;
+  /**
+   * The region or shard that this node belongs to: 1 to 31 characters of `a-z A-Z 0-9 . _ -`. The nodes of a home have
+   * up to three validators of their own, and run the agents that live there. They remain members of the whole mesh. If
+   * the home has the name of the node's zone, its validators also decide `scope: 'zone'`.
+   * @defaultValue none. In `hybrid` mode, the home is always the zone
+   */
+  readonly home?: string;
   /**
    * Which agents, variables and rate limits of other nodes this node keeps track of.
    * - `all`: Those of every node.
@@ -352,9 +359,9 @@ export interface CoordinationOptions {
    */
   readonly promoteUpTo?: number;
   /**
-   * The node ids of the zone's validators, for a zone with several devices in `hybrid` mode. Give the same list to each
-   * of them. A majority decides. `'self'` stands for this node.
-   * @defaultValue the zone's first device, and later up to two other long-running devices
+   * The node ids of the validators of this node's `home`, or of its zone in `hybrid` mode. Give the same list to each
+   * node there. A majority decides. `'self'` stands for this node.
+   * @defaultValue the first node there, and later up to two other long-running nodes
    */
   readonly zoneValidators?: readonly (NodeId | 'self')[];
   /** Your own state machines, from `defineStateMachine`. Give the same list to every validator. */
@@ -390,6 +397,7 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   /** If undefined, `defaultNodeName` provides a name once the id is known. */
   readonly name: string | undefined;
   readonly zone: string;
+  readonly home: string | undefined;
   readonly replicate: 'all' | 'zone';
   readonly roles: readonly string[];
   readonly capacity: Readonly<Record<string, number>>;

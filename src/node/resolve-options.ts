@@ -19,6 +19,11 @@ const label = v.pipe(
   v.string('must be a string'),
   v.regex(/^[\w.-]{1,64}$/, 'must be 1 to 64 characters of a-z A-Z 0-9 . _ -'),
 );
+/** A name's home is read from its first 96 characters (`unitOf`), of which the kind may take 64. */
+const homeName = v.pipe(
+  v.string('must be a string'),
+  v.regex(/^[\w.-]{1,31}$/, 'must be 1 to 31 characters of a-z A-Z 0-9 . _ -'),
+);
 const hasPossiblePort = (address: string): boolean => Number(/\/(?:tcp|udp)\/(\d+)/.exec(address)?.[1] ?? 0) <= 65_535;
 const multiaddrText = v.pipe(
   v.string(noMultiaddr),
@@ -145,6 +150,7 @@ export const schema = v.object({
     ),
   ),
   zone: v.optional(label),
+  home: v.optional(homeName),
   replicate: v.optional(v.picklist(['all', 'zone'], "must be 'all' or 'zone'"), 'all'),
   roles: v.optional(v.pipe(v.array(label), v.maxLength(16, 'must have at most 16 entries')), []),
   capacity: v.optional(
@@ -231,9 +237,13 @@ export function resolveOptions<Custom>(
         fields[path] ??= "is for a mesh of several nodes; add mode: 'cluster' or 'hybrid', or leave it out";
     }
   }
-  if (options?.mode === 'cluster' && isGiven(options, 'coordination.zoneValidators')) {
+  if (options?.mode === 'cluster' && options.home === undefined && isGiven(options, 'coordination.zoneValidators')) {
     fields['coordination.zoneValidators'] ??=
-      "is for mode: 'hybrid'; in a cluster the same validators decide for all zones";
+      "is for mode: 'hybrid', or a node with a home; in a cluster the same validators decide for all zones";
+  }
+  if (options?.mode === 'hybrid' && (options.home ?? options.zone) !== (options.zone ?? options.home)) {
+    fields['home'] ??=
+      "must be the same as zone with mode: 'hybrid', where the zone is the home; leave one of them out";
   }
   if (options?.replicate === 'zone' && options.mode !== 'hybrid') {
     fields['replicate'] ??=
@@ -245,7 +255,8 @@ export function resolveOptions<Custom>(
   if (Object.keys(fields).length > 0) throw wrongOptions(fields);
   const {
     name,
-    zone,
+    home,
+    zone = home ?? (options.mode === 'hybrid' ? hostName() : 'default'),
     membership: { joinTimeoutMs, ...members },
     dataDir,
     networkKey,
@@ -266,7 +277,8 @@ export function resolveOptions<Custom>(
   return {
     ...rest,
     name,
-    zone: zone ?? (isHybrid ? hostName() : 'default'),
+    zone,
+    home: isHybrid ? zone : home,
     membership: { ...members, joinTimeoutMs: joinTimeoutMs ?? (isHybrid ? 0 : 10_000) },
     dataDir,
     archive: resolveArchive(options, env, log),

@@ -13,6 +13,7 @@ export type SimulatedNodeOptions = Pick<
   | 'mode'
   | 'name'
   | 'zone'
+  | 'home'
   | 'replicate'
   | 'roles'
   | 'capacity'
@@ -43,7 +44,10 @@ export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOption
   readonly zoneLatency?: number | Latency;
   /** The fraction of packets lost, from 0 to 0.9. As in TCP, each is retransmitted after 200 ms. Default 0. */
   readonly loss?: number;
-  /** How many of the first nodes are validators, which decide locks and votes. Default 4, or all if there are fewer. */
+  /**
+   * How many of the first nodes are validators, which decide locks and votes. Nodes without a `home` come first. Default
+   * 4, or all of those if there are fewer. Each home chooses its own validators.
+   */
   readonly validators?: number;
   /**
    * Keeps virtual time from running ahead of the real clock, so that the test can wait for real I/O, such as a Python
@@ -96,7 +100,7 @@ export interface ResolvedSimulation {
   readonly latency: Latency;
   readonly zoneLatency?: Latency | undefined;
   readonly loss: number;
-  readonly validators: number;
+  readonly validators: number | undefined;
   readonly realTime: boolean;
   readonly replay: boolean;
 }
@@ -120,13 +124,14 @@ export function resolveSimulation(options: SimulationOptions): ResolvedSimulatio
   if (validators !== undefined && validators > each.length) {
     throw wrongOptions({ validators: `must be at most ${each.length}, the number of nodes` });
   }
-  return { ...rest, validators: validators ?? Math.min(each.length, 4), nodes: each.map(resolveNode) };
+  return { ...rest, validators, nodes: each.map(resolveNode) };
 }
 
 const nodeNames: OptionNames<SimulatedNodeOptions> = {
   mode: true,
   name: true,
   zone: true,
+  home: true,
   replicate: true,
   roles: true,
   capacity: true,

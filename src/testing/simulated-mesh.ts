@@ -119,7 +119,7 @@ interface PersistentNode {
   readonly identity: Identity;
   readonly options: ResolvedOptions;
   epoch: number;
-  /** The node's disk, and a second one for the mesh-wide group in `hybrid` mode. */
+  /** The node's disk, and a second one for the group of its home. */
   disks: readonly SimulatedDisk[];
   /** The network of the current incarnation. */
   network: SimulatedNetwork | undefined;
@@ -134,6 +134,7 @@ const realStepMs = 5;
 const longestStartMs = 10 * 60_000;
 /** A node connects to every bootstrap address. Without this bound, a broadcast would cost O(n²) messages. */
 const maxBootstrap = 10;
+const defaultValidators = 4;
 
 class Simulation implements SimulatedMesh {
   readonly #world: SimulatedWorld;
@@ -161,7 +162,9 @@ class Simulation implements SimulatedMesh {
     });
     const identities = nodes.map(() => createIdentity(this.#world.rng.bytes(32)));
     const members = identities.filter((_, index) => nodes[index]?.mode !== 'hybrid');
-    const founders = members.slice(0, validators).map(({ id }) => id);
+    const homeless = identities.filter((_, index) => nodes[index]?.home === undefined);
+    const count = validators ?? Math.min(defaultValidators, homeless.length || members.length);
+    const founders = [...new Set([...homeless, ...members])].slice(0, count).map(({ id }) => id);
     this.#persistentNodes = identities.map((identity, index) => {
       const options = nodes[index] as ResolvedOptions;
       zones.set(identity.id, options.zone);
@@ -258,7 +261,7 @@ class Simulation implements SimulatedMesh {
   async #boot(persistent: PersistentNode): Promise<Mesh> {
     this.#checkRunning();
     const { identity, options } = persistent;
-    const [files, meshFiles] = persistent.disks as [SimulatedDisk, SimulatedDisk];
+    const [files, homeFiles] = persistent.disks as [SimulatedDisk, SimulatedDisk];
     const epoch = ++persistent.epoch;
     const network = this.#world.network(identity, {
       meshName: options.mesh,
@@ -284,7 +287,7 @@ class Simulation implements SimulatedMesh {
       epoch,
       network,
       files,
-      meshFiles,
+      homeFiles,
       journal,
       admission: files.admission,
       openStates: async () => files.states,

@@ -5,4 +5,4 @@ import { documentsName } from '../../storage/document-records.ts';
 /** The stores that every node may have, validator or not. */
 export const ownStores: readonly string[] = [statesName, documentsName];
 export const isStore = (name: string): boolean =>
-  ownStores.includes(name) || /^(mesh\/)?validator(-[0-9a-f]{16})?\/(rows|values)\.db$/.test(name);
+  ownStores.includes(name) || /^((mesh|home-[\w%-]+)\/)?validator(-[0-9a-f]{16})?\/(rows|values)\.db$/.test(name);

@@ -151,9 +151,6 @@ async function validatorBeganAt(dataDir: string | undefined, definition: GroupDe
   return changedAt(join(await directoryFor(dataDir, definition), durableMark));
 }
 
-/** Returns a hybrid node's directory for the mesh-wide group. The zone's group uses `dataDir` itself. */
-export const ofWholeMesh = (dataDir: string): string => join(dataDir, 'mesh');
-
 /** Persists the group definition. Every node stores it, not only validators. */
 export function groupMemory(dataDir: string | undefined): GroupMemory {
   if (dataDir === undefined) return { load: async () => undefined, save: async () => undefined };

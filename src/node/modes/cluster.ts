@@ -44,10 +44,8 @@ import { findOthers, openFeeds, registryHeads } from '../wiring/feeds.ts';
 import { makeMembership } from '../wiring/membership.ts';
 import type { Directory } from '../wiring/store.ts';
 import { sourceChoice } from '../wiring/zone-only.ts';
-import { clusterCoordination } from './coordination.ts';
+import { type ClusterCoordination, clusterCoordination } from './coordination.ts';
 import { Departures } from './departures.ts';
-import type { ClusterCoordination } from './followed-group.ts';
-import { hybridCoordination } from './hybrid.ts';
 import { join, logRefusals, untilJoinedOrAlone } from './joining.ts';
 import { resumptionOver } from './resumption.ts';
 
@@ -268,8 +266,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   }
 
   coordination(directory: Directory): ClusterCoordination {
-    const decide = this.#assembly.options.mode === 'hybrid' ? hybridCoordination : clusterCoordination;
-    this.#coordination = decide(partOf(this.#assembly, 'coordination'), this.#host, {
+    this.#coordination = clusterCoordination(partOf(this.#assembly, 'coordination'), this.#host, {
       membership: this.membership,
       epochOf: (node) => this.#store.head(node, 'members')?.epoch,
       directory,

@@ -1,45 +1,158 @@
-/** Coordination of a mesh by a group of validators over the network. */
+/**
+ * The coordination of a member. It follows the root, the group of its home if it has one, and other homes on demand.
+ *
+ * A hybrid node keeps working while disconnected. Its home is its zone. It is only a client of the root, and fails fast
+ * when that is unreachable.
+ */
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { scoped, scopedNames } from '../../protocols/coordination/scope.ts';
-import { type EntryKey, entryKeys } from '../../protocols/sharing/entry-keys.ts';
-import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
+import { otherZone, scoped, scopedNames } from '../../protocols/coordination/scope.ts';
+import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
+import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
+import { defineGroup, idOf, nameOfGroup } from '../../protocols/store/group/definition.ts';
 import type { ListedAddress } from '../../protocols/store/group/founding.ts';
+import { GroupNetworks } from '../../protocols/store/group/group-networks.ts';
+import type { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
+import { validatorRole } from '../../protocols/store/group/reconfiguration.ts';
+import type { PlatformCoordination } from '../assemble.ts';
+import { validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
+import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
-import { type ClusterCoordination, type ClusterCoordinationParts, FollowedGroup } from './followed-group.ts';
+import { type ClusterCoordinationParts, FollowedGroup, type GroupCoordination } from './followed-group.ts';
+import { Guests } from './guests.ts';
+import { announcedHomes, entriesOf, onAnnouncement } from './home-entries.ts';
+import { HomeFounding } from './home-founding.ts';
 
-/** Builds the coordination of a cluster member. Call it before the network starts. */
+/** One node of a home decides alone; three decide by majority. */
+const defaultValidators = 3;
+
+export interface ClusterCoordination
+  extends PlatformCoordination,
+    Pick<GroupCoordination, 'ordering' | 'start' | 'refused' | 'neededPeers'> {
+  readonly stepDown: () => Promise<void>;
+}
+
+interface Parts extends ClusterCoordinationParts {
+  readonly networks: GroupNetworks;
+}
+
+/** Builds the coordination of a member. Call it before the network starts. */
 export function clusterCoordination<Custom>(
   assembly: Assembly<Custom>,
-  host: Host,
-  parts: ClusterCoordinationParts,
+  { verifier = new SignatureVerifier(), ...ofHost }: Host,
+  given: ClusterCoordinationParts,
 ): ClusterCoordination {
   const { options, rng } = assembly;
-  const { zone, mesh } = options;
-  const isFound = options.bootstrap.length === 0 && options.libp2p.peerDiscovery.length > 0;
-  const { coordination, registryNames, ...rest } = new FollowedGroup(assembly, host, {
-    ...parts,
-    name: mesh,
-    files: host.files,
-    founding: {
-      founder: assembly.founding?.founder,
-      list: () =>
-        isFound ? membersOf(parts.membership) : listOf(options.bootstrap, host.identity.id, parts.membership),
-    },
-  }).coordination();
-  const checkZone = (other: string): void => {
-    // No member's entry can affect this node's own zone, which always uses the mesh-wide validators.
-    if (other === zone || entriesOf(parts.entries, other).of('validators').size === 0) return;
-    const message = `Zone '${other}' has validators of its own, since it has nodes with mode: 'hybrid'. Only those nodes can use its scope.`;
+  const { zone, home } = options;
+  const host = { ...ofHost, verifier };
+  const parts = { ...given, networks: new GroupNetworks(host.network, given.membership) };
+  const own = home === undefined ? undefined : followHome(assembly, host, parts, home);
+  const root = followRoot(assembly, host, parts, own?.ordering);
+  const founding = own && new HomeFounding(assembly, { ...parts, own, root });
+  const guests = new Guests(assembly, host, parts);
+  const followed = own === undefined ? [root] : [own, root];
+  const all = [...followed, guests];
+  const ofZone = home === zone ? own : undefined;
+  const checkZone = (name: string, other: string): void => {
+    if (options.mode === 'hybrid') throw otherZone(name, zone);
+    const validators = entriesOf(parts, other).of(entryKeys.validators).keys();
+    if (!validators.some((node) => parts.entries.zoneOf(node) === other)) return;
+    const message = `Zone '${other}' has validators of its own, since it has nodes with mode: 'hybrid' or with that home. Only those nodes can use its scope.`;
     throw new QuorateError('NOT_PERMITTED', message, { zone: other });
   };
   return {
-    ...rest,
-    coordination: scoped({ zone, ofCluster: coordination, rng, checkZone }),
-    registryNames: scopedNames(zone, registryNames, { checkZone }),
+    ...root,
+    groups: {
+      root: root.home,
+      own: own?.home,
+      isAlone: false,
+      at: (name) => followed.find((group) => group.home.name === name)?.home ?? guests.at(name),
+      announced: () => announcedHomes(parts),
+      onAnnounced: (listener) => onAnnouncement(parts.entries, listener),
+    },
+    coordination: {
+      ...scoped({ zone, ofCluster: root.coordination, ofZone: ofZone?.coordination, rng, checkZone }),
+      ...(own && { status: () => ({ ...root.coordination.status(), zone: own.coordination.status() }) }),
+    },
+    registryNames: scopedNames(zone, root.registryNames, { ofZone: ofZone?.registryNames, checkZone }),
+    async start() {
+      await own?.start();
+      founding?.start();
+      await root.start();
+    },
+    lookAtStorage() {
+      for (const group of followed) group.lookAtStorage();
+    },
+    refused: () => all.flatMap((group) => [...group.refused()]),
+    neededPeers: () => all.flatMap((group) => group.neededPeers()),
+    async stepDown() {
+      await Promise.all(followed.map((group) => group.stepDown()));
+    },
+    async drain() {
+      await Promise.all(all.map((group) => group.drain()));
+    },
+    async stop() {
+      founding?.stop();
+      await Promise.all(all.map((group) => group.stop()));
+    },
   };
+}
+
+function followRoot<Custom>(
+  assembly: Assembly<Custom>,
+  host: Host,
+  parts: Parts,
+  ofZone: GroupOrdering | undefined,
+): GroupCoordination {
+  const { options } = assembly;
+  const { membership, networks } = parts;
+  const group = { ...parts, name: options.mesh, files: host.files, network: networks.ofRoot(), ofZone };
+  if (options.mode === 'hybrid') {
+    const asClient = inGroup(assembly, false, { promoteUpTo: 0 });
+    return new FollowedGroup(asClient, host, { ...group, isOptional: true }).coordination();
+  }
+  const isFound = options.bootstrap.length === 0 && options.libp2p.peerDiscovery.length > 0;
+  const founding = {
+    founder: assembly.founding?.founder,
+    list: () => (isFound ? membersOf(membership) : listOf(options.bootstrap, host.identity.id, membership)),
+  };
+  return new FollowedGroup(assembly, host, { ...group, founding }).coordination();
+}
+
+function followHome<Custom>(assembly: Assembly<Custom>, host: Host, parts: Parts, home: string): GroupCoordination {
+  const { options, mayDecide = true } = assembly;
+  const { zoneValidators } = options.coordination;
+  const name = nameOfGroup(options.mesh, home);
+  // Any member can claim to be in this home, so explicitly named validators are never extended automatically.
+  const isOpen = zoneValidators === undefined;
+  // On a cluster node, these two options are about the root.
+  const chosen: Partial<ResolvedOptions['coordination']> = options.mode === 'hybrid' ? options.coordination : {};
+  const { changes = isOpen ? 'trust' : 'vote', promoteUpTo = isOpen ? defaultValidators : 0 } = chosen;
+  // Pin the group of named validators, so that no other member can displace it.
+  const ids = zoneValidators?.map((id) => (id === 'self' ? host.identity.id : id));
+  const group = ids && idOf(defineGroup(name, ids, 0));
+  const asMember = inGroup(assembly, mayDecide, { validators: zoneValidators, f: 0, group, changes, promoteUpTo });
+  return new FollowedGroup(asMember, host, {
+    ...parts,
+    name,
+    home,
+    files: host.homeFiles ?? validatorFiles(undefined, false),
+    network: parts.networks.ofMember(home),
+    entries: entriesOf(parts, home),
+  }).coordination();
+}
+
+/** Returns the assembly as one group sees it. A candidate offers to validate that group. */
+function inGroup<Custom>(
+  assembly: Assembly<Custom>,
+  isCandidate: boolean,
+  changes: Partial<ResolvedOptions['coordination']>,
+): Assembly<Custom> {
+  const { options } = assembly;
+  const others = options.roles.filter((role) => role !== validatorRole);
+  const roles = isCandidate ? [...others, validatorRole] : others;
+  return { ...assembly, options: { ...options, roles, coordination: { ...options.coordination, ...changes } } };
 }
 
 /** Returns the live members in the same order on every node. With peer discovery, they stand for the bootstrap list. */
@@ -62,17 +175,4 @@ function listOf(
     if (error === undefined) return { address, peer };
     return { address, peer: error.data['self'] === true ? self : undefined };
   });
-}
-
-/** Returns the entries that the nodes of a zone use to find its validators. */
-export function entriesOf(entries: SharedEntries, zone: string): GroupEntries {
-  const keyOf = (key: string): EntryKey => entryKeys.zone(`${zone}/${key}`);
-  const isHere = ([node]: readonly [NodeId, unknown]): boolean => entries.zoneOf(node) === zone;
-  return {
-    set: (key, value) => entries.set(keyOf(key), value),
-    delete: (key) => entries.delete(keyOf(key)),
-    dropHistory: () => entries.dropHistory(),
-    of: (key) => new Map([...entries.of(keyOf(key))].filter(isHere)),
-    onKey: (key, listener) => entries.onKey(keyOf(key), () => listener(key)),
-  };
 }

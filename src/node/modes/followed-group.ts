@@ -1,4 +1,4 @@
-/** Connects one group of validators to the rest of a node. A cluster node follows one group, and a hybrid node two. */
+/** Connects one group of validators to the rest of a node. A member follows the root, and the group of its home. */
 
 import { createReducers } from '../../agents/reducers.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -22,6 +22,7 @@ import { verifyCertificate } from '../../protocols/store/certificates/verify.ts'
 import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
 import { Equivocators } from '../../protocols/store/group/equivocators.ts';
 import type { FoundingRole } from '../../protocols/store/group/founding-driver.ts';
+import type { GroupNetwork } from '../../protocols/store/group/group-networks.ts';
 import { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
 import { GroupValidators } from '../../protocols/store/group/group-validators.ts';
 import { reportLostNodes, reportLostProcess } from '../../protocols/store/group/lost-nodes.ts';
@@ -39,6 +40,7 @@ import { requireReach, statusOf, trustOf } from '../../protocols/store/group/sta
 import { isFullDisk } from '../../protocols/store/group/validator-lifecycle.ts';
 import { declareQuota } from '../../protocols/store/quota/quota-declaration.ts';
 import type { Store } from '../../protocols/store/store.ts';
+import type { Home } from '../../work/homes/homes.ts';
 import type { PlatformCoordination } from '../assemble.ts';
 import { noDirectory, type ValidatorFiles } from '../files/validator-files.ts';
 import { type ArchiveWatch, watchArchive } from '../health/archive.ts';
@@ -49,9 +51,10 @@ import type { Assembly } from '../parts.ts';
 import { type Directory, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 import { lastingSplitMs, reportEquivocation, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 import { GroupTenure } from './group-tenure.ts';
-import { groupsOf } from './groups.ts';
 
-export interface ClusterCoordination extends PlatformCoordination {
+export interface GroupCoordination extends Omit<PlatformCoordination, 'groups'> {
+  readonly home: Home;
+  readonly stepDown: () => Promise<void>;
   readonly ordering: GroupOrdering;
   /** Starts coordination. Call it after joining the mesh. */
   start(): Promise<void>;
@@ -80,10 +83,10 @@ export interface GroupParts extends Omit<ClusterCoordinationParts, 'entries'> {
   readonly home?: string;
   readonly files: ValidatorFiles;
   readonly entries: GroupEntries;
-  readonly protocolSuffix?: string;
+  readonly network: GroupNetwork;
   readonly founding?: FoundingRole;
-  /** The group of this node's zone, if it has its own. */
-  readonly ofZone?: GroupOrdering;
+  /** The group of this node's home, if it has one. */
+  readonly ofZone?: GroupOrdering | undefined;
   /** Whether this node also works without the group. Commands then fail fast if too few validators are reachable. */
   readonly isOptional?: boolean;
 }
@@ -155,7 +158,8 @@ export class FollowedGroup<Custom> {
       else if (member.state === 'unreachable') ordering.validator?.replica.suspectIfSilent(member.id);
     });
     reportLostNodes({ membership, store: this.#store, isValidator: () => this.#isValidator, epochOf });
-    const listedHosts = hostsInList(options);
+    // The list names the hosts of the mesh, not those of a home.
+    const listedHosts = parts.home === undefined ? hostsInList(options) : 0;
     const listed = listedHosts === undefined ? undefined : listedHosts > 1;
     const offers = new Offers(entries, host.identity.id, listed);
     const upTo = options.coordination.promoteUpTo ?? 0;
@@ -173,7 +177,7 @@ export class FollowedGroup<Custom> {
   }
 
   /** Returns the group as the node's platform uses it. */
-  coordination(): ClusterCoordination {
+  coordination(): GroupCoordination {
     const ordering = this.#ordering;
     const registryNames = new RegistryNames(this.#primitives.names, () => {
       const { definition, group } = ordering;
@@ -189,7 +193,7 @@ export class FollowedGroup<Custom> {
     };
     return {
       ...this.#primitives,
-      groups: groupsOf(home),
+      home,
       ordering,
       store: this.#store,
       registryNames,
@@ -228,14 +232,13 @@ export class FollowedGroup<Custom> {
 
   #makeOrdering(verifier: SignatureVerifier): GroupOrdering {
     const { options, clock, onError } = this.#assembly;
-    const { identity, network, defer, makeArchive } = this.#host;
-    const { name, files, entries, founding, onMisbehaviour, protocolSuffix = '' } = this.#parts;
+    const { identity, defer, makeArchive } = this.#host;
+    const { name, files, entries, founding, onMisbehaviour, network } = this.#parts;
     const [verify, machines] = [verifyWith(verifier), this.#machines];
     const freshReducers = () => createReducers(verify, machines);
     return new GroupOrdering({
       identity,
       meshName: name,
-      protocolSuffix,
       founding,
       network,
       clock,
@@ -270,7 +273,7 @@ export class FollowedGroup<Custom> {
 
   #makePrimitives(): CoordinationParts {
     const { options, clock, founding } = this.#assembly;
-    const { membership, protocolSuffix, ofZone } = this.#parts;
+    const { membership, home, ofZone } = this.#parts;
     const { identity, network } = this.#host;
     const ordering = this.#ordering;
     const needsValidators = founding !== undefined || options.coordination.group !== undefined;
@@ -281,7 +284,7 @@ export class FollowedGroup<Custom> {
         .map(({ id }) => id);
     return coordinationOver(this.#store, {
       // Hierarchical barriers are for several zones.
-      ...(protocolSuffix === undefined && {
+      ...(home === undefined && {
         zone: {
           link: new NetworkZoneLink(network, clock, zonePeers, this.#ensureConnected),
           check: (certificate) => verifyCertificate(certificate, trustOf(ordering)),
@@ -372,7 +375,6 @@ export class FollowedGroup<Custom> {
  * Undefined for the second node of a process (`standby-validator.ts`), which does not have the operator's list.
  */
 function hostsInList<Custom>({ mode, bootstrap, discover }: ResolvedOptions<Custom>): number | undefined {
-  // The list of a hybrid node names the mesh's hosts, not those of its zone.
   if (mode === 'hybrid') return 0;
   return discover ? new Set(bootstrap.map((address) => address.split('/p2p/').at(-1))).size : undefined;
 }

@@ -22,7 +22,6 @@ import type { PlatformCoordination } from '../assemble.ts';
 import { usageLogger } from '../health/storage.ts';
 import type { Assembly } from '../parts.ts';
 import { type Directory, type NameOf, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
-import { groupsOf } from './groups.ts';
 
 export function localCoordination<Custom>(
   assembly: Assembly<Custom>,
@@ -64,10 +63,18 @@ export function localCoordination<Custom>(
   reportLocations(store);
   const alone = foundingGroup([identity.id], 0);
   const registryNames = new RegistryNames(parts.names, () => ({ id: group, epoch: 0, groupAt: () => alone }));
+  const root = { name: store.home, store, coordination: parts.coordination };
   return {
     ...parts,
     coordination: scoped({ zone: assembly.options.zone, ofCluster: parts.coordination, rng: assembly.rng }),
-    groups: { ...groupsOf({ name: store.home, store, coordination: parts.coordination }), isAlone: true },
+    groups: {
+      root,
+      own: undefined,
+      isAlone: true,
+      at: () => root,
+      announced: () => [],
+      onAnnounced: () => () => undefined,
+    },
     store,
     registryNames,
     async stop() {

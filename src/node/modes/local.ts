@@ -20,6 +20,7 @@ export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Cust
     addresses: [],
     name: options.name ?? defaultNodeName(id),
     zone: options.zone,
+    ...(options.home !== undefined && { home: options.home }),
     roles: options.roles,
     capacity: options.capacity,
     version: assembly.version,

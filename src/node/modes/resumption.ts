@@ -9,7 +9,7 @@ import { isValidator } from '../../protocols/pbft/group.ts';
 import type { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
-import type { ClusterCoordination } from './followed-group.ts';
+import type { ClusterCoordination } from './coordination.ts';
 
 interface MemberParts {
   readonly former: readonly FormerFeed[];

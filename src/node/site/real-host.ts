@@ -17,8 +17,9 @@ import { openLogFiles } from '../../storage/log-files.ts';
 import { areChunksInMemory, memoryBytes } from '../../storage/memory-room.ts';
 import { openAdmissionFile } from '../files/admission-file.ts';
 import { documentsIn } from '../files/document-file.ts';
+import { groupDirectories } from '../files/group-directories.ts';
 import { openArchive } from '../files/open-archive.ts';
-import { ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
+import { type ValidatorFiles, validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
 import { type Assembly, partOf } from '../parts.ts';
 
@@ -45,9 +46,11 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
     onError,
   });
   const { dataDir, coordination } = options;
-  const isHybrid = options.mode === 'hybrid';
-  const ofMesh = dataDir === undefined ? undefined : ofWholeMesh(dataDir);
-  if (isHybrid && ofMesh !== undefined) await mkdir(ofMesh, { recursive: true, mode: 0o700 });
+  const filesIn = async (directory: string | undefined): Promise<ValidatorFiles> => {
+    if (directory !== undefined) await mkdir(directory, { recursive: true, mode: 0o700 });
+    return validatorFiles(directory, coordination.durable, cipher);
+  };
+  const directories = dataDir === undefined ? undefined : groupDirectories(dataDir, options);
   const journal = await openJournal(assembly, cipher);
   const archive = await openArchive(options, journal);
   if (archive !== undefined) assembly.lifecycle.add('archive', () => archive.close());
@@ -55,7 +58,8 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
     identity,
     epoch,
     network,
-    files: validatorFiles(dataDir, coordination.durable, cipher),
+    files: await filesIn(directories?.root),
+    homeFiles: options.home === undefined ? undefined : await filesIn(directories?.home),
     admission: dataDir === undefined ? undefined : await openAdmissionFile(dataDir, cipher),
     journal,
     makeArchive: archive?.make,
@@ -63,7 +67,6 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
     openDocuments: documentsIn(dataDir, options.logger, cipher),
     lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),
     room: () => roomIn(coordination.durable ? dataDir : undefined),
-    ...(isHybrid && { meshFiles: validatorFiles(ofMesh, coordination.durable, cipher) }),
   };
 }
 

@@ -33,6 +33,7 @@ export function makeMembership<Custom>(
       former: formerMembers(former, network.self),
       name: options.name ?? defaultNodeName(network.self, options.dataDir),
       zone: options.zone,
+      ...(options.home !== undefined && { home: options.home }),
       roles: options.replicate === 'zone' ? [...options.roles, zoneOnlyRole] : options.roles,
       capacity: options.capacity,
       version,

@@ -9,7 +9,7 @@ export interface PeerChannelsOptions
     OutboundChannelOptions,
     'clock' | 'protocol' | 'ensureConnected' | 'maxQueuedBytes' | 'drops' | 'pauses'
   > {
-  readonly network: Network;
+  readonly network: Pick<Network, 'self' | 'handle' | 'open' | 'isConnected'>;
   /** Longer frames are neither sent nor accepted. */
   readonly maxFrameBytes: number;
   /** Both sides send on the same channel, whichever opened it. Otherwise each side opens its own. */
@@ -82,9 +82,14 @@ export class PeerChannels {
     for (const { peer } of this.#inbound) yield peer;
   }
 
+  /** Ends all channels, and drops their frames. The next frame opens a new one. */
+  hangUp(reason: Error): void {
+    for (const channel of [...this.#outbound.values(), ...this.#inbound]) channel.abort(reason);
+  }
+
   stop(): void {
     this.#stopped = true;
-    for (const channel of [...this.#outbound.values(), ...this.#inbound]) channel.abort(stopping());
+    this.hangUp(stopping());
   }
 
   #to(peer: NodeId): OutboundChannel {

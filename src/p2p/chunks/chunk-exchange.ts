@@ -26,7 +26,7 @@ const maxDistrusted = 1_024;
 export interface ExchangeParts {
   /** Names the chunks that this exchange serves and fetches. It is part of the protocol's name. */
   readonly source: string;
-  readonly network: Network;
+  readonly network: Pick<Network, 'self' | 'handle' | 'open'>;
   readonly clock: Clock;
   /** Default: only connected peers are asked. */
   readonly ensureConnected?: ((peer: NodeId, signal: AbortSignal) => Promise<void>) | undefined;

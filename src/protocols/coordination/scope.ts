@@ -2,8 +2,8 @@
  * Scopes: an object is agreed on either in the whole mesh or in one zone.
  *
  * Intuition: a zone's objects are named `zone/<zone>/<name>`. In a single process and in a cluster, the same validators
- * serve all zones, so only the names differ. A hybrid node's zone has its own validators, which keep working while the
- * link to the rest of the mesh is down.
+ * serve all zones, so only the names differ. A zone that is also a home, as that of a hybrid node, has its own
+ * validators. They keep working while the link to the rest of the mesh is down.
  */
 
 import { QuorateError } from '../../base/errors.ts';
@@ -20,8 +20,8 @@ export interface Scopes {
   /** Undefined if one group of validators serves all zones. */
   readonly ofZone?: Coordination | undefined;
   readonly rng: Rng;
-  /** Throws if the validators of the mesh do not serve that zone. */
-  readonly checkZone?: (zone: string) => void;
+  /** Throws if the validators of the mesh do not serve a name of another zone than this node's. */
+  readonly checkZone?: (name: string, zone: string) => void;
 }
 
 /** Returns a `Coordination` that routes each call to the validators of its scope. */
@@ -29,9 +29,9 @@ export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: 
   const prefix = `zone/${zone}/`;
   const ownerOf = (name: unknown): Coordination => {
     if (typeof name !== 'string' || !name.startsWith('zone/')) return ofCluster;
-    if (ofZone !== ofCluster && !name.startsWith(prefix)) throw otherZone(name, zone);
-    checkZone?.(zoneIn(name));
-    return ofZone;
+    if (name.startsWith(prefix)) return ofZone;
+    checkZone?.(name, zoneIn(name));
+    return ofCluster;
   };
   const all = [...new Set([ofCluster, ofZone])];
   return {
@@ -50,17 +50,15 @@ export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: 
 export function scopedNames(
   zone: string,
   ofCluster: ExclusiveNames,
-  { ofZone, checkZone }: { readonly ofZone?: ExclusiveNames } & Pick<Scopes, 'checkZone'>,
+  { ofZone, checkZone }: { readonly ofZone?: ExclusiveNames | undefined } & Pick<Scopes, 'checkZone'>,
 ): ExclusiveNames {
   const prefix = `zone/${zone}/`;
   const grants = (id: string): ExclusiveNames => {
-    if (ofZone === undefined || !id.startsWith('zone/')) return ofCluster;
-    if (id.startsWith(prefix)) return ofZone;
-    throw otherZone(id, zone);
+    return (id.startsWith(prefix) && ofZone) || ofCluster;
   };
   return {
     async claim(id, options) {
-      if (id.startsWith('zone/')) checkZone?.(zoneIn(id));
+      if (id.startsWith('zone/') && !id.startsWith(prefix)) checkZone?.(id, zoneIn(id));
       return grants(id).claim(id, options);
     },
     release: async (id) => grants(id).release(id),
@@ -74,7 +72,7 @@ export function scopedNames(
 
 const zoneIn = (name: string): string => name.split('/', 2)[1] ?? '';
 
-function otherZone(name: string, zone: string): QuorateError {
+export function otherZone(name: string, zone: string): QuorateError {
   const text = `'${name}' belongs to another zone, and this node is in '${zone}'. Ask a node of that zone, or use a name of the whole mesh.`;
   return new QuorateError('NOT_PERMITTED', text, { name, zone });
 }

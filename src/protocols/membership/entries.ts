@@ -44,6 +44,7 @@ const selfSchema = v.object({
     v.check((name) => !isNodeId(name)),
   ),
   zone: label,
+  home: v.exactOptional(label),
   roles: v.pipe(v.array(label), v.maxLength(entryLimits.roles)),
   capacity: v.pipe(
     v.custom<Record<string, unknown>>(isPlainObject),

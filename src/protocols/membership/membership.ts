@@ -23,6 +23,8 @@ export interface MemberInfo {
    */
   readonly name: string;
   readonly zone: string;
+  /** The home that the node belongs to, if it has one. That of a hybrid node is its zone. */
+  readonly home?: string;
   readonly roles: readonly string[];
   /** Free resources by name, e.g. `{ cpu: 0.8, memoryMB: 2048 }`. */
   readonly capacity: Readonly<Record<string, number>>;

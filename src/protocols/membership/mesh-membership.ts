@@ -58,7 +58,7 @@ export class MeshMembership implements Membership {
   constructor(dependencies: MeshMembershipDependencies, options: MeshMembershipOptions) {
     const { feeds, network, clock, rng } = dependencies;
     this.#options = options;
-    const { name, zone, roles, capacity, version, commit, formats } = options;
+    const { name, zone, home, roles, capacity, version, commit, formats } = options;
     const { logger, liars = 1, removeAfterMs = 30_000 } = options;
     this.self = network.self;
     this.#network = network;
@@ -68,7 +68,7 @@ export class MeshMembership implements Membership {
     );
     const startedAt = Math.floor(clock.wallNow());
     const write = (one: () => void): void => this.#write(one);
-    const release = { version, ...(commit && { commit }), ...(formats && { formats }) };
+    const release = { version, ...(home && { home }), ...(commit && { commit }), ...(formats && { formats }) };
     this.#own = new OwnMember(
       // The incarnation must differ from those of earlier runs, so that accusations against them do not apply.
       { addresses: [], name, zone, roles, capacity, ...release, incarnation: startedAt, startedAt },

@@ -27,7 +27,7 @@ export interface MeshMembershipDependencies {
 export interface MeshMembershipOptions
   extends ProbeOptions,
     JoinOptions,
-    Pick<MemberInfo, 'name' | 'zone' | 'roles' | 'capacity' | 'version' | 'commit' | 'formats'> {
+    Pick<MemberInfo, 'name' | 'zone' | 'home' | 'roles' | 'capacity' | 'version' | 'commit' | 'formats'> {
   /** Default 1. */
   readonly liars?: number;
   /** Default 30,000 ms. */

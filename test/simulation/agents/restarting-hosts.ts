@@ -62,8 +62,8 @@ export class RestartingHosts implements AsyncDisposable {
     const network = this.world.network(identity, { meshName: options.mesh, epoch, version, host: host.address });
     const { clock, rng } = network;
     const journal = await FeedJournal.open({ files: disk, path: host.name, mesh: options.mesh, clock, log: ignore });
-    const [files, meshFiles] = [validatorFiles(undefined, false), validatorFiles(undefined, false)];
-    const parts = { identity, epoch, network, journal, files, meshFiles, defer: queueMicrotask };
+    const files = validatorFiles(undefined, false);
+    const parts = { identity, epoch, network, journal, files, defer: queueMicrotask };
     host.mesh = await startNode(
       { ...options, bootstrap: this.hosts.map(({ address }) => `/memory/${address}`) },
       { clock, rng, assemble: (assembly) => assemble(assembly, new ClusterPlatform(assembly, parts)) },

@@ -15,8 +15,6 @@ export function noDirectory(): QuorateError {
   return new QuorateError('INVALID_OPTIONS', 'This page keeps nothing, so it cannot be a validator.');
 }
 
-export const ofWholeMesh = (dataDir: string): string => `${dataDir}/mesh`;
-
 export function validatorFiles(dataDir: string | undefined): ValidatorFiles {
   // A node without storage gets a new identity at each start, so it may safely forget its votes.
   if (dataDir === undefined) {

@@ -25,7 +25,11 @@ export async function assembleOnSite<Custom>(assembly: Assembly<Custom>): Promis
   // Offline pages cannot reach each other, so each page is its own zone unless a zone was specified.
   const isAlone = options.mode === 'hybrid' && options.zone === hostName();
   const zone = isAlone ? `${options.zone}-${host.identity.id.slice(-8)}` : options.zone;
-  const own = { ...assembly, mayDecide: isAlone, options: { ...options, dataDir, zone } };
+  const own = {
+    ...assembly,
+    mayDecide: isAlone,
+    options: { ...options, dataDir, zone, home: isAlone ? zone : options.home },
+  };
   const platform = new ClusterPlatform(own, host);
   // A closing page has time to announce that it leaves, but not to stop cleanly. A cached page may come back.
   const leave = ({ persisted }: PageTransitionEvent): void => {

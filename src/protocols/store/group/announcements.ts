@@ -119,6 +119,10 @@ export class GroupAnnouncements {
     return presentGroups(this.#parts.entries.of(entriesKey));
   }
 
+  get authors(): NodeId[] {
+    return [...this.#parts.entries.of(entriesKey).keys()];
+  }
+
   /** Returns the group for which a live node announces that it validates, if it does. */
   groupOf(node: NodeId): string | undefined {
     this.#announced ??= new Map(

@@ -72,3 +72,6 @@ export function decodeDefinition(bytes: Uint8Array): GroupDefinition | undefined
     return undefined;
   return { ...defineGroup(name, validators, f), recovers };
 }
+
+/** Returns the name of a home's group. */
+export const nameOfGroup = (mesh: string, home: string): string => `${mesh}/${home}`;

@@ -166,6 +166,7 @@ export class EventFeed {
     this.#emitGap();
   }
 
+  /** Forgets all topics. The feed can be used again. */
   stop(): void {
     this.#asking.cancel();
     for (const { timer } of this.#gaps.values()) timer.cancel();

@@ -5,10 +5,10 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { isNodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, every } from '../../../base/runtime/clock.ts';
 import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
-import type { Network } from '../../../p2p/network.ts';
 import { frameAs } from '../machine/shapes.ts';
 import type { GroupFinder } from './finder.ts';
 import { Founding, type FoundingStatus, type ListedAddress } from './founding.ts';
+import type { GroupNetwork } from './group-networks.ts';
 
 const foundingProtocol = '/quorate/founding/1';
 const maxFrameBytes = 256;
@@ -31,7 +31,7 @@ export interface FoundingRole {
 }
 
 export interface FoundingParts extends FoundingRole {
-  readonly network: Network;
+  readonly network: GroupNetwork;
   readonly clock: Clock;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
   readonly finder: Pick<GroupFinder, 'definition' | 'found' | 'askAll' | 'onWhich'>;

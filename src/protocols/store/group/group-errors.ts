@@ -41,3 +41,8 @@ export function noValidators(
     { asked, afterMs },
   );
 }
+
+export function noneInHome(home: string, afterMs: number): QuorateError {
+  const message = `This node found no validators of the home '${home}' within ${duration(afterMs)}. Start a node of that home, or restore the link to it. 'quorate homes' lists the homes.`;
+  return new QuorateError('NO_VALIDATORS', message, { home, afterMs });
+}

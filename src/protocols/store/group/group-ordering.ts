@@ -19,7 +19,7 @@ import { GroupFinder } from './finder.ts';
 import type { FoundingStatus } from './founding.ts';
 import { FoundingDriver } from './founding-driver.ts';
 import { GroupClient, type Health } from './group-client.ts';
-import { noValidators, switched, twoGroups } from './group-errors.ts';
+import { noneInHome, noValidators, switched, twoGroups } from './group-errors.ts';
 import { type GroupOrderingParts, groupTools, lifecycleParts } from './ordering-parts.ts';
 import { type Recipients, routeFrame, routeMessage } from './routing.ts';
 import type { Preparation } from './state/preparation.ts';
@@ -68,11 +68,10 @@ export class GroupOrdering implements Ordering {
 
   constructor(parts: GroupOrderingParts) {
     this.#parts = parts;
-    const { network, clock, ensureConnected, onMisbehaviour, protocolSuffix = '' } = parts;
+    const { network, clock, ensureConnected, onMisbehaviour } = parts;
     this.#traffic = new GroupTraffic({
       self: this.self,
       network,
-      protocolSuffix,
       clock,
       defer: parts.defer,
       ensureConnected,
@@ -96,7 +95,6 @@ export class GroupOrdering implements Ordering {
       network,
       clock,
       ensureConnected,
-      protocolSuffix,
       onError: parts.onListenerError,
       group: (epoch?: number) => (epoch === undefined ? this.group : this.groupAt(epoch)),
     };
@@ -299,10 +297,31 @@ export class GroupOrdering implements Ordering {
     return this.group?.validators.filter((id) => this.#finder.announcements.groupOf(id) === this.#group) ?? [];
   }
 
+  /** True if a quorum announces a group of this name, whether or not this node follows it. */
+  get hasPresentGroup(): boolean {
+    return this.#finder.announcements.present.length > 0;
+  }
+
   /** Stops the client and the validator, and resolves when the log is closed. It is idempotent. */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop();
     return this.#stopped;
+  }
+
+  /** Ends the channels and timers of a client that has no calls and no subscribers. */
+  protected rest(): void {
+    this.#traffic.rest();
+    this.#client?.events.stop();
+    this.#switching.onSplitBrain();
+  }
+
+  /** Asks the announced validators what has changed during the rest. */
+  protected wake(): void {
+    if (!this.#traffic.isResting) return;
+    this.#traffic.wake();
+    this.#yieldedAt = this.#parts.clock.now();
+    this.#switching.onSplitBrain();
+    this.#finder.ask(this.#finder.announcements.authors);
   }
 
   async #stop(): Promise<void> {
@@ -357,7 +376,9 @@ export class GroupOrdering implements Ordering {
   async #untilFound(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     this.#isWanted = true;
     this.#finder.askAll();
-    const why = (): QuorateError => noValidators(this.#finder.asked, timeoutMs, this.founding);
+    const { guestOf: home } = this.#parts;
+    const why = (): QuorateError =>
+      home === undefined ? noValidators(this.#finder.asked, timeoutMs, this.founding) : noneInHome(home, timeoutMs);
     using late = new Deadline(this.#parts.clock, timeoutMs, why);
     await untilAborted(this.#finder.whenFound, firstOf(late.signal, this.#stopping.signal, signal));
   }
@@ -410,6 +431,7 @@ export class GroupOrdering implements Ordering {
       finder: this.#finder,
       entries,
       trustsMembers: options.trustsMembers === true,
+      isGuest: this.#parts.guestOf !== undefined,
       group: () => this.group,
       held: () => {
         // The replica may know of a change that the client does not, and the other way round.
@@ -433,7 +455,7 @@ export class GroupOrdering implements Ordering {
   /** Starts the validator if this node is a founder, or has a log of the group. */
   async #resume(definition: GroupDefinition): Promise<void> {
     const lifecycle = this.#lifecycle;
-    const validates = isValidator(definition.founders, this.self) || (await this.#parts.validatedBefore(definition));
+    const validates = this.#hasSeat(definition.founders) || (await this.#parts.validatedBefore(definition));
     if (validates) await lifecycle.start(definition);
   }
 
@@ -448,13 +470,13 @@ export class GroupOrdering implements Ordering {
       machine: makeMachine(),
       onGroup: (group) => {
         onEvent({ kind: 'group', group });
-        if (isValidator(group, this.self)) void this.#lifecycle.start(definition);
+        if (this.#hasSeat(group)) void this.#lifecycle.start(definition);
       },
     });
     for (const one of this.#subscriptions) one.remove = this.#client.events.subscribe(one.topic, one.subscriber);
     if (isSwitch) this.#client.events.useGroup(definition.founders); // Tells the subscribers to read again.
     onEvent({ kind: 'learned', definition });
-    if (isValidator(definition.founders, this.self)) void this.#lifecycle.start(definition);
+    if (this.#hasSeat(definition.founders)) void this.#lifecycle.start(definition);
   }
 
   /** If the validators do not respond, asks the peers whether they have changed. */
@@ -477,6 +499,11 @@ export class GroupOrdering implements Ordering {
       validator,
       learner,
     };
+  }
+
+  /** A guest may have belonged to the home before, and still be listed. */
+  #hasSeat(group: Group): boolean {
+    return this.#parts.guestOf === undefined && isValidator(group, this.self);
   }
 
   #isValidator(peer: NodeId): boolean {

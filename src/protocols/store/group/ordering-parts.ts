@@ -1,11 +1,11 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Network } from '../../../p2p/network.ts';
 import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import type { Group } from '../../pbft/group.ts';
 import type { SplitBrain } from './announcements.ts';
 import type { GroupDefinition } from './definition.ts';
 import type { FinderParts } from './finder.ts';
 import type { FoundingRole } from './founding-driver.ts';
+import type { GroupNetwork } from './group-networks.ts';
 import type { SwitchReason } from './switching.ts';
 import type { GroupTools } from './traffic.ts';
 import type { LifecycleParts, ValidatorEvent } from './validator-lifecycle.ts';
@@ -21,8 +21,9 @@ export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
     Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
     Pick<GroupTools, 'identity' | 'clock' | 'nameOf' | 'wouldDiverge' | 'makeArchive'> {
-  readonly network: Network;
-  readonly protocolSuffix?: string;
+  readonly network: GroupNetwork;
+  /** The name of the home, if this node is only its guest. It then never validates, and follows whichever group prevails. */
+  readonly guestOf?: string;
   /** Omitted if this node takes no part in founding the group. */
   readonly founding?: FoundingRole | undefined;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;

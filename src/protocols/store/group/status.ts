@@ -64,9 +64,7 @@ export function requireReach(
   const others = membership.members().flatMap(({ id, zone }) => (zone === own ? [] : [id]));
   const { validators = others, f = 0 } = group ?? {};
   const needed = group === undefined ? 1 : quorum(validators.length, f);
-  // After a link is back, commands succeed a moment before membership counts the validators as alive again.
-  const isLive = (id: NodeId): boolean => ['alive', 'suspect'].includes(membership.get(id)?.state ?? '');
-  const reached = validators.filter((id) => isLive(id) || network.isConnected(id));
+  const reached = validators.filter((id) => isReached(id, membership, network));
   if (reached.length >= needed) return;
   const whom =
     group === undefined
@@ -78,6 +76,31 @@ export function requireReach(
     { reached, needed },
   );
 }
+
+/** Throws `NO_QUORUM` if a guest reaches too few validators. Its group may be out of date, so any announced one counts. */
+export function requireHome(
+  home: string,
+  { group, hasPresentGroup }: GroupOrdering,
+  membership: Membership,
+  network: Pick<Network, 'isConnected'>,
+): void {
+  if (hasPresentGroup) return;
+  // The nodes of a home that has just started are about to announce its group.
+  const validators = group?.validators ?? membership.members().flatMap((one) => (one.home === home ? [one.id] : []));
+  const needed = group === undefined ? 1 : quorum(validators.length, group.f);
+  const reached = validators.filter((id) => isReached(id, membership, network));
+  if (reached.length >= needed) return;
+  const whom =
+    group === undefined
+      ? `no node of the home '${home}'`
+      : `${reached.length} of ${validators.length} validators of the home '${home}', and ${needed} must agree`;
+  const text = `This node reaches ${whom}. To wait for them, pass timeoutMs. 'quorate homes' shows which homes answer.`;
+  throw new QuorateError('NO_QUORUM', text, { home, reached, needed });
+}
+
+/** After a link is back, commands succeed a moment before membership counts the validators as alive again. */
+const isReached = (id: NodeId, membership: Membership, network: Pick<Network, 'isConnected'>): boolean =>
+  ['alive', 'suspect'].includes(membership.get(id)?.state ?? '') || network.isConnected(id);
 
 export function trustOf({ definition }: GroupOrdering): GroupTrust {
   if (definition === undefined) throw new QuorateError('NO_VALIDATORS', 'No validators of this mesh are known yet.');

@@ -7,10 +7,9 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { Identity } from '../../../base/identity/identity.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
-import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
+import { PeerChannels, type PeerChannelsOptions } from '../../../p2p/channels/peer-channels.ts';
 import { DeferredRequests, type RequestHandler } from '../../../p2p/limits/deferred-requests.ts';
 import { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
-import type { Network } from '../../../p2p/network.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { isEncoded, type Packet } from '../../pbft/encoding.ts';
 import type { Group } from '../../pbft/group.ts';
@@ -75,9 +74,7 @@ export interface GroupTools {
 
 export interface TrafficParts {
   readonly self: NodeId;
-  /** This suffix is appended to the protocol names, because a node may follow two groups. */
-  readonly protocolSuffix: string;
-  readonly network: Network;
+  readonly network: PeerChannelsOptions['network'];
   readonly clock: Clock;
   /** Runs a function after the current turn of the event loop. */
   readonly defer: ((run: () => void) => void) | undefined;
@@ -101,6 +98,7 @@ export class GroupTraffic {
   readonly requests: DeferredRequests;
   readonly budget: InboundBudget;
   readonly refused = new Map<string, number>();
+  #isResting = false;
   #isStopped = false;
 
   constructor(parts: TrafficParts) {
@@ -119,30 +117,45 @@ export class GroupTraffic {
     this.requests = new DeferredRequests(this.budget, clock, parts.defer);
     this.#messages = new PeerChannels({
       ...common,
-      protocol: pbftProtocol + parts.protocolSuffix,
+      protocol: pbftProtocol,
       maxFrameBytes: maxPbftFrameBytes,
       onFrame: (from, bytes) => this.#onMessage(from, bytes),
       // A broken channel may mean that a validator died. Reconnect at once, and suspect it if that fails.
       onClosed: (peer) => {
-        if (isValidator(peer)) this.#messages.open(peer);
+        if (isValidator(peer) && !this.#isResting) this.#messages.open(peer);
       },
       onOpened: (peer) => parts.onLink(peer, true),
       onUnreachable: (peer) => parts.onLink(peer, false),
     });
     this.#frames = new PeerChannels({
       ...common,
-      protocol: groupProtocol + parts.protocolSuffix,
+      protocol: groupProtocol,
       maxFrameBytes: maxGroupFrameBytes,
       onFrame: (from, bytes) => this.#serve(from, 'coordination', bytes, this.#passFrame),
       onOpened: parts.onOpened,
       onClosed: (peer) => {
-        if (isValidator(peer)) this.#frames.open(peer);
+        if (isValidator(peer) && !this.#isResting) this.#frames.open(peer);
       },
       onGone: parts.onGone,
     });
   }
 
+  get isResting(): boolean {
+    return this.#isResting;
+  }
+
+  /** Ends all channels, and sends nothing until `wake`. */
+  rest(): void {
+    this.#isResting = true;
+    for (const channels of [this.#messages, this.#frames]) channels.hangUp(new Error('This client is idle.'));
+  }
+
+  wake(): void {
+    this.#isResting = false;
+  }
+
   send(to: NodeId, packet: Packet): void {
+    if (this.#isResting) return;
     if (!isEncoded(packet)) {
       queueMicrotask(() => {
         if (!this.#isStopped) this.#parts.onMessage(to, packet);
@@ -155,6 +168,7 @@ export class GroupTraffic {
 
   /** Sends a frame. Drops one that is too large, such as a very long succession. */
   sendFrame(to: NodeId, frame: GroupFrame): void {
+    if (this.#isResting) return;
     if (to === this.#parts.self) {
       queueMicrotask(() => {
         if (!this.#isStopped) this.#parts.onFrame(to, frame);
@@ -192,6 +206,7 @@ export class GroupTraffic {
   /** Returns the peers whose connections must be kept. Channels to validators are reopened as soon as they close. */
   neededPeers(): NodeId[] {
     const { self, isValidator } = this.#parts;
+    if (this.#isResting) return [];
     const peers = [...this.#messages.peers(), ...this.#frames.peers()];
     return isValidator(self) ? peers : peers.filter(isValidator);
   }

@@ -73,8 +73,8 @@ export interface StorageWatchParts {
   /** The topic that has an event when the group changes its format. */
   readonly formatTopic: string;
   readonly status: () => OrderingStatus;
-  /** Called with each usage of the storage that this node reads. */
-  readonly onUsage: (usage: StorageUsage) => void;
+  /** Called with each usage of the storage that this node reads. Without it, the usage is read only on request. */
+  readonly onUsage?: (usage: StorageUsage) => void;
   /** Returns the validators whose upgrade the group waits for, if it does. A single process has none. */
   readonly validatorsBehind?: (options: OrderingOptions) => Promise<readonly NodeId[] | undefined>;
 }
@@ -146,7 +146,7 @@ export class StorageWatch {
   /** A node that has no use for validators must not look for them, and a read without a quorum would only wait. */
   get #canRead(): boolean {
     const { present, quorum } = this.#parts.status();
-    return !this.#isStopped && quorum > 0 && present.length >= quorum;
+    return !this.#isStopped && this.#parts.onUsage !== undefined && quorum > 0 && present.length >= quorum;
   }
 
   #follow(): void {
@@ -191,7 +191,7 @@ export class StorageWatch {
     this.#usage = parseReply(usageSchema, unwrap(answer));
     await readValidators();
     const usage = describeUsage(this.#usage, clock.wallNow());
-    this.#parts.onUsage(usage);
+    this.#parts.onUsage?.(usage);
     return usage;
   }
 }

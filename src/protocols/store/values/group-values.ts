@@ -7,9 +7,8 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, every } from '../../../base/runtime/clock.ts';
 import { Pacer } from '../../../base/runtime/pacer.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
-import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
+import { PeerChannels, type PeerChannelsOptions } from '../../../p2p/channels/peer-channels.ts';
 import { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
-import type { Network } from '../../../p2p/network.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { Group } from '../../pbft/group.ts';
 import { quorum } from '../../pbft/quorum.ts';
@@ -42,8 +41,7 @@ export const graceMs = 5_000;
 const knownAnswer = v.strictTuple([v.array(v.boolean())]);
 
 export interface GroupValuesParts {
-  readonly network: Network;
-  readonly protocolSuffix: string;
+  readonly network: PeerChannelsOptions['network'];
   readonly clock: Clock;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
   /** Returns the validators of an epoch, by default the current one. */
@@ -69,13 +67,13 @@ export class GroupValues implements ValueCarrier {
 
   /** Must be called before the network starts. */
   constructor(parts: GroupValuesParts) {
-    const { network, protocolSuffix, clock, ensureConnected, onError } = parts;
+    const { network, clock, ensureConnected, onError } = parts;
     const common = { network, clock, ensureConnected };
     this.#parts = parts;
     this.#pacer = new Pacer(clock);
     this.#chunks = new ChunkExchange({
       ...common,
-      source: `values${protocolSuffix}`,
+      source: 'values',
       read: (hash, peer) => {
         const chunk = this.#uploaded(hash, peer) ?? parts.replicator()?.chunk(hash);
         if (chunk === undefined) this.#wakes.server.onMiss(peer, hash);
@@ -91,15 +89,11 @@ export class GroupValues implements ValueCarrier {
       pauses: true,
       shared: true,
     } as const;
-    this.#wakes = new Wakes(
-      { ...framing, protocol: wakesProtocol + protocolSuffix },
-      parts.replicator,
-      parts.onMalformed,
-    );
+    this.#wakes = new Wakes({ ...framing, protocol: wakesProtocol }, parts.replicator, parts.onMalformed);
     this.#pushes = new Pushes(parts, (...asked) => this.#keep(...asked));
     this.#frames = new PeerChannels({
       ...framing,
-      protocol: valuesProtocol + protocolSuffix,
+      protocol: valuesProtocol,
       onFrame: (from, bytes) => this.#onFrame(from, bytes),
     });
   }

@@ -32,7 +32,6 @@ const maxUnanswered = 64;
 const trustedMs = 1_000;
 
 export interface PushesParts extends Pick<PeerChannelsOptions, 'network' | 'clock' | 'ensureConnected'> {
-  readonly protocolSuffix: string;
   readonly replicator: () => ValueReplicator | undefined;
   readonly onMalformed: (peer: NodeId) => void;
 }
@@ -72,7 +71,7 @@ export class Pushes {
     this.#staging = new Staging(parts.clock);
     this.#channels = new PeerChannels({
       ...parts,
-      protocol: pushesProtocol + parts.protocolSuffix,
+      protocol: pushesProtocol,
       maxFrameBytes: pushFrameBytes,
       maxQueuedBytes: maxPushBytes,
       drops: 'new',

@@ -41,9 +41,8 @@ export type Readiness = v.InferOutput<typeof answer>;
 export type Answer = Readiness | 'old' | 'silent' | 'absent';
 
 export interface ReadinessParts {
-  readonly network: Network;
+  readonly network: Pick<Network, 'self' | 'handle' | 'open' | 'isConnected'>;
   readonly clock: Clock;
-  readonly protocolSuffix: string;
   readonly ensureConnected: (peer: NodeId, signal: AbortSignal) => Promise<void>;
   /** Returns this node's readiness, and starts to copy if `from` may ask for that. */
   readonly look: (from: NodeId, group: string, seq: number) => Readiness;
@@ -52,14 +51,14 @@ export interface ReadinessParts {
 
 export class ReadinessExchange {
   readonly #parts: ReadinessParts;
-  readonly #protocol: string;
   readonly #stopping = new AbortController();
 
   /** Must be called before the network starts. */
   constructor(parts: ReadinessParts) {
     this.#parts = parts;
-    this.#protocol = readinessProtocol + parts.protocolSuffix;
-    parts.network.handle(this.#protocol, { maxFrameBytes, maxInboundPerPeer: 8 }, (channel) => this.#accept(channel));
+    parts.network.handle(readinessProtocol, { maxFrameBytes, maxInboundPerPeer: 8 }, (channel) =>
+      this.#accept(channel),
+    );
   }
 
   /** Waits for the answer until `signal` aborts. Never rejects. */
@@ -68,7 +67,7 @@ export class ReadinessExchange {
     let channel: Channel | undefined;
     try {
       if (peer === network.self) return await untilAborted(this.#answer(peer, asked), signal);
-      channel = await reach({ peer, protocol: this.#protocol, network, ensureConnected }, signal);
+      channel = await reach({ peer, protocol: readinessProtocol, network, ensureConnected }, signal);
       const arrived = Promise.withResolvers<Readiness | undefined>();
       channel.listen({
         onFrame: (frame) => arrived.resolve(frameAs(answer, frame, maxFrameBytes)),

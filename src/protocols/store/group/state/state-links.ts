@@ -24,8 +24,7 @@ export class StateLinks {
   /** Must be called before the network starts. */
   constructor(parts: StateLinksParts) {
     this.#parts = parts;
-    const source = `rows${parts.protocolSuffix}`;
-    this.pages = new ChunkExchange({ ...parts, source, read: (hash) => parts.lifecycle().stores.page(hash) });
+    this.pages = new ChunkExchange({ ...parts, source: 'rows', read: (hash) => parts.lifecycle().stores.page(hash) });
     this.#readiness = new ReadinessExchange({ ...parts, look: (...asked) => this.#look(...asked) });
     this.preparation = new Preparation({ ...parts, exchange: this.#readiness, own: () => this.#own() });
   }
