@@ -17,6 +17,7 @@ import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import { metadataProblems } from '../protocols/registry/metadata.ts';
 import type { AgentKindOptions } from './agents.ts';
 import type { PlainContext } from './context.ts';
+import { homedKind } from './homes/commands.ts';
 import { hostsOption, ruledKindProblem } from './ownership/arguments.ts';
 import { ruledKind } from './ownership/commands.ts';
 import type { PlacementRules } from './placement/placement.ts';
@@ -170,6 +171,12 @@ function problemsOfSleep(given: Readonly<Record<string, unknown>>): Problems {
   }
   if (given['hosts'] !== undefined && typeof name === 'string' && !ruledKind.test(name))
     problems['name'] = ruledKindProblem;
+  if (given['home'] !== undefined && typeof name === 'string' && !homedKind.test(name))
+    problems['name'] = "must have at most 30 letters, digits and '_.@-' in order to have a home";
+  if (given['home'] !== undefined && given['hosts'] !== undefined && given['hosts'] !== 'any') {
+    problems['home'] =
+      "cannot be given with hosts: any member may join a home's validators, and they tolerate only crashes. Leave one of them out";
+  }
   if (typeof name === 'string' && name.includes('/')) {
     problems['name'] = "cannot contain '/' with idleMs: the ids of its agents are KIND/KEY";
   }

@@ -44,6 +44,7 @@ import type {
   StartOptions,
   StuckAgents,
 } from './agents.ts';
+import { definitionMark } from './agents.ts';
 import {
   allArguments,
   checkStart,
@@ -232,7 +233,7 @@ export class MeshAgents implements Agents {
     const hosted: HostedKind = sleeping ?? { config, factory: make };
     const former = this.#kinds.get(kind);
     const runs = !this[deploys].isCollecting;
-    this.#parts.homes.declare(kind, config.home);
+    const disown = runs ? this.#parts.homes.declare(kind, config.home) : undefined;
     if (runs) this.#supervisor.define(hosted);
     const undeclare = runs ? this.#parts.rules.declare(kind, config.hosts) : undefined;
     if (former !== undefined) this.#sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${kind}'`));
@@ -247,6 +248,7 @@ export class MeshAgents implements Agents {
         forget();
         await Promise.all([this.#supervisor.undefine(hosted), this.#sleep.undefine(hosted)]);
         undeclare?.();
+        disown?.();
       },
     };
   }
@@ -414,6 +416,8 @@ export class MeshAgents implements Agents {
     checked(getArguments, { kind, key }, 'agents.get needs a key and a kind');
     const id = `${kind}/${key}`;
     checkStart(id, undefined);
+    if (isAgentDefinition(of) && !this[deploys].isCollecting)
+      this.#parts.homes.expect(kind, Object(of[definitionMark]).home);
     return keyedRef<Api>(this.#refs, kind, id, isAgentDefinition(of));
   }
 

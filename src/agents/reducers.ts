@@ -3,7 +3,7 @@
 import type { VerifySignature } from '../protocols/coordination/primitives/barrier/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
-import type { Reducers, RowReader, Table, Voice } from '../protocols/store/declare.ts';
+import type { Reducers, RowReader, Voice } from '../protocols/store/declare.ts';
 import { validHoldOf } from '../work/holds.ts';
 import { hostsOf } from '../work/host-rules.ts';
 import { alarmsOf } from '../work/schedules/alarm-names.ts';
@@ -16,15 +16,11 @@ import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
 import { DocumentsReducer } from './documents/reducer.ts';
 import { hasDocument } from './documents/store.ts';
 import { HostsReducer } from './guard/reducer.ts';
+import { HomesReducer } from './homes/reducer.ts';
+import { hasNameWith } from './homes/rows.ts';
 import { type OwnsRows, StatesReducer } from './states/reducer.ts';
 import { exists, savesOf } from './states/saves.ts';
 import { isFenced } from './states/version-vector.ts';
-
-const hasNameWith = (rows: RowReader, table: Table<[name: string], unknown>, prefix: string): boolean =>
-  rows
-    .range(table, [], { from: [prefix] })
-    .take(1)
-    .some(([[name]]) => name.startsWith(prefix));
 
 function voiceOf(agent: string, rows: RowReader): Voice | undefined {
   const [held, hosts] = [validHoldOf(rows, agent)?.node, hostsOf(rows, agent)];
@@ -51,5 +47,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new DocumentsReducer(),
     new HostsReducer(),
     new StandInsReducer(),
+    new HomesReducer(),
   ];
 }

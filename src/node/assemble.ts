@@ -7,6 +7,7 @@ import { alarmsOver } from '../agents/alarms/home-alarms.ts';
 import { checkCallers } from '../agents/definition/callers.ts';
 import { OrderedDocuments } from '../agents/documents/ordered-documents.ts';
 import { screenBy } from '../agents/guard/screens.ts';
+import { homesFindings } from '../agents/homes/findings.ts';
 import { KnownHomes } from '../agents/homes/known-homes.ts';
 import { hostsFindings } from '../agents/ownership/findings.ts';
 import { KnownRules } from '../agents/ownership/known-rules.ts';
@@ -207,8 +208,12 @@ export async function assemble<Custom>(
   });
   lifecycle.add('coordination', () => coordination.stop());
   const homes: KnownHomes = new KnownHomes({
+    clock: of('agents').clock,
     groups: coordination.groups,
+    isEdge: options.mode === 'hybrid',
     entries: stores.entries,
+    registry: agents,
+    rules,
     onError: of('agents').onError,
   });
   messaging.dispatcher.confirm = (agent, from) => confirmAlarm(homes, agent, from);
@@ -217,6 +222,8 @@ export async function assemble<Custom>(
   lifecycle.add('sealed bids', revealWhileNamed(rules, coordination.store));
   rules.start(platform.former);
   lifecycle.add('hosts of kinds', () => rules.stop());
+  homes.start(platform.former);
+  lifecycle.add('homes', () => homes.stop());
   updateLog.onJoined();
   lifecycle.add('durable documents', () => documents.drain());
   await documents.review();
@@ -371,7 +378,7 @@ export async function assemble<Custom>(
     agents: supervised,
     agentsStuck: () => supervised.stuck(),
     alarmsFailing: () => scheduleDrivers[0]?.failingAlarms,
-    stuckWork: () => [...stuckWork.findings(), ...hostsFindings(rules, stores.entries)],
+    stuckWork: () => [...stuckWork.findings(), ...hostsFindings(rules, stores.entries), ...homesFindings(homes)],
     agentsHeld: () => platform.resumption?.warning,
     workflows,
     schedules: new MeshSchedules(coordination.store, warn),

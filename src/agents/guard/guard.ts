@@ -2,6 +2,8 @@
  * The one check of who may act for the agents of a kind that names its hosts. The machine asks it before each command of
  * a client. It reads only rows, so every validator decides alike.
  *
+ * It also keeps the root from creating what lives in another home.
+ *
  * Every command has an entry in `checks`, or belongs to a reducer in `openReducers`. A test holds that.
  */
 import type { Answer, GuardContext } from '../../protocols/store/declare.ts';
@@ -13,6 +15,7 @@ import type { StreamCommand } from '../../work/streams/commands.ts';
 import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
 import { agentOf, findRun } from '../../work/workflows/journal/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
+import { homeRules, isElsewhere } from '../homes/rows.ts';
 import { type HostsCommand, refused } from '../ownership/commands.ts';
 import type { IndexCommand, Command as StatesCommand } from '../states/commands.ts';
 
@@ -212,6 +215,8 @@ const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>>
 const openReducers = [
   ...['counter', 'grant', 'machines', 'map', 'quotas', 'sequence', 'sessions', 'storage', 'totals', 'values'],
   ...['auction', 'barrier', 'proposals', 'standIns'],
+  // It refuses the kinds with hosts itself.
+  'homes',
 ];
 
 /** Returns whether the guard has been told what to do with commands of this kind. @internal */
@@ -221,6 +226,37 @@ export const isDecided = (kind: string): boolean =>
 /** Returns a refusal if the sender may not give this command, which has passed its reducer's schema. */
 export function guard(command: { readonly kind: string }, sender: GuardContext): Answer | undefined {
   const check = checks[command.kind as Guarded['kind']] as Check<typeof command> | undefined;
-  if (check === undefined || check === open || sender.rows.first(hostRules, []) === undefined) return undefined;
-  return check(command, sender);
+  if (check === undefined || check === open) return undefined;
+  const refusal = sender.rows.first(hostRules, []) === undefined ? undefined : check(command, sender);
+  return refusal ?? ofHome(command, sender);
+}
+
+const ownId = ({ id }: { readonly id: string }): string[] => [id];
+const ownName = ({ name }: { readonly name: string }): string[] => [name];
+const partNames = ({ parts }: { readonly parts: readonly { readonly name: string }[] }): string[] =>
+  parts.flatMap(ownName);
+const agentOfAlarm = (schedule: string): string =>
+  (ownerOfSchedule(schedule).split('#')[0] as string).replace(/%2[35]/g, decodeURIComponent);
+
+/** The names under which each command may create something. All other commands need what one of these has created. */
+const creations: { readonly [Kind in Guarded['kind']]?: (command: OfKind<Guarded, Kind>) => readonly string[] } = {
+  'states.take': ownId,
+  'states.keep': ownId,
+  'states.save': ({ id, save }) => (save.state === undefined ? [] : [id]),
+  'journal.start': ({ id, agent }) => [agent?.[0] ?? id],
+  'journal.rerun': ({ as }) => [as],
+  'schedules.set': ({ name }) => (isAlarm(name) ? [agentOfAlarm(name)] : []),
+  'streams.open': partNames,
+  'streams.append': partNames,
+  'streams.write': partNames,
+  'documents.append': ownName,
+  'documents.compact': ownName,
+};
+
+/** Only the root has rules. This fences the nodes that do not know them. */
+function ofHome(command: { readonly kind: string }, { rows }: GuardContext): Answer | undefined {
+  const namesOf = creations[command.kind as Guarded['kind']] as ((given: typeof command) => string[]) | undefined;
+  if (namesOf === undefined || rows.first(homeRules, []) === undefined) return undefined;
+  const stray = namesOf(command).find((name) => isElsewhere(rows, name));
+  return stray === undefined ? undefined : refused('NOT_PERMITTED', { reason: 'other-home', kind: kindAbove(stray) });
 }

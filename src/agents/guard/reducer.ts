@@ -18,6 +18,7 @@ import type {
 import { type Answer, done, table } from '../../protocols/store/declare.ts';
 import { evict } from '../../work/holds.ts';
 import { hostRules, hostsOf, hostsOfKind } from '../../work/host-rules.ts';
+import { homeRules } from '../homes/rows.ts';
 import {
   type HostsCommand,
   type HostsQuery,
@@ -53,6 +54,8 @@ export class HostsReducer implements RowReducer<HostsCommand, HostsQuery> {
   }
 
   apply(command: HostsCommand, context: RowCommandContext): Answer {
+    if (command.nodes.length > 0 && context.rows.has(homeRules, [command.of]))
+      return refused('CONFLICT', { reason: 'has-home' });
     return command.kind === 'hosts.set' ? set(command, context) : vote(command, context);
   }
 

@@ -1,89 +1,378 @@
-/** What this node knows of homes: the rules of kinds, and which home has which name. */
-import { QuorateError } from '../../base/errors.ts';
+/**
+ * What this node knows of homes: the rules of kinds, and which home has which name.
+ *
+ * The root is the authority. Without it, a node goes by what a root has said before, then by its own definitions, and then
+ * by those of other hosts. So a site works before it has ever met the root. A node that has heard of no rule sends nothing.
+ */
+import { ignoring } from '../../base/catching.ts';
+import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
+import { untilAborted, within } from '../../base/runtime/waiting.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
+import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { Groups, Home, Homes } from '../../work/homes/homes.ts';
-import { type HomeRule, zoneIn } from '../../work/homes/names.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { isRetryable } from '../../protocols/store/store.ts';
+import type { Groups, Home, Homes, ListedHome } from '../../work/homes/homes.ts';
+import { type HomeRule, rootName, zoneIn } from '../../work/homes/names.ts';
 import { kindAbove } from '../../work/host-rules.ts';
-import { isKindKey, kindOfKey } from '../supervision/entries.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
+import { isKindKey, kindKey, kindOfKey } from '../supervision/entries.ts';
+import { accepted, hashOfUnit, homeName, pinnedTopic } from './commands.ts';
+import { Directory, readMs } from './directory.ts';
+import { Enrolment, originOf } from './enrolment.ts';
+import { type Fact, Facts } from './facts.ts';
+import { PinCache } from './pin-cache.ts';
+import { type Delay, hasQuorum, Pins } from './pins.ts';
 
 export interface KnownHomesParts {
+  readonly clock: Clock;
   readonly groups: Groups;
+  /** This node is an edge device, so its home takes no spread agents for its sake. */
+  readonly isEdge: boolean;
   readonly entries: SharedEntries;
+  readonly registry: Pick<LocalRegistry, 'query' | 'lookup'>;
+  readonly rules: Pick<KnownRules, 'hostsOf' | 'onChange'>;
   readonly onError: (error: unknown, where: string) => void;
 }
+
+/** How long a node waits for a root that seems reachable, before it goes by what it has heard. Milliseconds. */
+const patienceMs = 2_000;
+/** A delayed search is repeated after each change, and this often. Milliseconds. */
+const againMs = 500;
 
 export class KnownHomes implements Homes {
   readonly root: Home;
   readonly own: Home | undefined;
-  readonly #groups: Groups;
-  readonly #rules = new Map<string, HomeRule>();
-  readonly #names = new Set<string>();
+  readonly directory: Directory;
+  readonly enrolment: Enrolment | undefined;
+  /** The kinds that this node hosts, each with the rule of its definition. */
+  readonly definitions = new Map<string, { readonly rule: HomeRule | undefined }>();
+  readonly #parts: KnownHomesParts;
+  readonly #facts: Facts;
+  readonly #cache: PinCache;
+  readonly #pins: Pins;
   readonly #events: Emitter<{ change: undefined }>;
+  #rules: ReadonlyMap<string, HomeRule> = new Map();
+  /** The `zone` rules that the root is being asked about. It may have agents that such a rule would hide. */
+  readonly #doubts = new Map<string, Timer>();
+  /** For each home, what its cached units depend on. */
+  #standings = new Map<string, string>();
+  #unsubscribes: (() => void)[] = [];
+  #phase: 'new' | 'started' | 'stopped' = 'new';
+  #isUsed = false;
+  #view = '';
+  #nextUpdate = Promise.withResolvers<void>();
 
-  constructor({ groups, entries, onError }: KnownHomesParts) {
-    this.#groups = groups;
-    this.root = groups.root;
-    this.own = groups.own;
+  constructor(parts: KnownHomesParts) {
+    const { groups, entries, registry, isEdge, onError } = parts;
+    const { root, own } = groups;
+    this.#parts = parts;
+    this.root = root;
+    this.own = own;
     this.#events = new Emitter((error) => onError(error, 'applying the homes of kinds'));
-    const readKind = (key: string): void => {
-      if (!isKindKey(key)) return;
-      const kind = kindOfKey(key);
-      for (const entry of entries.of(key).values()) {
-        const { home } = Object(entry);
-        if (home === 'zone' || home === 'spread') this.declare(kind, home);
-      }
-    };
-    const readNames = (): void => {
-      const before = this.#names.size;
-      for (const name of groups.announced()) this.#names.add(name);
-      if (this.#names.size > before) this.#events.emit('change', undefined);
-    };
-    if (groups.own !== undefined) this.#names.add(groups.own.name);
-    for (const key of entries.keys()) readKind(key);
-    entries.onAnyKey(readKind);
-    groups.onAnnounced(readNames);
-    readNames();
+    this.#facts = new Facts(entries);
+    const cache = new PinCache({
+      all: () => registry.query({ node: entries.self }),
+      has: ({ id, claimedAt }) => registry.lookup(id)?.claimedAt === claimedAt,
+    });
+    const directory = new Directory({
+      client: root.store.client,
+      facts: this.#facts,
+      definedAs: (kind) => this.definitions.get(kind)?.rule,
+      onChange: () => this.#update(),
+      onError,
+    });
+    this.#cache = cache;
+    this.directory = directory;
+    const onRestored = (): void => cache.drop(own?.name ?? rootName);
+    this.enrolment = own && new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onError });
+    const shards = () => [...this.#facts.of('shard')].filter((name) => !directory.homes.get(name)?.conflicts);
+    this.#pins = new Pins({ groups, directory, cache, shards, hosting: (kind) => this.#homesOfHosts(kind) });
   }
 
-  /** Notes the rule of a definition. */
-  declare(kind: string, rule: HomeRule | undefined): void {
-    if (rule === undefined || this.#rules.has(kind)) return;
-    this.#rules.set(kind, rule);
+  /** Call it when the node has joined, and before it hosts a kind. */
+  start(former: readonly FormerFeed[]): void {
+    const { groups, entries, rules } = this.#parts;
+    const facts = this.#facts;
+    const readKind = (key: string): boolean => {
+      const claims = isKindKey(key) ? [...entries.of(key).values()].map((entry) => Object(entry).home) : [];
+      return (
+        claims.filter((rule) => (rule === 'zone' || rule === 'spread') && this.#claim(kindOfKey(key), rule)).length > 0
+      );
+    };
+    const readNames = (): boolean => {
+      const names = [...groups.announced(), ...(this.own ? [this.own.name] : [])];
+      return names.filter((name) => !this.directory.homes.has(name) && facts.add('home', name)).length > 0;
+    };
+    this.#unsubscribes = [
+      facts.listen(former, () => this.#onNews()),
+      entries.onAnyKey((key) => readKind(key) && this.#onNews()),
+      groups.onAnnounced(() => readNames() && this.#onNews()),
+      rules.onChange(() => this.#update()),
+    ];
+    for (const key of entries.keys()) readKind(key);
+    readNames();
+    this.#phase = 'started';
+    this.#onNews();
+  }
+
+  stop(): void {
+    this.#phase = 'stopped';
+    for (const unsubscribe of this.#unsubscribes) unsubscribe();
+    for (const timer of this.#doubts.values()) timer.cancel();
+    this.directory.stop();
+    this.enrolment?.stop();
+    this.#nextUpdate.resolve();
+  }
+
+  /** Notes that this node hosts a kind. Returns a function that forgets it, and leaves the rule in force. */
+  declare(kind: string, rule: HomeRule | undefined): () => void {
+    const definition = { rule };
+    this.definitions.set(kind, definition);
+    this.expect(kind, rule);
+    return () => void (this.definitions.get(kind) === definition && this.definitions.delete(kind));
+  }
+
+  /** Notes the rule in a definition that this node calls. */
+  expect(kind: string, rule: HomeRule | undefined): void {
+    if (rule !== undefined && this.#claim(kind, rule)) this.#onNews();
+  }
+
+  #claim(kind: string, rule: HomeRule): boolean {
+    const { clock, groups } = this.#parts;
+    if (this.directory.rules.has(kind) || !this.#facts.add(`${rule}?`, kind)) return false;
+    if (rule === 'zone' && !groups.isAlone && !this.#facts.of('zone').has(kind) && hasQuorum(this.root)) {
+      const trust = (): void => {
+        this.#doubts.delete(kind);
+        this.#update();
+      };
+      this.#doubts.set(kind, clock.after(patienceMs, trust));
+    }
+    return true;
+  }
+
+  #onNews(): void {
+    this.#update();
+    if (this.#isUsed && this.#phase === 'started' && !this.#parts.groups.isAlone) this.directory.read();
+  }
+
+  /** Derives the rules from all sources, and remembers what is known. */
+  #update(): void {
+    if (this.#phase !== 'started') return;
+    const { directory } = this;
+    const { groups, rules: hostRules } = this.#parts;
+    const unconfirmed = directory.unconfirmed();
+    this.#isUsed ||= unconfirmed.length > 0;
+    if (!this.#isUsed) return;
+    this.#learnFromRoot();
+    const rules = new Map(directory.rules);
+    const kept: Fact[] = [...rules].map(([kind, rule]) => [rule, kind]);
+    for (const { of, rule, isRecalled } of unconfirmed) {
+      if (rules.has(of) || directory.refusalOf(of, rule) !== undefined || hostRules.hostsOf(of) !== undefined) continue;
+      rules.set(of, rule);
+      kept.push([isRecalled ? rule : `${rule}?`, of]);
+    }
+    for (const [kind, timer] of this.#doubts) {
+      if (rules.has(kind) && !directory.rules.has(kind) && !directory.isTooOld) continue;
+      timer.cancel();
+      this.#doubts.delete(kind);
+    }
+    const isNew = (kind: string): boolean => rules.get(kind) === 'spread' && !this.#rules.has(kind);
+    if (rules.keys().some(isNew)) this.#cache.keepAwake((id) => (isNew(kindAbove(id)) ? rootName : undefined));
+    this.#rules = rules;
+    for (const name of this.#facts.of('home')) kept.push([this.#facts.of('shard').has(name) ? 'shard' : 'home', name]);
+    if (!groups.isAlone) this.#facts.write(kept);
+    if (directory.term) this.enrolment?.look();
+
+    this.#nextUpdate.resolve();
+    this.#nextUpdate = Promise.withResolvers();
+    const view = JSON.stringify([kept, [...this.#doubts.keys()], this.enrolment?.obstacle]);
+    if (view === this.#view) return;
+    this.#view = view;
     this.#events.emit('change', undefined);
   }
 
+  /** What the root says becomes a fact, which outlasts a restore of the root. */
+  #learnFromRoot(): void {
+    const { term, rules, homes } = this.directory;
+    const facts = this.#facts;
+    for (const [kind, rule] of rules) {
+      for (const sort of ['zone', 'spread', 'zone?', 'spread?'] as const) facts.delete(sort, kind);
+      facts.add(rule, kind);
+    }
+    for (const name of facts.of('shard')) facts.add('home', name);
+    const standings = new Map([[rootName, `${term}`]]);
+    for (const { name, isShard, isForgotten, conflicts } of homes.values()) {
+      for (const sort of isShard || isForgotten ? (['home', 'shard'] as const) : (['home'] as const))
+        if (isForgotten) facts.delete(sort, name);
+        else facts.add(sort, name);
+      standings.set(name, `${isForgotten} ${conflicts}`);
+    }
+    for (const [name, now] of standings) {
+      const before = this.#standings.get(name) ?? (name === rootName ? now : 'false 0');
+      if (before !== now) this.#cache.drop(name);
+    }
+    this.#standings = standings;
+  }
+
+  /** A host without a home stands for the root. */
+  #homesOfHosts(kind: string): Set<string> {
+    const hosts = [...this.#parts.entries.of(kindKey(kind)).values()].map((entry) => Object(entry));
+    return new Set(hosts.filter(({ isLeaving }) => !isLeaving).map(({ servesHome }) => String(servesHome ?? rootName)));
+  }
+
   at(name: string): Home {
-    return this.#groups.at(name);
+    return name === rootName ? this.root : this.#parts.groups.at(name);
   }
 
   ruleOf(kind: string): HomeRule | undefined {
     return this.#rules.get(kind);
   }
 
+  kinds(): Iterable<string> {
+    return this.#rules.keys();
+  }
+
   known(name: string): Home | undefined {
-    const rule = this.#rules.size === 0 || this.#groups.isAlone ? undefined : this.ruleOf(kindAbove(name));
-    if (rule !== 'zone') return this.root;
-    return this.#names.has(zoneIn(name)) ? this.at(zoneIn(name)) : undefined;
+    if (this.#rules.size === 0 || this.#parts.groups.isAlone) return this.root;
+    const kind = kindAbove(name);
+    const rule = this.#rules.get(kind);
+    if (rule === undefined) return this.root;
+    const home = rule === 'spread' ? this.#cache.get(name) : zoneIn(name);
+    if (home === undefined || (rule === 'zone' && (this.#doubts.has(kind) || !this.#exists(home)))) return undefined;
+    return this.at(home);
   }
 
-  async find(name: string): Promise<Home> {
-    const home = this.known(name);
-    if (home !== undefined) return home;
-    const zone = zoneIn(name);
-    const text = `'${name}' lives in the home '${zone}', and this node knows none of that name. Begin the key with the name of a home, or start a node with home: '${zone}'.`;
-    throw new QuorateError('NO_VALIDATORS', text, { home: zone });
+  #exists(home: string): boolean {
+    return home === this.own?.name || this.#facts.of('home').has(home);
   }
 
-  settle(name: string): Promise<Home> {
-    return this.find(name);
+  find(name: string, options?: OrderingOptions): Promise<Home> {
+    return this.#resolve(name, options, async (within) => (await this.#pins.find(name, within)) ?? rootName);
+  }
+
+  settle(name: string, options?: OrderingOptions): Promise<Home> {
+    return this.#resolve(name, options, (within) => this.#pins.settle(name, within));
+  }
+
+  async whenSettled(name: string, { signal }: Pick<OrderingOptions, 'signal'> = {}): Promise<Home> {
+    const read = async (signal: AbortSignal): Promise<Home | undefined> => {
+      let hasHome = true;
+      const home = await this.#resolve(name, { signal }, async (within) => {
+        const found = await this.#pins.find(name, within);
+        hasHome = found !== undefined;
+        return found ?? rootName;
+      });
+      return hasHome ? home : undefined;
+    };
+    if (this.ruleOf(kindAbove(name)) !== 'spread') return this.find(name, { signal });
+    const wait = { topic: pinnedTopic, key: hashOfUnit(name), everyMs: readMs, read, signal };
+    return this.known(name) ?? this.root.store.client.until(wait);
+  }
+
+  /** Repeats a search for as long as it is delayed. */
+  async #resolve(
+    name: string,
+    { signal, timeoutMs }: OrderingOptions = {},
+    search: (options: OrderingOptions) => Promise<string | Delay>,
+  ): Promise<Home> {
+    const { clock } = this.#parts;
+    const began = clock.now();
+    const leftMs = (): number => began + (timeoutMs ?? this.root.store.timeoutMs) - clock.now();
+    for (;;) {
+      const known = this.known(name);
+      if (known !== undefined) return known;
+      if (this.#phase === 'stopped') throw stopped();
+      const updated = this.#nextUpdate.promise;
+      const options = { signal, timeoutMs: timeoutMs && Math.max(1, Math.ceil(leftMs())) };
+      const found =
+        this.ruleOf(kindAbove(name)) === 'zone'
+          ? await this.#searchZone(name, options)
+          : await search(options).catch(waitForUpgrade);
+      if (typeof found === 'string') return this.at(found);
+      await untilAborted(within(clock, Math.max(0, Math.min(againMs, leftMs())), updated), signal);
+      if (leftMs() <= 0 && this.known(name) === undefined)
+        throw new QuorateError('NO_QUORUM', `The home of '${name}' is not known yet: ${found.why}.`, { name });
+    }
+  }
+
+  /** Only the root can say that there is no such home. */
+  async #searchZone(name: string, options: OrderingOptions): Promise<string | Delay> {
+    if (this.#doubts.has(kindAbove(name))) return { why: 'the root has not confirmed the home of its kind' };
+    const home = zoneIn(name);
+    const lives = `'${name}' lives in the home '${home}'`;
+    if (homeName.test(home)) {
+      const text = `${lives}. This node knows none of that name, and cannot ask the root. See 'quorate doctor'.`;
+      if (!hasQuorum(this.root)) throw new QuorateError('NO_QUORUM', text, { home });
+      await this.directory.caughtUp(options).catch(ignoring('WRONG_VERSION'));
+    }
+    const known = this.known(name);
+    if (known !== undefined) return known.name;
+    const names = this.listed().map(({ name }) => name);
+    const some = names.length === 0 ? '' : ` (${names.slice(0, 5).join(', ')}${names.length > 5 ? ', …' : ''})`;
+    const start = homeName.test(home) ? `, or start a node with home: '${home}'` : '';
+    const text = `${lives}, and the mesh has none of that name. Begin the key with the name of a home${some}${start}.`;
+    throw new QuorateError('NO_VALIDATORS', text, { home });
+  }
+
+  /** Returns why this node's definition of a kind does not fit the mesh, and what to do. */
+  conflictOf(kind: string): string | undefined {
+    const [defined, rule] = [this.definitions.get(kind)?.rule, this.ruleOf(kind)];
+    if (defined === undefined || defined === rule || this.#parts.groups.isAlone) return undefined;
+    const refusal = rule === undefined ? this.directory.refusalOf(kind, defined)?.slice(0, -1) : undefined;
+    const instead = rule === undefined ? 'none' : `home: '${rule}', which never changes`;
+    const advice = refusal ?? 'Correct the definition, or give the kind another name';
+    return `its definition has home: '${defined}', but the kind has ${instead}. ${advice}`;
+  }
+
+  obstacle(kind: string, home?: string): string | undefined {
+    const [rule, conflict] = [this.ruleOf(kind), this.conflictOf(kind)];
+    if (conflict !== undefined) return conflict;
+    if (this.#doubts.has(kind)) return 'the root has not confirmed the home of the kind yet';
+    const isOwn = rule !== undefined && (home === undefined ? rule === 'zone' : home === this.own?.name);
+    return isOwn ? this.enrolment?.obstacle : undefined;
   }
 
   all(kind?: string): readonly Home[] {
-    const isUsed = kind === undefined ? this.#rules.size > 0 : this.#rules.has(kind);
-    if (!isUsed || this.#groups.isAlone) return [this.root];
-    const others = [...this.#names].sort().map((name) => this.at(name));
-    return kind !== undefined && this.ruleOf(kind) === 'zone' ? others : [this.root, ...others];
+    const rule = kind === undefined ? undefined : this.ruleOf(kind);
+    if ((kind === undefined ? this.#rules.size === 0 : rule === undefined) || this.#parts.groups.isAlone)
+      return [this.root];
+    const { homes } = this.directory;
+    // Before its first read, this node cannot tell whether a home that it has just met is a shard.
+    const mayBeShard = (name: string): boolean =>
+      this.#facts.of('shard').has(name) ||
+      (this.directory.term === undefined && !homes.has(name) && this.#facts.of('shard').size === 0);
+    const names = [...this.#facts.of('home')].filter((name) => rule !== 'spread' || mayBeShard(name));
+    const others = names.sort().map((name) => this.at(name));
+    return rule === 'zone' && !this.#doubts.has(kind as string) ? others : [this.root, ...others];
+  }
+
+  listed(): readonly ListedHome[] {
+    const names = this.#rules.size === 0 || this.#parts.groups.isAlone ? [] : [...this.#facts.of('home')].sort();
+    return names.map((name) => ({ name, isEdge: !this.#facts.of('shard').has(name) }));
+  }
+
+  async forget(name: string, options?: OrderingOptions): Promise<void> {
+    const { groups } = this.#parts;
+    const NOT_FOUND = (): string => `The mesh lists no home '${name}'. 'quorate homes' names them.`;
+    if (typeof name !== 'string' || !homeName.test(name))
+      throw new QuorateError('NOT_FOUND', NOT_FOUND(), { home: name });
+    if (groups.announced().includes(name)) {
+      // An answer shows that this node knows the group that runs under the name.
+      const home = this.at(name);
+      await home.store.client
+        .hasFormat(Number.MAX_SAFE_INTEGER, { ...options, consistency: 'local' })
+        .catch(ignoring(isRetryable));
+      const [listed, running] = [this.directory.homes.get(name)?.origin, originOf(home)];
+      if (listed === undefined || running === undefined || listed === running) {
+        const text = `Validators of the home '${name}' are running, so it is not gone. Stop its nodes for good first.`;
+        throw new QuorateError('CONFLICT', text, { home: name });
+      }
+    }
+    accepted(await this.root.store.client.repeat({ kind: 'homes.forget', home: name }, options), { NOT_FOUND });
+    await this.directory.caughtUp(options);
   }
 
   onChange(listener: () => void): () => void {
@@ -99,4 +388,11 @@ export class KnownHomes implements Homes {
     const unsubscribe = this.onChange(look);
     look();
   }
+}
+
+function waitForUpgrade(error: unknown): Delay {
+  if (!isQuorateError(error, 'WRONG_VERSION')) throw error;
+  return {
+    why: "home: 'spread' needs every validator to run this release. Upgrade the others; 'quorate doctor' names them",
+  };
 }

@@ -8,7 +8,7 @@
  * rollback alike, and old and new processes do not undo each other for ever.
  */
 import * as v from 'valibot';
-import { ignoring } from '../../base/catching.ts';
+import { ignoring, isOneOf } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -197,7 +197,7 @@ export class KnownRules {
     } catch (error) {
       // Another node has changed the rule first.
       if (isQuorateError(error, 'NOT_PERMITTED')) return true;
-      if (!isQuorateError(error, 'WRONG_VERSION') && !isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
+      if (!isOneOf(error, 'WRONG_VERSION', 'LIMIT_EXCEEDED', 'CONFLICT')) throw error;
       declaration.problem = messageOf(error);
       return false;
     }

@@ -33,6 +33,7 @@ export const entryKeys = {
   spec: family('agent '),
   unwakeable: single('unwakeable'),
   hasHostRules: single('hosts'),
+  homes: family('homes/'),
   filterVersion: single('filter'),
   deliveryNote: family('sent '),
   receipt: family('applied '),

@@ -9,6 +9,8 @@ import type { StorageUsage } from './quota/usage.ts';
 export interface OrderingStatus {
   /** The group's id in hexadecimal, which `coordination.group` pins. Undefined while no group is known. */
   readonly group: string | undefined;
+  /** The id of the first group of all that this one continues. Absent unless it was restored or recovered. */
+  readonly origin?: string | undefined;
   readonly validators: readonly NodeId[];
   /** The validators that are alive and announce that they are validating. */
   readonly present: readonly NodeId[];

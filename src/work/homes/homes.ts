@@ -30,9 +30,17 @@ export interface Groups {
   onAnnounced(listener: () => void): () => void;
 }
 
+export interface ListedHome {
+  readonly name: string;
+  /** It has only edge devices, so it takes no spread agents. */
+  readonly isEdge: boolean;
+}
+
 export interface Homes extends Pick<Groups, 'root' | 'own' | 'at'> {
   /** Returns undefined for a kind that lives in the root. */
   ruleOf(kind: string): HomeRule | undefined;
+  /** Returns the kinds that have a rule. */
+  kinds(): Iterable<string>;
   /** Returns the home of an agent, or of a name below one, if this node can tell without asking. */
   known(name: string): Home | undefined;
   /**
@@ -42,6 +50,17 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at'> {
   find(name: string, options?: OrderingOptions): Promise<Home>;
   /** Like `find`, for a write: a spread name gets its home now, for good. */
   settle(name: string, options?: OrderingOptions): Promise<Home>;
+  /** Like `find`, but waits until a spread name has a home. It pins nothing. */
+  whenSettled(name: string, options?: Pick<OrderingOptions, 'signal'>): Promise<Home>;
+  /** Returns why this node may not wake the agents of a kind in a home now. The default is a `zone` kind's own home. */
+  obstacle(kind: string, home?: string): string | undefined;
+  /** Returns the homes other than the root, also absent ones, by name. It is empty while no kind has a rule. */
+  listed(): readonly ListedHome[];
+  /**
+   * Gives up a home that is gone for good, with all its agents. Its spread keys begin anew elsewhere. Rejects with
+   * `NOT_FOUND`, and with `CONFLICT` while its validators run.
+   */
+  forget(name: string, options?: OrderingOptions): Promise<void>;
   /** Returns the homes that may have agents of a kind, or all homes. Some may be cut off. The root comes first. */
   all(kind?: string): readonly Home[];
   /** Calls the listener when a rule or a home has become known, or has gone. */

@@ -21,5 +21,8 @@ const maxRead = 96;
 /** Returns the part of a name that decides its home: `KIND/FIRST`. */
 export const unitOf = (name: string): string => name.slice(0, maxRead).split('/', 2).join('/');
 
+/** Returns whether a unit may end in the middle of a segment. */
+export const isCutShort = (unit: string): boolean => unit.length === maxRead;
+
 /** Returns the home that a name has under the rule `zone`. */
 export const zoneIn = (name: string): string => unitOf(name).split('/')[1] ?? '';

@@ -25,6 +25,7 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
     founding: ordering.founding,
     lacksValidators: definition === undefined && (needsValidators || ordering.isWanted),
     group: definition === undefined ? undefined : idOf(definition),
+    ...(definition?.recovers.length && { origin: definition.recovers.at(-1)?.group }),
     validators: group?.validators ?? [],
     present,
     quorum: group === undefined ? 0 : quorum(group.validators.length, group.f),

@@ -158,7 +158,7 @@ export function isKnownIn(format: number, request: Request): boolean {
   const { kind, format: asked, room, parts, recalls, entries } = request;
   if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
   if (kind === 'documents.exempt' || kind === 'states.keep' || 'resumes' in request) return format >= 8;
-  if (kind.startsWith('hosts.') || kind.startsWith('standIns.')) return format >= 8;
+  if (['hosts.', 'homes.', 'standIns.'].some((reducer) => kind.startsWith(reducer))) return format >= 8;
   if (kind === 'journal.open' || kind === 'states.peek') return format >= 8;
   if (kind.startsWith('journal.') && ('namedKeys' in request || 'takes' in request)) return format >= 8;
   if (['states.describe', 'states.relist', 'states.backlog', 'states.kinds', 'states.find'].includes(kind))

@@ -165,6 +165,7 @@ export class CoordinationMachine implements Application {
     const sequencer = this.#sequencer;
     sequencer.token = Math.max(sequencer.token, floor);
     sequencer.revision = Math.max(sequencer.revision, floor);
+    this.#rows.recover();
   }
 
   query(query: Uint8Array): Uint8Array {

@@ -197,6 +197,11 @@ export class RowMachine {
     for (const name of this.#reducers.keys()) this.#transact(name, (one, context) => one.lost?.(node, epoch, context));
   }
 
+  recover(): void {
+    for (const { name } of this.reducers.filter((reducer) => reducer.recovered))
+      this.#transact(name, (reducer, context) => reducer.recovered?.(context));
+  }
+
   /** Writes rows of the reducer `name`, outside any command. */
   write(name: string, work: (context: RowContext) => void): void {
     this.#transact(name, (_, context) => work(context));

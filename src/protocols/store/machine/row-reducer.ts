@@ -88,6 +88,8 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   expire?(deadline: RowDeadline, context: RowContext): void;
   /** Called when a validator reports that the process `node` started in `epoch` has ended, as have earlier ones. */
   lost?(node: NodeId, epoch: number, context: RowContext): void;
+  /** Called when a new group starts from this state, which may lack what the former group did last. Tokens have jumped. */
+  recovered?(context: RowContext): void;
   /** The reducer that has the runs receives each `answer` of the others, in a transaction of its own. */
   onAnswer?(call: RunCall, value: Value, context: RowContext): void;
   /** The reducer that keeps the agents answers `voiceOf` for the others. */

@@ -46,6 +46,7 @@ it('a refusal of any part holds only codes, and texts that callers gave', () => 
     { kind: 'sequence.next', name: 'a', count: 0 },
     { kind: 'documents.delete', name: '' },
     { kind: 'standIns.hold', id: 'a' },
+    { kind: 'homes.forget', home: 'a' },
     { kind: 'hosts.set', of: '', nodes: [] },
     { kind: 'machines.submit', name: 'notes', version: 1, command: encodePayload({ key: '' }, 100) },
   ]) {

@@ -1,0 +1,127 @@
+/** The requests about homes, and their answers. `docs/protocol/homes.md` describes them. */
+import { hash } from 'node:crypto';
+import * as v from 'valibot';
+import { name, whole } from '../../protocols/store/declare.ts';
+import { defineRefusals } from '../../protocols/store/store.ts';
+import { unitOf } from '../../work/homes/names.ts';
+
+/**
+ * Kinds with `home` in a mesh. A further kind does not run, and health says so.
+ * @limit Agents
+ */
+export const maxHomeRules = 1_000;
+/**
+ * Homes in a mesh. A further one takes no spread agents, and health says so.
+ * @limit Agents
+ */
+export const maxHomes = 4_000;
+/** The most homes or units in a command or an answer. */
+export const pageSize = 400;
+
+/** Such a name leaves room for the longest name of a home in the part of an id that `unitOf` reads. */
+export const homedKind = /^[\w.@-]{1,30}$/;
+export const homeName = /^[\w.-]{1,64}$/;
+
+/** Has an event when a rule or the list of homes has changed. */
+export const changedTopic = 'homes/changed';
+/** Has an event, whose key is the hash of a unit, when that has been pinned. */
+export const pinnedTopic = 'homes/pinned';
+
+/** Pins outlive their agents, so they do not tell the name. */
+export const hashOfUnit = (id: string): string => hash('sha256', unitOf(id), 'base64url').slice(0, 22);
+
+const kind = v.pipe(v.string(), v.regex(homedKind));
+const home = v.pipe(v.string(), v.regex(homeName));
+const homeOrRoot = v.union([v.literal(''), home]);
+const rule = v.picklist(['zone', 'spread']);
+const hashed = v.pipe(v.string(), v.regex(/^[\w-]{22}$/));
+/** [the number of its grant, its kind, its hash]. */
+const unit = v.strictTuple([whole(1), kind, hashed]);
+const pageOf = <Item extends v.GenericSchema>(item: Item) => v.pipe(v.array(item), v.maxLength(pageSize));
+
+export const homesCommands = v.variant('kind', [
+  // To the root.
+  /** `isRecalled`: a root has had this rule before. */
+  v.strictObject({ kind: v.literal('homes.declare'), of: kind, rule, isRecalled: v.boolean() }),
+  /** Names homes that the sender has heard of, each with whether it may have spread agents. */
+  v.strictObject({ kind: v.literal('homes.mention'), homes: pageOf(v.strictTuple([home, v.boolean()])) }),
+  /** Lists the sender's home, which is fenced for `term`, and pins its units that follow the grant `after`. */
+  v.strictObject({
+    kind: v.literal('homes.enrol'),
+    term: whole(1),
+    home,
+    origin: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/)),
+    isShard: v.boolean(),
+    after: whole(),
+    units: pageOf(unit),
+    isLast: v.boolean(),
+  }),
+  v.strictObject({ kind: v.literal('homes.forget'), home }),
+  /** Pins a unit to `home`, unless it has a home already. Answered with a `grant`. */
+  v.strictObject({ kind: v.literal('homes.pin'), term: whole(1), name, home: v.optional(homeOrRoot) }),
+
+  // To a home.
+  v.strictObject({ kind: v.literal('homes.fence'), term: whole(1) }),
+  v.strictObject({ kind: v.literal('homes.settle'), unit }),
+]);
+export type HomesCommand = v.InferOutput<typeof homesCommands>;
+export type CommandOf<Verb extends string> = Extract<HomesCommand, { kind: `homes.${Verb}` }>;
+
+export const homesQueries = v.variant('kind', [
+  // To the root. The page is undefined if `version` is still the current one.
+  v.strictObject({ kind: v.literal('homes.page'), version: v.optional(whole()), after: v.optional(home) }),
+  v.strictObject({ kind: v.literal('homes.locate'), name }),
+
+  // To a home.
+  v.strictObject({ kind: v.literal('homes.has'), hash: hashed }),
+  v.strictObject({ kind: v.literal('homes.units'), after: whole() }),
+]);
+export type HomesQuery = v.InferOutput<typeof homesQueries>;
+
+// Schemas for clients.
+
+const listing = v.object({
+  name: v.string(),
+  /** The id of the first group of all that this home's group continues. It is unknown until the home has enrolled. */
+  origin: v.optional(v.string()),
+  /** It takes spread agents. */
+  isShard: v.boolean(),
+  isForgotten: v.boolean(),
+  /** The root may lack the pins of its units after this grant. */
+  owesAfter: v.optional(whole()),
+  /** How many of its units the root had pinned elsewhere when it learnt of them. */
+  conflicts: whole(),
+});
+export type Listing = Readonly<v.InferOutput<typeof listing>>;
+
+export const homesPage = v.optional(
+  v.object({
+    term: whole(),
+    version: whole(),
+    rules: v.array(v.tuple([v.string(), rule])),
+    homes: v.array(listing),
+    next: v.optional(v.string()),
+  }),
+);
+export const location = v.object({
+  term: whole(),
+  home: v.optional(v.string()),
+  /** False for a name that the root had before its kind had a rule. */
+  isPinned: v.boolean(),
+  /** A shard whose pins the root may lack. */
+  awaited: v.optional(v.string()),
+});
+export const grant = v.object({ home: v.string(), number: whole(1) });
+export const unitsPage = v.array(unit);
+
+export const { accepted, refused, tooMany, refusalError } = defineRefusals({
+  limits: { 'home-rules': 'kinds with a home', homes: 'homes' },
+  reasons: {
+    'has-agents': 'the root has agents, runs, streams or documents of that kind',
+    'has-hosts': 'the kind has hosts',
+    'other-rule': 'the kind has another home',
+    'other-group': 'another group of validators is listed under that name',
+    forgotten: 'that home has been forgotten',
+    behind: 'the list of homes has changed',
+  },
+});

@@ -1,0 +1,90 @@
+/**
+ * What a node knows of homes when it cannot ask the root, or when a restored root has lost it. Each node writes these
+ * *facts* into its entries. So they are on its disk, and reach the nodes that it meets.
+ */
+import type { Value } from '../../base/value.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
+import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { homedKind, homeName, maxHomeRules, maxHomes } from './commands.ts';
+
+/**
+ * - `zone`, `spread`: a root has had this rule for the kind.
+ * - `zone?`, `spread?`: a definition has it, and no root has confirmed that. It counts only for the node that wrote it.
+ * - `home`: the home exists. `shard`: a root has listed it as one that takes spread agents.
+ */
+const sorts = {
+  zone: [homedKind, maxHomeRules],
+  spread: [homedKind, maxHomeRules],
+  'zone?': [homedKind, maxHomeRules],
+  'spread?': [homedKind, maxHomeRules],
+  home: [homeName, maxHomes],
+  shard: [homeName, maxHomes],
+} as const;
+export type Sort = keyof typeof sorts;
+export type Fact = readonly [sort: Sort, name: string];
+
+/** The facts are dealt into this many entries. So the most of them fit, and a new one rewrites few others. */
+const parts = 16;
+const partOf = (text: string): number => [...text].reduce((sum, letter) => sum + letter.charCodeAt(0), 0) % parts;
+const isFactsKey = (key: string): boolean => key.startsWith(entryKeys.homes.prefix);
+
+export class Facts {
+  readonly #entries: SharedEntries;
+  readonly #heard = new Map<string, Set<string>>(Object.keys(sorts).map((sort) => [sort, new Set()]));
+  /** Entries are immutable, so each is read once. */
+  readonly #read = new WeakSet<object>();
+
+  constructor(entries: SharedEntries) {
+    this.#entries = entries;
+  }
+
+  /** Reads the disk and the live nodes, and calls the listener when they bring news later. */
+  listen(former: readonly FormerFeed[], onNews: () => void): () => void {
+    const entries = this.#entries;
+    for (const { store, author, entries: kept } of former)
+      for (const [key, value] of store === 'entries' ? kept : [])
+        if (isFactsKey(key)) this.#take(value, author === entries.self);
+    const read = (key: string): boolean =>
+      isFactsKey(key) &&
+      [...entries.of(key)].filter(([node, value]) => node !== entries.self && this.#take(value, false)).length > 0;
+    for (const key of entries.keys()) read(key);
+    return entries.onAnyKey((key) => read(key) && onNews());
+  }
+
+  of(sort: Sort): ReadonlySet<string> {
+    return this.#heard.get(sort) as Set<string>;
+  }
+
+  /** Returns whether the fact is new. One that is malformed, or beyond the limits, is left out. */
+  add(sort: Sort, name: string): boolean {
+    const [heard, [shape, most]] = [this.#heard.get(sort) as Set<string>, sorts[sort]];
+    if (heard.has(name) || heard.size >= most || !shape.test(name)) return false;
+    heard.add(name);
+    return true;
+  }
+
+  delete(sort: Sort, name: string): void {
+    this.#heard.get(sort)?.delete(name);
+  }
+
+  /** Replaces this node's entries. */
+  write(facts: readonly Fact[]): void {
+    const dealt = Map.groupBy(facts.map((fact) => fact.join(' ')).sort(), partOf);
+    for (let part = 0; part < parts; part++) {
+      const [key, texts] = [entryKeys.homes(part.toString(16)), dealt.get(part)];
+      if (texts !== undefined) this.#entries.set(key, texts);
+      else if (this.#entries.own(key) !== undefined) this.#entries.delete(key);
+    }
+  }
+
+  #take(value: Value, isOwn: boolean): boolean {
+    if (!Array.isArray(value) || this.#read.has(value)) return false;
+    this.#read.add(value);
+    const isNews = (text: unknown): boolean => {
+      const [sort = '', name = ''] = typeof text === 'string' ? text.split(' ') : [];
+      return this.#heard.has(sort) && (isOwn || !sort.endsWith('?')) && this.add(sort as Sort, name);
+    };
+    return value.filter(isNews).length > 0;
+  }
+}

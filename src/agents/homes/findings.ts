@@ -1,0 +1,53 @@
+/** What health says about the homes of kinds. It never makes a node unready, because a restart would not help. */
+import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import type { KnownHomes } from './known-homes.ts';
+
+const check = 'home rules';
+
+/** Returns the worst finding, if there is one. */
+export function homesFindings(homes: KnownHomes): Finding[] {
+  const all = [...ofOwnHome(homes), ...ofDefinitions(homes), ...ofRoot(homes)];
+  const worst = all.find(({ level }) => level === 'fail') ?? all[0];
+  const more = all.length > 1 ? `, and ${all.length - 1} more such problems` : '';
+  return worst ? [{ ...worst, found: printable(worst.found + more), advice: printable(`${worst.advice}`) }] : [];
+}
+
+/** An obstacle is a reason, and then the advice. */
+function failed(what: string, obstacle: string): Finding {
+  const [reason, ...advice] = obstacle.split('. ');
+  return fail(check, `${what}: ${reason}`, `${advice.join('. ')}.`);
+}
+
+function* ofOwnHome({ own, enrolment }: KnownHomes): Generator<Finding> {
+  const { obstacle, problem } = enrolment ?? {};
+  if (obstacle !== undefined) yield failed('this node runs no agents of its home', obstacle);
+  else if (problem !== undefined) yield warn(check, `the root does not list the home '${own?.name}'`, problem);
+}
+
+function* ofDefinitions(homes: KnownHomes): Generator<Finding> {
+  for (const [kind, { rule: defined }] of homes.definitions) {
+    const [rule, conflict] = [homes.ruleOf(kind), homes.conflictOf(kind)];
+    if (conflict !== undefined) yield failed(`this node runs no agents of the kind '${kind}'`, conflict);
+    else if (defined === undefined && rule !== undefined) {
+      const advice = `Its agents stay in their homes, because a home never changes. Add home: '${rule}' to the definition.`;
+      yield warn(check, `the kind '${kind}' has home: '${rule}', and this node's code says none`, advice);
+    }
+  }
+}
+
+function* ofRoot(known: KnownHomes): Generator<Finding> {
+  const { homes, problem, isTooOld } = known.directory;
+  const isSpread = [...known.kinds()].some((kind) => known.ruleOf(kind) === 'spread');
+  if (isTooOld && isSpread) yield fail(check, "kinds with home: 'spread' wait for the root's upgrade", `${problem}`);
+  else if (problem !== undefined) yield warn(check, 'the root does not keep all homes and their rules', problem);
+  for (const { name, owesAfter, conflicts, isForgotten } of homes.values()) {
+    if (owesAfter !== undefined) {
+      const advice = `Start its nodes. If it is gone for good, run 'quorate homes forget ${name}'.`;
+      yield fail(check, `spread kinds take no new keys: the restored root waits for the home '${name}'`, advice);
+    } else if (conflicts > 0 && !isForgotten) {
+      const advice = `No running node knew of that home when the root was restored. Calls reach the newer agents; the older ones stay on its disks.`;
+      yield warn(check, `${conflicts} keys of the home '${name}' have begun anew in other homes`, advice);
+    }
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * Finds the home of a spread name, and pins one that has none.
+ *
+ * The home that the rendezvous hash names is asked first, and mostly has the unit. So the load on the root grows with
+ * new keys, not with calls or wakes. While the root is down, all shards are asked.
+ */
+import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
+import { ownerOf } from '../../protocols/sharing/owner.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { isRetryable, parseReply } from '../../protocols/store/store.ts';
+import type { Groups, Home } from '../../work/homes/homes.ts';
+import { rootName, unitOf } from '../../work/homes/names.ts';
+import { kindAbove } from '../../work/host-rules.ts';
+import { accepted, grant, hashOfUnit, location } from './commands.ts';
+import type { Directory } from './directory.ts';
+import type { PinCache } from './pin-cache.ts';
+
+export interface PinsParts {
+  readonly groups: Groups;
+  readonly directory: Directory;
+  readonly cache: PinCache;
+  /** Returns the shards whose word counts when they say that they have a unit. */
+  readonly shards: () => readonly string[];
+  /** Returns the homes of a kind's live hosts. */
+  readonly hosting: (kind: string) => ReadonlySet<string>;
+}
+
+/** The answer has to wait. */
+export interface Delay {
+  readonly why: string;
+}
+
+interface Search {
+  /** The home of the name, if it has one. */
+  readonly home?: string | undefined;
+  /** Nothing more is needed before a write. */
+  readonly isSettled?: boolean;
+  /** Where a new unit would go. */
+  readonly choice?: string | undefined;
+  /** Why the root may be wrong. */
+  readonly doubt?: string | undefined;
+}
+
+/** A shard that has not answered by then is passed over. Milliseconds. */
+const askMs = 2_000;
+
+export function hasQuorum({ coordination }: Home): boolean {
+  const { present, quorum } = coordination.status();
+  return present.length >= Math.max(1, quorum);
+}
+
+/** A command takes only names that are short and well formed. The reducer reads less of them than this. */
+const startOf = (name: string): string => name.slice(0, 100).toWellFormed();
+
+export class Pins {
+  readonly #parts: PinsParts;
+
+  constructor(parts: PinsParts) {
+    this.#parts = parts;
+  }
+
+  /** Resolves with the name of the home, or with undefined if there is none. */
+  async find(name: string, options: OrderingOptions): Promise<string | undefined | Delay> {
+    const { home, doubt } = await this.#search(name, options);
+    return doubt === undefined ? home : { why: doubt };
+  }
+
+  async settle(name: string, options: OrderingOptions): Promise<string | Delay> {
+    const { groups, directory, cache } = this.#parts;
+    const kind = kindAbove(name);
+    const { home: found, isSettled, choice, doubt } = await this.#search(name, options);
+    if (isSettled) return found as string;
+    const why = doubt ?? this.#doubtOf(kind);
+    if (why !== undefined) return { why };
+    if ((found ?? choice) === undefined)
+      return { why: `no live node hosts the kind '${kind}' in a home that is listed and has a quorum` };
+    const command = { kind: 'homes.pin', term: directory.term, name: startOf(name), home: found ?? choice };
+    const pinned = await groups.root.store.client.repeat(command, options);
+    if (!pinned.ok && pinned.code === 'STALE_TOKEN') return this.#behind('the list of homes has changed');
+    const { home, number } = parseReply(grant, accepted(pinned));
+    if (home !== rootName) {
+      const unit = [number, kind, hashOfUnit(name)];
+      const settled = await groups.at(home).store.client.repeat({ kind: 'homes.settle', unit }, options);
+      if (!settled.ok && settled.code === 'STALE_TOKEN')
+        return this.#behind(
+          `its home '${home}' and the root do not agree yet, because one was restored or founded anew`,
+        );
+      accepted(settled);
+    }
+    // A pin to the root goes with a restore, which may have been noticed meanwhile.
+    if (home !== rootName || directory.term === command.term) cache.set(name, home);
+    return home;
+  }
+
+  #behind(why: string): Delay {
+    this.#parts.directory.read();
+    return { why };
+  }
+
+  async #search(name: string, options: OrderingOptions): Promise<Search> {
+    const { groups, directory, cache } = this.#parts;
+    const settledIn = (home: string): Search => {
+      cache.set(name, home);
+      return { home, isSettled: true };
+    };
+    const { choice, has } = await this.#askHashed(name, options);
+    if (has) return settledIn(choice as string);
+
+    const isRootDown = !hasQuorum(groups.root);
+    let shard = isRootDown ? await this.#askAll(name, options) : undefined;
+    if (shard !== undefined) return settledIn(shard);
+    let answer: v.InferOutput<typeof location>;
+    try {
+      const located = await groups.root.store.client.query({ kind: 'homes.locate', name: startOf(name) }, options);
+      answer = parseReply(location, accepted(located));
+    } catch (error) {
+      shard = isRetryable(error) && !isRootDown ? await this.#askAll(name, options) : undefined;
+      if (shard === undefined) throw error;
+      return settledIn(shard);
+    }
+
+    const { term, home, isPinned, awaited } = answer;
+    if (term !== directory.term) directory.read();
+    if (home === rootName && isPinned && term === directory.term) return settledIn(home);
+    if (home === rootName && awaited === undefined) return { home };
+    const isThere = home && home !== choice ? await this.#has(home, name, options) : false;
+    if (isThere) return settledIn(home as string);
+    // The caller finds out by itself that this home is down.
+    if (isThere === undefined) return { home };
+    const doubt =
+      awaited !== undefined
+        ? `the root was restored, and waits for the home '${awaited}' to tell which agents it has. Start that home's nodes. If it is gone for good, run 'quorate homes forget ${awaited}'`
+        : term !== directory.term
+          ? 'this node has not read the list of homes yet'
+          : this.#doubtOf(kindAbove(name));
+    shard = doubt === undefined ? undefined : await this.#askAll(name, options);
+    return shard === undefined ? { home, choice, doubt } : settledIn(shard);
+  }
+
+  /** Returns why the root, as last read, may lack pins of a kind. */
+  #doubtOf(kind: string): string | undefined {
+    const { directory } = this.#parts;
+    const [unlisted] = directory.unlistedShards();
+    if (unlisted !== undefined) return directory.problem ?? `the root does not list the home '${unlisted}' yet`;
+    return directory.rules.has(kind) ? undefined : 'the root has not confirmed the home of its kind yet';
+  }
+
+  /** Goes through the homes of the kind's hosts in the order of their hashes, until one answers. */
+  async #askHashed(name: string, options: OrderingOptions): Promise<{ choice?: string; has?: boolean }> {
+    const { groups, directory, shards, hosting } = this.#parts;
+    const [hosts, usable] = [[...hosting(kindAbove(name))], new Set([rootName, ...shards()])];
+    const left = new Set(hosts.filter((home) => usable.has(home)));
+    const isEdge = (home: string): boolean => {
+      const listing = directory.homes.get(home);
+      return listing?.origin !== undefined && !listing.isShard;
+    };
+    // Agents of the root run anywhere.
+    if (hosts.length > 0 && hosts.every(isEdge)) return { choice: rootName };
+    for (let choice = ownerOf(unitOf(name), left); choice !== undefined; choice = ownerOf(unitOf(name), left)) {
+      if (choice === rootName) return { choice };
+      const has = await this.#has(choice, name, options);
+      if (has || (has === false && hasQuorum(groups.at(choice)))) return { choice, has };
+      left.delete(choice);
+    }
+    return {};
+  }
+
+  async #askAll(name: string, options: OrderingOptions): Promise<string | undefined> {
+    const shards = this.#parts.shards();
+    return shards[(await Promise.all(shards.map((shard) => this.#has(shard, name, options)))).indexOf(true)];
+  }
+
+  /** Resolves with undefined if the home does not answer. A unit never leaves, so a stale yes is still right. */
+  async #has(home: string, name: string, { signal, timeoutMs }: OrderingOptions): Promise<boolean | undefined> {
+    const { groups } = this.#parts;
+    if (home !== groups.own?.name && !groups.announced().includes(home)) return undefined;
+    const options = { signal, timeoutMs: Math.min(askMs, timeoutMs ?? askMs), consistency: 'local' } as const;
+    const asking = groups.at(home).store.client.query({ kind: 'homes.has', hash: hashOfUnit(name) }, options);
+    const answer = await asking.catch(ignoring(isRetryable, 'WRONG_VERSION'));
+    return answer && parseReply(v.boolean(), accepted(answer));
+  }
+}
