@@ -288,6 +288,7 @@ export type {
   Variables,
   VariableWrite,
 } from './protocols/variables/variables.ts';
+export type { AcrossHomes } from './work/homes/listing-options.ts';
 export type { Kept, Outbox, OutboxOptions, Undelivered } from './work/outbox/outbox.ts';
 export type {
   ListSchedulesOptions,

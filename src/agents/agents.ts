@@ -11,6 +11,7 @@ import type { AgentMetadata } from '../crdt/registry/record.ts';
 import type { FindOptions, FoundAgents } from '../crdt/registry/search.ts';
 import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
+import type { AcrossHomes } from '../work/homes/listing-options.ts';
 import type { AgentStreams } from '../work/streams/streams.ts';
 import type { AgentAlarms } from './alarms/alarms.ts';
 import type { DurableRef } from './durable/durable.ts';
@@ -507,12 +508,13 @@ export interface Agents {
   delete(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'> & DeleteAgentOptions): Promise<boolean>;
   /**
    * Yields the agents of a kind with `idleMs` or `consistency: 'strong'` whose ids are `KIND/KEY`, ordered by key. It reads
-   * them in pages, and wakes none. `after` continues behind a key. Throws `NO_QUORUM`.
+   * them in pages, and wakes none. `after` continues behind a key. A `prefix` such as `shop-7/` asks only the home of
+   * those keys. Throws `NO_QUORUM`.
    *
    * @example
    * for await (const { key, state } of mesh.agents.all('chat', { prefix: 'acme:' })) console.log(key, state);
    */
-  all(kind: string, options?: KeyRange & { readonly after?: string }): AsyncIterable<KeyedAgent>;
+  all(kind: string, options?: KeyRange & AcrossHomes & { readonly after?: string }): AsyncIterable<KeyedAgent>;
   /**
    * Returns a page of the agents that match, by the criteria of `registry.query`: those in the registry, and those that
    * sleep. It wakes none. Throws `INVALID_CRITERIA`, `NO_QUORUM`, and `WRONG_VERSION` while a validator runs 0.2.0.
@@ -523,6 +525,9 @@ export interface Agents {
    * - The cost follows the matches for the fields of a kind, for ids, and for `eq`, `in` and `contains` on plain values
    *   and lists. A range counts among those while at most 1,000 agents lie in it. Other conditions, such as `neq`, only
    *   filter what the rest selects. So a page may end early, after some 20,000 agents: go on until `next` is undefined.
+   * - It asks only the homes that can have matches, as `prefix`, `home` and the criteria `id`, `kind` and `capabilities`
+   *   tell. For a kind with `home: 'zone'`, a `zone` that names a home selects that one. The page names those that did
+   *   not answer in `absent`.
    *
    * @example
    * const { agents, next } = await mesh.agents.find({ capabilities: 'review', custom: { language: 'ts' } });
@@ -531,8 +536,11 @@ export interface Agents {
   /** Reads what the validators keep of an agent, without waking it. Resolves with undefined if they have no record. */
   inspect(id: AgentId, options?: InspectOptions): Promise<AgentDetails | undefined>;
   /** Counts the agents of each kind with `idleMs`. It takes the same time for any number. */
-  kinds(options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<readonly KindCount[]>;
-  /** Deletes the agents of a kind whose ids are `KIND/KEY`, like `delete`. Resolves with their number. */
+  kinds(options?: Pick<StartOptions, 'signal' | 'timeoutMs'> & AcrossHomes): Promise<readonly KindCount[]>;
+  /**
+   * Deletes the agents of a kind whose ids are `KIND/KEY`, like `delete`. Resolves with their number. If a home that may
+   * have some does not answer at the start, it deletes nothing, and rejects with `NO_QUORUM` and `data.absent`.
+   */
   deleteAll(kind: string, options?: KeyRange & DeleteAgentOptions): Promise<number>;
   /**
    * Yields the states that the validators keep, ordered by id: those of agents that have ended, and large ones.
@@ -541,7 +549,7 @@ export interface Agents {
    * @example
    * for await (const { id } of mesh.agents.saved({ prefix: 'chat/' })) await mesh.agents.delete(id);
    */
-  saved(options?: { readonly prefix?: string; readonly signal?: AbortSignal }): AsyncIterable<SavedAgent>;
+  saved(options?: { readonly prefix?: string; readonly signal?: AbortSignal } & AcrossHomes): AsyncIterable<SavedAgent>;
   /**
    * Moves an agent and its state to the node `to`, by default to the best other node. Calls wait during the move,
    * and none is lost. Throws `NOT_FOUND`, `NO_MATCH`, `CONFLICT` and `TIMED_OUT`.

@@ -6,6 +6,7 @@ import { encodeHeld } from '../base/encoding/codec.ts';
 import { QuorateError } from '../base/errors.ts';
 import { agentIdProblem } from '../crdt/registry/record.ts';
 import { orderingOptions, signalArguments } from '../protocols/store/store.ts';
+import { acrossHomes } from '../work/homes/listing.ts';
 
 const kindName = textUpTo(128);
 const keyText = 'must be a number, or a string that is not empty';
@@ -26,10 +27,12 @@ export const rebalanceArguments = v.object({
   dryRun: v.optional(v.boolean('must be true or false'), false),
   ...signalArguments.entries,
 });
-export const savedArguments = v.object({
+const prefixArguments = v.object({
   prefix: v.optional(v.pipe(v.string('must be a string'), v.maxLength(256, 'must have at most 256 characters')), ''),
   ...signalArguments.entries,
 });
+export const savedArguments = v.object({ ...prefixArguments.entries, ...acrossHomes });
+export const kindsArguments = v.object({ ...orderingOptions, ...acrossHomes });
 export const moveArguments = v.object({ to: v.optional(v.string('must be the id of a node')), ...orderingOptions });
 export const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...orderingOptions });
 export const inspectArguments = v.object({
@@ -37,11 +40,11 @@ export const inspectArguments = v.object({
   largeValues: v.optional(v.boolean('must be true or false'), true),
   ...orderingOptions,
 });
-const rangeArguments = v.object({ kind: kindName, ...savedArguments.entries });
+const rangeArguments = v.object({ kind: kindName, ...prefixArguments.entries });
 const keepDocuments = v.optional(v.boolean('must be true or false'));
 export const deleteArguments = v.object({ ...stopArguments.entries, keepDocuments });
 export const deleteAllArguments = v.object({ ...rangeArguments.entries, keepDocuments });
-export const allArguments = v.object({ ...rangeArguments.entries, after: v.optional(textUpTo(256)) });
+export const allArguments = v.object({ ...rangeArguments.entries, after: v.optional(textUpTo(256)), ...acrossHomes });
 /**
  * The input of an agent. More is refused with `PAYLOAD_TOO_LARGE`.
  * @limit Agents

@@ -18,7 +18,6 @@ import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
 import { maxValueBytes } from '../protocols/store/declare.ts';
-import { orderingArguments } from '../protocols/store/store.ts';
 import type { OwnedResources } from '../work/owned-resources.ts';
 import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
@@ -53,6 +52,7 @@ import {
   getArguments,
   inspectArguments,
   keyIn,
+  kindsArguments,
   moveArguments,
   rebalanceArguments,
   savedArguments,
@@ -312,7 +312,7 @@ export class MeshAgents implements Agents {
     if (!keepDocuments && (wasRunning || (await this.#namesAgent(id, options))))
       had.push(await documents.delete(id, options));
     const { specs, replicator } = this.#supervisor;
-    const sleeps = this.#sleep.kinds.mayWake(id);
+    const sleeps = this.#sleep.kinds.mayWake(id) || this.#parts.homes.ruleOf(kindOfId(id)) !== undefined;
     if (!sleeps || specs.newest(id) !== undefined) had.push(await untilAborted(replicator.erase(id), options.signal));
     if (sleeps) had.push(await this.#sleep.delete(id, options));
     this.#sleep.lastErrors.forget(kindOfId(id), { id, isPrefix: false });
@@ -327,9 +327,9 @@ export class MeshAgents implements Agents {
     return specs.newest(id) !== undefined || (await this.#parts.records.get(id, options)) !== undefined;
   }
 
-  async *all(kind: string, options: KeyRange & { readonly after?: string } = {}): AsyncGenerator<KeyedAgent, void> {
-    const { prefix, after, signal } = checkCall('all', allArguments, options, { kind });
-    const range = { prefix: `${kind}/${prefix}`, after: after && `${kind}/${after}`, signal };
+  async *all(kind: string, options: Parameters<Agents['all']>[1] = {}): AsyncGenerator<KeyedAgent, void> {
+    const { prefix, after, signal, onAbsent } = checkCall('all', allArguments, options, { kind });
+    const range = { prefix: `${kind}/${prefix}`, after: after && `${kind}/${after}`, signal, onAbsent };
     for await (const { id, node, bytes, savedAt } of this.#parts.records.list(kind, range)) {
       yield {
         id,
@@ -358,19 +358,21 @@ export class MeshAgents implements Agents {
     return { ...record, ...content, lastError };
   }
 
-  async kinds(options: WaitOptions = {}): Promise<readonly KindCount[]> {
-    checkCall('kinds', orderingArguments, options);
-    const { records, registry } = this.#parts;
-    const count = async (kind: string): Promise<KindCount> => {
-      const [kept, awake] = [await records.count(kind, options), registry.query({ kind }).length];
-      return { kind, agents: Math.max(kept, awake), awake };
-    };
-    return Promise.all([...this.#sleep.kinds.names()].sort().map(count));
+  async kinds(options?: Parameters<Agents['kinds']>[0]): Promise<readonly KindCount[]> {
+    const wanted = checkCall('kinds', kindsArguments, options);
+    const { records, registry, homes } = this.#parts;
+    // The hosts of a kind with homes may all be cut off.
+    const kinds = [...new Set([...this.#sleep.kinds.names(), ...homes.kinds()])].sort();
+    const kept = await records.counts(kinds, wanted);
+    return kinds.map((kind, at) => {
+      const awake = registry.query({ kind }).length;
+      return { kind, agents: Math.max(kept[at] as number, awake), awake };
+    });
   }
 
   async deleteAll(kind: string, options: KeyRange & DeleteAgentOptions = {}): Promise<number> {
     const { prefix: keys, signal, keepDocuments } = checkCall('deleteAll', deleteAllArguments, options, { kind });
-    const { records, registry, features } = this.#parts;
+    const { records, registry, features, homes } = this.#parts;
     const prefix = `${kind}/${keys}`;
     this.#parts.rules.require(prefix);
     const wait = signal === undefined ? {} : { signal };
@@ -384,6 +386,8 @@ export class MeshAgents implements Agents {
         return wasAwake;
       });
     const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, { ...wait, keepDocuments });
+    // Without this, an absent home would leave the agents of the others without their alarms.
+    if (homes.ruleOf(kind) !== undefined) await records.requireAll(kind, prefix, wait);
     await Promise.all(features.resources.filter(canWake).map((owned) => owned.deleteAll(prefix, wait)));
     let count = await inBatches(this.#supervised.list().filter(isMeant), deleteOne);
     await stopAwake(true);
@@ -393,15 +397,15 @@ export class MeshAgents implements Agents {
     await stopAwake(false);
     this.#sleep.lastErrors.forget(kind, { id: prefix, isPrefix: true });
     // Some agents have saves, but have never had a record.
-    for await (const saved of this.#states.orderedStates.list(prefix, signal)) {
+    for await (const saved of records.saved(prefix, wait)) {
       if (isMeant(saved) && (await deleteOne(saved))) count += 1;
     }
     return count;
   }
 
   async *saved(options: SavedOptions = {}): AsyncGenerator<SavedAgent, void> {
-    const { prefix, signal } = checkCall('saved', savedArguments, options);
-    yield* this.#states.orderedStates.list(prefix, signal);
+    const { prefix, ...rest } = checkCall('saved', savedArguments, options);
+    yield* this.#parts.records.saved(prefix, rest);
   }
 
   async move(id: AgentId, options: MoveOptions = {}): Promise<void> {

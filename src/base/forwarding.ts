@@ -32,10 +32,12 @@ export interface RunControl {
 export const deploys: unique symbol = Symbol.for('quorate.deploys');
 
 export interface DeployControl {
-  /** Answers a query of the agreed state. Both are encoded. */
-  query(query: Uint8Array): Promise<Uint8Array>;
+  /** Resolves with the names of all homes. */
+  homes(): Promise<readonly string[]>;
+  /** Answers a query of a home's agreed state. Both are encoded. */
+  query(query: Uint8Array, home: string): Promise<Uint8Array>;
   /** Loads the large value that an answer refers to. */
-  load(stored: Uint8Array): Promise<Uint8Array>;
+  load(stored: Uint8Array, home: string): Promise<Uint8Array>;
   /** Has the hosts replay the durable calls that wait while their agents sleep. */
   parkedCalls(signal: AbortSignal): Promise<ParkedCalls>;
 }

@@ -287,8 +287,10 @@ export interface Client extends TakingPart, Disposable {
       options?: RequestOptions & Some<{ id: string }>,
     ): Promise<ClientRun<Result>>;
     get<Result = Value>(id: string): ClientRun<Result>;
+    /** Rejects with `NO_QUORUM` and `data.absent` if a home does not answer, unless `without` names it. */
     list(
       options?: RequestOptions &
+        Some<{ without: readonly string[] }> &
         Some<{ agent: string; workflow: string; open: boolean; state: WorkflowStatus['state']; limit: number }>,
     ): Promise<WorkflowStatus[]>;
   };

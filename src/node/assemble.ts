@@ -42,7 +42,7 @@ import { MeshOutbox, type OutboxParts } from '../work/outbox/mesh-outbox.ts';
 import { OrphanedOutboxes } from '../work/outbox/orphaned-outboxes.ts';
 import { SharedReceipts } from '../work/outbox/shared-receipts.ts';
 import { ScheduleDriver } from '../work/schedules/driver.ts';
-import { MeshSchedules } from '../work/schedules/mesh-schedules.ts';
+import { HomeSchedules } from '../work/schedules/home-schedules.ts';
 import { confirmAlarm } from '../work/schedules/ringing.ts';
 import { HomeStreams } from '../work/streams/home-streams.ts';
 import type { FlowServices } from '../work/workflows/flow-services.ts';
@@ -184,8 +184,7 @@ export async function assemble<Custom>(
     rules,
     clock: of('documents').clock,
     entries: stores.entries,
-    client: () => coordination.store.client,
-    status: () => coordination.coordination.status(),
+    homes: () => homes,
   });
   // Stopped after messaging, because running calls may still edit documents.
   const documents = documentsOver(of('documents'), platform, { entries: stores.entries, updateLog });
@@ -381,7 +380,7 @@ export async function assemble<Custom>(
     stuckWork: () => [...stuckWork.findings(), ...hostsFindings(rules, stores.entries), ...homesFindings(homes)],
     agentsHeld: () => platform.resumption?.warning,
     workflows,
-    schedules: new MeshSchedules(coordination.store, warn),
+    schedules: new HomeSchedules(homes, warn),
     streams,
     outbox,
     documents,

@@ -3,7 +3,7 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
-import type { CommandClient, StateReader } from '../protocols/store/store.ts';
+import type { StateReader } from '../protocols/store/store.ts';
 import type { Audit, Replayed, Replayer } from '../work/workflows/dry-run.ts';
 import { defaultStallMs } from '../work/workflows/execution.ts';
 import { decoded, failureIn } from '../work/workflows/failures.ts';
@@ -11,14 +11,16 @@ import { later } from './later.ts';
 
 /** The audit rejects with `DEFINITION_CONFLICT` if the replay makes other calls, or has another result or state. */
 export const auditWith =
-  (code: Replayer, client: CommandClient): Audit =>
+  (code: Replayer): Audit =>
   async (execution, run, first) => {
     if (!code.defines(run) || code.isForwarded(run)) return;
     await execution.written();
     const signal = execution.tenure.over.share();
     // A partition that the test has made must not fail the call.
     const patiently = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
+    const { home, client } = execution.tenure.run.store;
     const reader: StateReader = {
+      home,
       query: (query) => client.retry((within) => client.query(query, within), patiently),
       load: (stored) => client.retry((within) => client.load(stored, within), patiently),
     };

@@ -23,7 +23,7 @@ export interface BackupToCheck extends RecoverOptions {
   readonly backup: string;
 }
 
-type RemoteState = Pick<DeployControl, 'query' | 'load'>;
+type RemoteState = Pick<DeployControl, 'homes' | 'query' | 'load'>;
 
 const isCode = (given: unknown): boolean => typeof given === 'function' || isAgentDefinition(given);
 const checkArguments = v.object({
@@ -35,6 +35,7 @@ const checkArguments = v.object({
   openOnly: v.optional(v.boolean('must be true or false')),
   onProblem: v.optional(functionOf()),
   onProgress: v.optional(functionOf()),
+  onAbsent: v.optional(functionOf()),
   signal: v.optional(v.instance(AbortSignal, 'must be an AbortSignal')),
 });
 const backupArguments = v.object({
@@ -47,7 +48,7 @@ const backupArguments = v.object({
  * Replays the open calls and runs of a mesh or a backup against new code, and migrates the states of its agents. It runs
  * no step and writes nothing. The report names each that would break, and the patch that it needs.
  *
- * Rejects with `NO_QUORUM` if the mesh cannot be read, and with `WRONG_VERSION` until all its validators run 0.3.0.
+ * Rejects with `NO_QUORUM` if a home of the mesh cannot be read, and with `WRONG_VERSION` until all its validators run 0.3.0.
  *
  * @remarks
  * A function in `code` gets an empty mesh of its own, which runs nothing that is defined on it. Each open call gets its
@@ -66,32 +67,36 @@ export async function checkDeploy(
   options: DeployCheckOptions = {},
 ): Promise<DeployReport> {
   const all = checkCall('checkDeploy', checkArguments, options, { code: [code].flat() }).code;
-  const run = async (reader: StateReader): Promise<DeployReport> => {
+  const run = async (readers: readonly StateReader[]): Promise<DeployReport> => {
     await using own = await createMesh();
     const deploys = deploysOf(own) as Deploys;
     deploys.collect();
     for (const one of all) await (typeof one === 'function' ? one(own) : own.agents.host(one));
     if (!deploys.hasCode)
       throw invalid('Nothing can be checked', { code: 'defines no workflow and no kind with idleMs' });
-    return await deploys.check(reader, options);
+    return await deploys.check(readers, options);
   };
   if ('backup' in Object(of)) {
     const { backup, ...recovery } = checkCall('the backup', backupArguments, of as BackupToCheck);
     const { withBackedUpState } = await import('../node/backup/backed-up-state.ts');
-    return withBackedUpState(backup, recovery as RecoverOptions, run);
+    return withBackedUpState(backup, recovery as RecoverOptions, (reader) => run([reader]));
   }
   // The command line passes the node of another process in place of a mesh.
-  if ('query' in Object(of)) return run(readerOver(of as unknown as RemoteState));
+  if ('query' in Object(of)) return run(await readersOver(of as unknown as RemoteState));
   if (!('agents' in Object(of))) throw invalid('Nothing can be checked', { of: 'must be a mesh, or { backup: FILE }' });
   const live = deploysOf(of as Mesh) as Deploys;
-  return run({ ...readerOver(live), clock: live.clock });
+  return run(await readersOver(live, live.clock));
 }
 
-const readerOver = (state: RemoteState): StateReader => ({
+const readersOver = async (state: RemoteState, clock?: StateReader['clock']): Promise<StateReader[]> =>
+  (await state.homes()).map((home) => ({ ...readerOver(state, home), clock }));
+
+const readerOver = (state: RemoteState, home: string): StateReader => ({
+  home,
   async query(query) {
-    const decoded = decodePayload(await state.query(encodePayload(query, maxQueryBytes)));
+    const decoded = decodePayload(await state.query(encodePayload(query, maxQueryBytes), home));
     if (!decoded.ok) throw otherVersion();
     return decoded.value as unknown as Answer;
   },
-  load: (stored) => state.load(stored),
+  load: (stored) => state.load(stored, home),
 });

@@ -1,7 +1,7 @@
 import type { AgentId } from '../base/value.ts';
 import type { OrderingOptions } from '../protocols/store/options.ts';
 import type { Home, Homes } from './homes/homes.ts';
-import { kindAbove } from './host-rules.ts';
+import { askEach, homesUnder } from './homes/listing.ts';
 
 /** Something that belongs to an agent, and is deleted with it. */
 export interface OwnedResources {
@@ -18,7 +18,7 @@ export function inHomes(homes: Homes, resourcesAt: (home: Home) => OwnedResource
   return {
     delete: async (id, options) => resourcesAt(homes.known(id) ?? (await homes.find(id, options))).delete(id, options),
     async deleteAll(prefix, options) {
-      await Promise.all(homes.all(kindAbove(prefix)).map((home) => resourcesAt(home).deleteAll(prefix, options)));
+      await askEach(await homesUnder(homes, prefix, options), (home) => resourcesAt(home).deleteAll(prefix, options));
     },
   };
 }

@@ -1,6 +1,6 @@
 """Calls to agents, in whatever language they are written."""
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Any, Generic
@@ -146,15 +146,31 @@ class Agents:
         ]
 
     async def search(
-        self, /, capability: str | None = None, *, prefix: str | None = None, **criteria: object
+        self,
+        /,
+        capability: str | None = None,
+        *,
+        prefix: str | None = None,
+        on_absent: Callable[[str], object] | None = None,
+        **criteria: object,
     ) -> AsyncGenerator[FoundAgent, None]:
         """Yield the agents that match, awake or asleep, in the order of their ids. It wakes none.
 
         Criteria name metadata as in `custom={"language": "py"}`. The grant needs `read` on all ids with `prefix`.
+        If a home does not answer, it raises `NO_QUORUM` with `data["absent"]`. With `on_absent` it goes on, and calls
+        that once with the name of each such home.
         """
+        told: set[str] = set()
         fields = given(where=given(capabilities=capability, **criteria), prefix=prefix)
         while True:
             page = await self._requests.ask("agents/search", fields)
+            absent = [home for home in page.get("absent") or [] if home not in told]
+            told.update(absent)
+            for home in absent:
+                if on_absent is None:
+                    text = f"The homes {absent} did not answer, so agents may be missing. To go on, pass on_absent."
+                    raise from_code("NO_QUORUM", text, {"absent": absent})
+                on_absent(home)
             for one in page["agents"]:
                 yield found_of(one)
             if not page.get("next"):

@@ -1,6 +1,6 @@
 """Runs of workflows and of durable methods."""
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import datetime
@@ -130,9 +130,14 @@ class Workflows:
         agent: str | None = None,
         state: RunState | None = None,
         limit: int | None = None,
+        without: Sequence[str] | None = None,
     ) -> list[RunStatus]:
-        """Return the runs of a workflow, or the durable calls of an agent."""
+        """Return the runs of a workflow, or the durable calls of an agent.
+
+        Raises `NO_QUORUM` with `data["absent"]` if a home does not answer, unless `without` names it.
+        """
+        homes = None if without is None else [*without]
         runs = await self._requests.ask(
-            "workflows/list", given(workflow=workflow, agent=agent, state=state, limit=limit)
+            "workflows/list", given(workflow=workflow, agent=agent, state=state, limit=limit, without=homes)
         )
         return [_status_of(run) for run in runs]

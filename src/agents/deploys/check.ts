@@ -1,8 +1,11 @@
 /** Checks the code of this process against the open runs and the stored states of a mesh. It only reads. */
 
 import { Semaphore } from '../../base/runtime/semaphore.ts';
-import type { StateReader, Store } from '../../protocols/store/store.ts';
+import { isRetryable, type StateReader, type Store } from '../../protocols/store/store.ts';
+import { reportAbsent } from '../../work/homes/listing.ts';
+import { rootName } from '../../work/homes/names.ts';
 import { dryStallMs, openRuns, type Replayer, readingStore } from '../../work/workflows/dry-run.ts';
+import { standInWorkflow } from '../../work/workflows/stand-in-requests.ts';
 import { AgentRecords } from '../states/agent-records.ts';
 import type { AgentReplayer } from './agent-replayer.ts';
 import type { DeployCheckOptions, DeployProblem, DeployReport } from './report.ts';
@@ -25,14 +28,10 @@ const maxListedProblems = 1_000;
 
 export async function check(
   { store, agents, workflows }: CheckParts,
-  source: StateReader,
+  sources: readonly StateReader[],
   options: DeployCheckOptions & { readonly only?: 'parked' },
 ): Promise<DeployReport> {
-  const { only, openOnly, onProblem, onProgress } = options;
-  const failed = new AbortController();
-  const signal = AbortSignal.any([failed.signal, ...(options.signal ? [options.signal] : [])]);
-  const reader = paced(source, signal);
-  const reading = readingStore(store, reader);
+  const { only, openOnly, onProblem, onProgress, onAbsent } = options;
   const counts = { runs: 0, states: 0, broken: 0 };
   const problems: DeployProblem[] = [];
   const skipped = new Map<string, number>();
@@ -47,30 +46,54 @@ export async function check(
     onProgress?.({ ...counts });
   }
 
-  async function forEach<T>(all: AsyncGenerator<T, void>, act: (one: T) => Promise<void>): Promise<void> {
-    const work = async (): Promise<void> => {
-      for await (const one of all) {
-        signal.throwIfAborted();
-        await act(one);
-      }
-    };
-    await Promise.all(Array.from({ length: maxAtOnce }, () => work().catch((error: unknown) => failed.abort(error))));
-    signal.throwIfAborted();
+  async function checkHome(source: StateReader): Promise<void> {
+    const failed = new AbortController();
+    const signal = AbortSignal.any([failed.signal, ...(options.signal ? [options.signal] : [])]);
+    const reader = paced(source, signal);
+    const reading = readingStore(store, reader);
+    await forEach(openRuns(reading.client, only), failed, signal, async (run) => {
+      const { id, workflow: name } = run;
+      // Its code is the library's, and no deploy changes it.
+      if (name === standInWorkflow) return;
+      const code = [agents, workflows].find((one) => one.defines(run) && !one.isForwarded(run));
+      const replayed = await code?.replay(run, { reader, signal, stallMs: dryStallMs });
+      if (replayed === undefined || replayed.isUnknown) skipped.set(name, (skipped.get(name) ?? 0) + 1);
+      else count('runs', { id, name }, replayed.problem);
+    });
+    for (const name of openOnly ? [] : agents.kinds.keys()) {
+      await forEach(new AgentRecords(reading).list(name, { prefix: `${name}/` }), failed, signal, async ({ id }) =>
+        count('states', { id, name }, await agents.problemOfState(id, reader)),
+      );
+    }
   }
 
-  await forEach(openRuns(reading.client, only), async (run) => {
-    const { id, workflow: name } = run;
-    const code = [agents, workflows].find((one) => one.defines(run) && !one.isForwarded(run));
-    const replayed = await code?.replay(run, { reader, signal, stallMs: dryStallMs });
-    if (replayed === undefined || replayed.isUnknown) skipped.set(name, (skipped.get(name) ?? 0) + 1);
-    else count('runs', { id, name }, replayed.problem);
-  });
-  for (const name of openOnly ? [] : agents.kinds.keys()) {
-    await forEach(new AgentRecords(reading).list(name, { prefix: `${name}/` }), async ({ id }) =>
-      count('states', { id, name }, await agents.problemOfState(id, reader)),
-    );
+  // One home at a time keeps the bounds. The problems of all that answer are reported before any absence is.
+  const absent = new Map<string, unknown>();
+  for (const source of sources) {
+    await checkHome(source).catch((error: unknown) => {
+      if (sources.length === 1 || !isRetryable(error)) throw error;
+      absent.set(source.home ?? rootName, error);
+    });
   }
+  reportAbsent(absent, onAbsent);
   return { ...counts, problems, skipped: Object.fromEntries(skipped) };
+}
+
+/** The first failure aborts `failed`, and with it `signal`. */
+async function forEach<T>(
+  all: AsyncGenerator<T, void>,
+  failed: AbortController,
+  signal: AbortSignal,
+  act: (one: T) => Promise<void>,
+): Promise<void> {
+  const work = async (): Promise<void> => {
+    for await (const one of all) {
+      signal.throwIfAborted();
+      await act(one);
+    }
+  };
+  await Promise.all(Array.from({ length: maxAtOnce }, () => work().catch((error: unknown) => failed.abort(error))));
+  signal.throwIfAborted();
 }
 
 function paced(reader: StateReader, signal: AbortSignal): StateReader {
@@ -81,6 +104,7 @@ function paced(reader: StateReader, signal: AbortSignal): StateReader {
   };
   return {
     clock: reader.clock,
+    home: reader.home,
     query: (query) => inTurn(() => reader.query(query)),
     load: (stored) => inTurn(() => reader.load(stored)),
   };

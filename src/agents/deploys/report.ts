@@ -1,4 +1,5 @@
 /** The options and the result of `checkDeploy`. */
+import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 
 export interface DeployProblem {
   /** The id of the run, or that of the agent whose state cannot be opened. */
@@ -25,7 +26,7 @@ export interface DeployReport extends DeployProgress {
   readonly skipped: Readonly<Record<string, number>>;
 }
 
-export interface DeployCheckOptions {
+export interface DeployCheckOptions extends AcrossHomes {
   /** Leaves out the states of agents without an open call, for a mesh with millions of them. Default false. */
   readonly openOnly?: boolean | undefined;
   /** Called for each problem, as it is found. */

@@ -1,4 +1,4 @@
-/** The validators, as documents and the deletion of agents use them. */
+/** The validators, as documents and the deletion of agents use them. A document's log is in the home of its name. */
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
@@ -9,11 +9,12 @@ import type { Appended, Standing, UpdateLog, UpdatesPage, Write } from '../../pr
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { maxNameLength } from '../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { CommandClient } from '../../protocols/store/store.ts';
 import { isReleased, parseReply, unwrap } from '../../protocols/store/store.ts';
+import { Homed } from '../../work/homes/homed.ts';
+import { type Home, type Homes, PerHome } from '../../work/homes/homes.ts';
 import { kindAbove } from '../../work/host-rules.ts';
-import type { OwnedResources } from '../../work/owned-resources.ts';
+import { inHomes, type OwnedResources } from '../../work/owned-resources.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
 import { kindOfId } from '../sleep/kinds.ts';
 import { hasQuorum } from '../sleep/waker.ts';
@@ -22,51 +23,93 @@ import { appended, type CommandOf, deletionsTopic, disowned, maxLooked, standing
 import { idsAbove } from './store.ts';
 
 export interface OrderedDocumentsParts {
-  readonly status: () => OrderingStatus;
   /** Documents are made before coordination. */
-  readonly client: () => CommandClient;
+  readonly homes: () => Homes;
   readonly entries: Pick<SharedEntries, 'of' | 'self' | 'nodes'>;
   readonly clock: Clock;
   readonly rules: Pick<KnownRules, 'allows' | 'require'>;
 }
 
-/** How long a node that has joined may take to see its validators. */
+/** How long a node that has joined, or has begun to follow a home, may take to see its validators. */
 const startingMs = 1_000;
+
+interface Used {
+  readonly home: Home;
+  startedBy: number;
+}
 
 export class OrderedDocuments implements UpdateLog {
   readonly #parts: OrderedDocumentsParts;
-  #startedBy = 0;
+  readonly #deletions = new Set<{ readonly listener: (prefix: string) => void; readonly ends: (() => void)[] }>();
+  /** The homes whose documents this node has used. */
+  readonly #used = new PerHome((home): Used => {
+    for (const { listener, ends } of this.#deletions) ends.push(tellDeletions(home, listener));
+    return { home, startedBy: this.#parts.clock.now() + startingMs };
+  });
 
   constructor(parts: OrderedDocumentsParts) {
     this.#parts = parts;
   }
 
-  readonly resources: OwnedResources = {
-    delete: (name, options) => this.#inPages({ kind: 'documents.disown', name, scope: 'agent' }, options),
-    deleteAll: async (name, options) => {
-      await this.#inPages({ kind: 'documents.mark', name }, options);
-      await this.#inPages({ kind: 'documents.disown', name, scope: 'prefix' }, options);
-    },
-  };
+  get resources(): OwnedResources {
+    return inHomes(this.#parts.homes(), ({ store: { client } }) => ({
+      delete: (name, options) => inPages(client, { kind: 'documents.disown', name, scope: 'agent' }, options),
+      async deleteAll(name, options) {
+        await inPages(client, { kind: 'documents.mark', name }, options);
+        await inPages(client, { kind: 'documents.disown', name, scope: 'prefix' }, options);
+      },
+    }));
+  }
 
-  isReachable(): boolean {
-    return hasQuorum(this.#parts.status());
+  isReachable(name: string): boolean {
+    const used = this.#firstAsked(name);
+    return used !== undefined && hasQuorum(used.home.coordination.status());
   }
 
   onJoined(): void {
-    this.#startedBy = this.#parts.clock.now() + startingMs;
+    this.#used.at(this.#parts.homes().root).startedBy = this.#parts.clock.now() + startingMs;
   }
 
-  async whenStarted(): Promise<void> {
-    const { clock, entries, status } = this.#parts;
-    const isOffline = (): boolean => entries.nodes().length <= 1 && !status().validators.includes(entries.self);
-    while (clock.now() < this.#startedBy && !this.isReachable() && !isOffline()) await pause(clock, 20);
+  async whenStarted(name: string): Promise<void> {
+    const { clock, entries } = this.#parts;
+    const used = this.#firstAsked(name);
+    if (used === undefined) return;
+    const isOffline = (): boolean =>
+      entries.nodes().length <= 1 && !used.home.coordination.status().validators.includes(entries.self);
+    while (clock.now() < used.startedBy && !this.isReachable(name) && !isOffline()) await pause(clock, 20);
+  }
+
+  /** Returns the home of a name, or the root if that has to tell the home. */
+  #firstAsked(name: string): Used | undefined {
+    const homes = this.#parts.homes();
+    const home = homes.known(name) ?? (homes.ruleOf(kindAbove(name)) === 'zone' ? undefined : homes.root);
+    return home && this.#used.at(home);
+  }
+
+  #use<T>(
+    question: 'find' | 'settle',
+    name: string,
+    options: OrderingOptions | undefined,
+    act: (client: CommandClient) => Promise<T>,
+  ): Promise<T> {
+    const clientOf = (home: Home): CommandClient => this.#used.at(home).home.store.client;
+    return new Homed(this.#parts.homes(), name, clientOf).use(question, options, act);
+  }
+
+  /** Returns the names in portions that fit into one request to one home. */
+  async #portions(all: readonly string[], question: 'find' | 'settle', options: OrderingOptions | undefined) {
+    const clients = await Promise.all(all.map((name) => this.#use(question, name, options, async (client) => client)));
+    const portions: [CommandClient, string[]][] = [];
+    for (const [client, names] of Map.groupBy(all, (_, at) => clients[at] as CommandClient)) {
+      for (let at = 0; at < names.length; at += maxLooked) portions.push([client, names.slice(at, at + maxLooked)]);
+    }
+    return portions;
   }
 
   isOfAgent(name: string): boolean {
-    return [kindKey(kindOfId(name)), ...idsAbove(name).map(specKey)].some(
-      (key) => this.#parts.entries.of(key).size > 0,
-    );
+    const { entries, homes } = this.#parts;
+    if (homes().ruleOf(kindOfId(name)) !== undefined) return true;
+    return [kindKey(kindOfId(name)), ...idsAbove(name).map(specKey)].some((key) => entries.of(key).size > 0);
   }
 
   mayHold(node: NodeId, name: string): boolean {
@@ -78,33 +121,33 @@ export class OrderedDocuments implements UpdateLog {
   }
 
   async look(all: readonly string[], options?: OrderingOptions): Promise<Standing[]> {
-    const found: Standing[] = [];
-    for (let at = 0; at < all.length; at += maxLooked) {
-      const query = { kind: 'documents.look', names: all.slice(at, at + maxLooked) };
-      found.push(...parseReply(standings, unwrap(await this.#parts.client().query(query, options))));
+    const found = new Map<string, Standing | undefined>();
+    for (const [client, names] of await this.#portions(all, 'find', options)) {
+      const answers = parseReply(standings, unwrap(await client.query({ kind: 'documents.look', names }, options)));
+      for (const [at, name] of names.entries()) found.set(name, answers[at]);
     }
-    return found;
+    return all.map((name) => found.get(name) as Standing);
   }
 
   async exempt(all: readonly string[], options?: OrderingOptions): Promise<boolean> {
-    for (let at = 0; at < all.length; at += maxLooked) {
-      const command = { kind: 'documents.exempt', names: all.slice(at, at + maxLooked) };
-      const answer = await this.#parts.client().repeat(command, options).catch(ignoring('WRONG_VERSION'));
+    for (const [client, names] of await this.#portions(all, 'settle', options)) {
+      const answer = await client.repeat({ kind: 'documents.exempt', names }, options).catch(ignoring('WRONG_VERSION'));
       if (answer === undefined) return false;
       unwrap(answer);
     }
     return true;
   }
 
-  async read(name: string, after: number): Promise<UpdatesPage> {
-    const client = this.#parts.client();
-    for (;;) {
-      const page = parseReply(updatesPage, unwrap(await client.query({ kind: 'documents.read', name, after })));
-      const loading = page.updates.map((stored) => client.loadValue<Uint8Array>(stored));
-      // A snapshot or a deletion may have released a large one.
-      const updates = await Promise.all(loading).catch(ignoring(isReleased));
-      if (updates !== undefined) return { ...page, updates };
-    }
+  read(name: string, after: number): Promise<UpdatesPage> {
+    return this.#use('find', name, undefined, async (client) => {
+      for (;;) {
+        const page = parseReply(updatesPage, unwrap(await client.query({ kind: 'documents.read', name, after })));
+        const loading = page.updates.map((stored) => client.loadValue<Uint8Array>(stored));
+        // A snapshot or a deletion may have released a large one.
+        const updates = await Promise.all(loading).catch(ignoring(isReleased));
+        if (updates !== undefined) return { ...page, updates };
+      }
+    });
   }
 
   async append(write: Write): Promise<Appended | undefined> {
@@ -115,34 +158,47 @@ export class OrderedDocuments implements UpdateLog {
     await this.#write('documents.compact', write, 'open');
   }
 
+  /** A deletion raises the generation, so it is a write even if nothing is stored. */
   async delete(name: string, options: OrderingOptions): Promise<boolean> {
-    return parseReply(
-      v.boolean(),
-      unwrap(await this.#parts.client().repeat({ kind: 'documents.delete', name }, options)),
-    );
+    const command = { kind: 'documents.delete', name };
+    const answer = await this.#use('settle', name, options, (client) => client.repeat(command, options));
+    return parseReply(v.boolean(), unwrap(answer));
   }
 
   onDeleted(listener: (prefix: string) => void): () => void {
-    const onEvent = (prefix: unknown): void => listener(String(prefix));
-    return this.#parts.client().subscribe(deletionsTopic, { onEvent, onGap: () => listener('') });
+    const subscription = { listener, ends: this.#used.made().map(({ home }) => tellDeletions(home, listener)) };
+    this.#deletions.add(subscription);
+    return () => {
+      this.#deletions.delete(subscription);
+      for (const end of subscription.ends) end();
+    };
   }
 
   /** An update that is applied twice changes nothing, so it may be repeated. */
   async #write(kind: string, write: Write, need: 'new' | 'open'): Promise<unknown> {
-    const update = encodePayload(write.update, maxLargeValueBytes);
-    return unwrap(await this.#parts.client().repeat({ kind, ...write, update }, { need }));
+    const command = { kind, ...write, update: encodePayload(write.update, maxLargeValueBytes) };
+    return unwrap(await this.#use('settle', write.name, undefined, (client) => client.repeat(command, { need })));
   }
+}
 
-  async #inPages(first: CommandOf<'disown' | 'mark'>, options: OrderingOptions): Promise<boolean> {
-    if (first.name.length > maxNameLength) return false;
-    let hadAny = false;
-    let after: string | undefined;
-    do {
-      const command = { ...first, after };
-      const page = parseReply(disowned, unwrap(await this.#parts.client().repeat(command, options)));
-      hadAny ||= page.deleted > 0;
-      after = page.next;
-    } while (after !== undefined);
-    return hadAny;
-  }
+function tellDeletions({ store }: Home, listener: (prefix: string) => void): () => void {
+  const onEvent = (prefix: unknown): void => listener(String(prefix));
+  return store.client.subscribe(deletionsTopic, { onEvent, onGap: () => listener('') });
+}
+
+async function inPages(
+  client: CommandClient,
+  first: CommandOf<'disown' | 'mark'>,
+  options: OrderingOptions,
+): Promise<boolean> {
+  if (first.name.length > maxNameLength) return false;
+  let hadAny = false;
+  let after: string | undefined;
+  do {
+    const command = { ...first, after };
+    const page = parseReply(disowned, unwrap(await client.repeat(command, options)));
+    hadAny ||= page.deleted > 0;
+    after = page.next;
+  } while (after !== undefined);
+  return hadAny;
 }

@@ -1,9 +1,10 @@
-/** Implements `agents.find`: merges the matches of the registry with those among the agents that the validators keep. */
+/** Implements `agents.find`: merges the matches of the registry with those among the agents that the homes keep. */
 
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
 import { checkCall, text, wholeFrom } from '../../base/checks/arguments.ts';
 import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
+import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId } from '../../base/value.ts';
 import { type Criteria, compileCriteria, type Test } from '../../crdt/registry/criteria.ts';
@@ -12,18 +13,27 @@ import { completeFields } from '../../crdt/registry/record-fields.ts';
 import { type FindOptions, type FoundAgent, type FoundAgents, maxFound } from '../../crdt/registry/search.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import { type CommandClient, orderingOptions, parseReply, unwrap } from '../../protocols/store/store.ts';
+import { isRetryable, orderingOptions, parseReply, unwrap } from '../../protocols/store/store.ts';
+import type { Home, Homes } from '../../work/homes/homes.ts';
+import { askEach } from '../../work/homes/listing.ts';
+import { rootName, zoneIn } from '../../work/homes/names.ts';
+import { kindAbove } from '../../work/host-rules.ts';
 import { candidatesSchema, kindsSchema, maxCandidates, maxFoundIds } from '../states/commands.ts';
 import { decodeMetadata, defaultZone } from '../states/terms.ts';
 import { indexerAmong, type KindHosts } from '../supervision/kind-hosts.ts';
+import { homesToSearch, mayMatch } from './homes-to-search.ts';
 import { decodeDescription } from './metadata.ts';
 import { type Plan, planOf } from './plan.ts';
 
 export interface SearchParts {
-  readonly client: Pick<CommandClient, 'query' | 'pages'>;
+  readonly homes: Homes;
   readonly registry: Pick<LocalRegistry, 'lookup' | 'query'>;
   /** The kinds with `idleMs`, as their hosts announce them. */
-  readonly kinds: { readonly hosts: Pick<KindHosts, 'of'>; has(kind: string): boolean; names(): Iterable<string> };
+  readonly kinds: {
+    readonly hosts: Pick<KindHosts, 'of' | 'serving'>;
+    has(kind: string): boolean;
+    names(): Iterable<string>;
+  };
 }
 
 /** A page ends early after this many reads beyond the first of each kind. They pass over some 20,000 agents. */
@@ -33,6 +43,7 @@ const findArguments = v.object({
   limit: v.optional(wholeFrom(1, maxFound), 100),
   prefix: v.optional(v.union([v.literal(''), text(256)], 'must be a string of at most 256 bytes, well-formed'), ''),
   after: v.optional(text(256)),
+  home: v.optional(v.string('must be the name of a home')),
   ...orderingOptions,
 });
 
@@ -41,6 +52,7 @@ type Candidate = Omit<AgentRecord, 'node' | 'claimedAt' | 'strong'> & { readonly
 
 /** A kind that may have matches. */
 interface Searched {
+  readonly home: Home;
   readonly kind: string;
   readonly blank: Candidate;
   readonly plan: Plan;
@@ -57,6 +69,7 @@ interface Range {
   readonly limit: number;
   readonly prefix: string;
   readonly after: AgentId;
+  readonly isWanted?: (id: AgentId) => boolean;
   readonly wait: OrderingOptions;
 }
 
@@ -74,42 +87,70 @@ export class AgentSearch {
   }
 
   async find(criteria: Criteria | undefined, options: FindOptions = {}): Promise<FoundAgents> {
-    const { limit, prefix, after = '', ...wait } = checkCall('find', findArguments, options);
+    const { limit, prefix, after = '', home: only, ...wait } = checkCall('find', findArguments, options);
     const copy = defensiveCopy(criteria); // The caller may change them meanwhile.
     const tests = compileCriteria(copy);
     const mayHavePrefix = ({ kind }: Searched): boolean =>
       `${kind}/`.startsWith(prefix) || prefix.startsWith(`${kind}/`);
-    const kinds = (await this.#kindsFor(tests, wait)).filter(mayHavePrefix);
-    // One more than the limit tells whether there is a next page.
-    const { matches, through } = await this.#stored(kinds, tests, { limit: limit + 1, prefix, after, wait });
+    const searchIn = async (home: Home) => {
+      const kinds = (await this.#kindsFor(home, tests, wait)).filter(mayHavePrefix);
+      const isWanted = (id: AgentId): boolean => only === undefined || this.#homeOf(id, home) === only;
+      // One more than the limit tells whether there is a next page.
+      return { kinds, ...(await this.#stored(kinds, tests, { limit: limit + 1, prefix, after, isWanted, wait })) };
+    };
+    const homes = only === undefined ? await homesToSearch(this.#parts, tests, prefix, wait) : [this.#homeNamed(only)];
+    const absent: string[] = [];
+    const parts = await askEach(homes, searchIn, (name) => absent.push(name));
+    // The page ends where the first home has stopped, because that may have further matches behind it.
+    const [through] = parts.flatMap((part) => part.through ?? []).sort();
     const isInPage = ({ id }: Candidate): boolean =>
       id > after && id.startsWith(prefix) && (through === undefined || id <= through);
-    const awake = this.#parts.registry.query(copy).filter(isInPage);
+    const isInHome = ({ id }: Candidate): boolean =>
+      only === undefined || this.#homeOf(id, this.#parts.homes.known(id)) === only;
+    const awake = this.#parts.registry.query(copy).filter(isInPage).filter(isInHome);
+    const matches = parts.flatMap((part) => part.matches).filter(isInPage);
     const byId = new Map<AgentId, Candidate>([...awake.slice(0, limit + 1), ...matches].map((one) => [one.id, one]));
     const ids = [...byId.keys()].sort();
     const readsMetadata = tests.some(({ path }) => path[0] === 'custom');
+    const indexing = parts.flatMap(({ kinds }) => kinds).filter(({ isIndexing }) => isIndexing && readsMetadata);
     return {
       agents: ids.slice(0, limit).map((id) => foundOf(byId.get(id) as Candidate)),
       next: ids.length > limit ? ids[limit - 1] : through,
-      indexing: kinds.flatMap(({ kind, isIndexing }) => (isIndexing && readsMetadata ? [kind] : [])),
+      indexing: [...new Set(indexing.map(({ kind }) => kind))],
+      ...(absent.length > 0 && { absent }),
     };
+  }
+
+  /** A single process keeps the agents of all zones in one store, so their ids decide. */
+  #homeOf(id: AgentId, keeper: Home | undefined): string | undefined {
+    return this.#parts.homes.ruleOf(kindAbove(id)) === 'zone' ? zoneIn(id) : keeper?.name;
+  }
+
+  #homeNamed(name: string): Home {
+    const { homes } = this.#parts;
+    const all = homes.all();
+    const home = all.length === 1 ? homes.root : all.find((one) => one.name === name);
+    if (home !== undefined) return home;
+    const text = `There is no home '${name}' to search. 'quorate homes' lists them.`;
+    throw new QuorateError('NOT_FOUND', text, { home: name });
   }
 
   /**
    * Resolves with up to `count` sleeping agents that match, and that a live host could wake. Returns undefined at once
-   * if no hosted kind can match, so that other searches need no validators.
+   * if no hosted kind can match, so that other searches need no validators. It waits for no home once it has enough, and
+   * rejects for an absent one only if it has none.
    */
   wakeable(criteria: Criteria, { count, exclude, ...wait }: Wanted): Promise<AgentId[]> | undefined {
-    const { kinds, registry } = this.#parts;
+    const { kinds, registry, homes } = this.#parts;
     const tests = compileCriteria(criteria);
-    const announced = tests.filter(({ path }) => path[0] === 'kind' || path[0] === 'capabilities');
-    const hosted = [...kinds.names()].filter((kind) =>
-      kinds.hosts.of(kind).some(({ capabilities }) => announced.every((test) => test.holds({ kind, capabilities }))),
-    );
+    const isHosted = (kind: string, home = rootName): boolean =>
+      kinds.hosts.serving(kind, home).some(({ capabilities }) => mayMatch(tests, kind, capabilities));
+    const hosted = [...kinds.names()].filter((kind) => isHosted(kind));
     if (hosted.length === 0) return undefined;
-    const search = async (): Promise<AgentId[]> => {
-      const searched = (await this.#kindsFor(tests, wait)).filter(({ kind }) => hosted.includes(kind));
-      const found: AgentId[] = [];
+    const found: AgentId[] = [];
+    const enough = Promise.withResolvers<void>();
+    const searchIn = async (home: Home): Promise<void> => {
+      const searched = (await this.#kindsFor(home, tests, wait)).filter(({ kind }) => isHosted(kind, home.name));
       for (let after: AgentId | undefined = ''; after !== undefined && found.length < count; ) {
         const range = { limit: count + exclude.length, prefix: '', after, wait };
         const { matches, through }: Stored = await this.#stored(searched, tests, range);
@@ -118,15 +159,24 @@ export class AgentSearch {
         found.push(...matches.map(({ id }) => id).filter(isFit));
         after = through;
       }
+      if (found.length >= count) enough.resolve();
+    };
+    const search = async (): Promise<AgentId[]> => {
+      const isServed = ({ name }: Home): boolean =>
+        hosted.some((kind) => isHosted(kind, name) && homes.all(kind).some((home) => home.name === name));
+      const asked = (await homesToSearch(this.#parts, tests, '', wait)).filter(isServed);
+      const all = askEach(asked, searchIn).catch(ignoring((error) => isRetryable(error) && found.length > 0));
+      await Promise.race([enough.promise, all]);
       return found.slice(0, count);
     };
     // Validators of 0.2.0 have no index, so only awake agents count.
     return search().catch((error: unknown) => ignoring('WRONG_VERSION')(error) ?? []);
   }
 
-  /** Returns the kinds of sleeping agents that may have matches, in the order of the ids of their agents. */
-  async #kindsFor(tests: readonly Test[], wait: OrderingOptions): Promise<Searched[]> {
-    const { client, kinds: sleeping } = this.#parts;
+  /** Returns the kinds of sleeping agents that may have matches in a home, in the order of the ids of their agents. */
+  async #kindsFor(home: Home, tests: readonly Test[], wait: OrderingOptions): Promise<Searched[]> {
+    const { kinds: sleeping } = this.#parts;
+    const { client } = home.store;
     const searched: Searched[] = [];
     for await (const { kinds } of client.pages({ kind: 'states.kinds' }, kindsSchema, ({ next }) => next, wait)) {
       for (const [kind, edition, isSweeping, description] of kinds) {
@@ -139,15 +189,16 @@ export class AgentSearch {
         const blank = { id: '', ...completeFields({ ...fields, kind }, defaultZone) };
         const plan = planOf(tests, blank);
         // The newest host may not have begun its sweep yet.
-        const isIndexing = isSweeping || (indexerAmong(hosts)?.edition ?? edition) !== edition;
-        if (plan !== undefined) searched.push({ kind, blank, plan, isIndexing });
+        const isIndexing =
+          isSweeping || (indexerAmong(sleeping.hosts.serving(kind, home.name))?.edition ?? edition) !== edition;
+        if (plan !== undefined) searched.push({ home, kind, blank, plan, isIndexing });
       }
     }
     return searched.sort((a, b) => (`${a.kind}/` < `${b.kind}/` ? -1 : 1));
   }
 
   async #stored(kinds: readonly Searched[], tests: readonly Test[], range: Range): Promise<Stored> {
-    const { after, limit: wanted } = range;
+    const { after, limit: wanted, isWanted = () => true } = range;
     const matches: Candidate[] = [];
     let reads = 0;
     for (const searched of kinds) {
@@ -156,7 +207,11 @@ export class AgentSearch {
         // If the first candidates have not sufficed, the tests refuse many.
         const limit: number = cursor === after ? Math.min(wanted - matches.length, maxCandidates) : maxCandidates;
         const { candidates, next } = await this.#read(searched, { ...range, after: cursor, limit });
-        matches.push(...candidates.filter((one) => tests.every((test) => test.holds(one as Partial<AgentRecord>))));
+        matches.push(
+          ...candidates.filter(
+            (one) => isWanted(one.id) && tests.every((test) => test.holds(one as Partial<AgentRecord>)),
+          ),
+        );
         if (matches.length >= wanted) return { matches, through: (matches.at(-1) as Candidate).id };
         if (next !== undefined && ++reads >= maxReads) return { matches, through: next };
         cursor = next;
@@ -166,10 +221,10 @@ export class AgentSearch {
   }
 
   async #read(
-    { kind, blank, plan }: Searched,
+    { home, kind, blank, plan }: Searched,
     { limit, prefix, after, wait }: Range,
   ): Promise<{ readonly candidates: Candidate[]; readonly next: AgentId | undefined }> {
-    const { client, registry } = this.#parts;
+    const [{ registry }, { client }] = [this.#parts, home.store];
     const left = plan.ids?.filter((id) => id > after && id.startsWith(prefix) && agentIdProblem(id) === undefined);
     const ids = left?.slice(0, maxFoundIds);
     const query = {

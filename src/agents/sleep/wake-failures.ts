@@ -12,6 +12,7 @@ import type { AgentId } from '../../base/value.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { Homes } from '../../work/homes/homes.ts';
 import { onDeploy } from '../supervision/deploys.ts';
 import { kindOfId } from './kinds.ts';
 
@@ -56,6 +57,7 @@ export function unwakeable(entries: Pick<SharedEntries, 'of'>): Unwakeable {
 interface Parts {
   readonly clock: Clock;
   readonly entries: SharedEntries;
+  readonly homes: Pick<Homes, 'ruleOf'>;
   readonly registry: Pick<LocalRegistry, 'lookup'>;
 }
 
@@ -83,9 +85,12 @@ export class WakeFailures {
     return this.#parts.entries.of(entryKeys.unwakeable).keys();
   }
 
-  note(id: AgentId, cause: keyof typeof terms, why: string): void {
+  note(id: AgentId, cause: keyof typeof terms, text: string): void {
     if (this.#hasStopped) return;
-    const { clock } = this.#parts;
+    const { clock, homes } = this.#parts;
+    // The agent's own error may quote its state, and every node stores the entry.
+    const staysHome = cause === 'failed' && homes.ruleOf(kindOfId(id)) !== undefined;
+    const why = staysHome ? "It fails as it starts. Its error stays in its home: 'quorate inspect' shows it." : text;
     const [known, lastAt] = [this.#noted.get(id), clock.now()];
     // A host that is busy or silent for once says nothing new about an agent that fails.
     if (cause === 'refused' && known !== undefined && known.cause !== cause) return;

@@ -11,6 +11,7 @@ import type { AgentId, Value } from '../../base/value.ts';
 import type { Answer } from '../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { decodeStored, isReleased, parseReply, type Store, unwrap } from '../../protocols/store/store.ts';
+import type { SavedAgent } from '../agents.ts';
 import {
   type CommandOf,
   clearedSchema,
@@ -19,6 +20,7 @@ import {
   maxRecordInputBytes,
   type OrderedSave,
   orphansSchema,
+  pageSchema,
   recordSchema,
   recordsSchema,
   savesSchema,
@@ -174,6 +176,14 @@ export class AgentRecords implements Records {
     const query = { kind: 'states.records', of: kind, prefix, after };
     for await (const { records } of this.#store.client.pages(query, recordsSchema, ({ next }) => next, options)) {
       yield* records.map(infoOf);
+    }
+  }
+
+  /** Yields the stored states in the order of their ids, also those without a record. */
+  async *saved(prefix: string, options?: OrderingOptions): AsyncGenerator<SavedAgent, void> {
+    const query = { kind: 'states.page', prefix };
+    for await (const { saves } of this.#store.client.pages(query, pageSchema, ({ next }) => next, options)) {
+      for (const [id, kind, bytes] of saves) yield { id, kind, bytes };
     }
   }
 

@@ -2,8 +2,13 @@
 import type { AgentId } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { type Home, type Homes, PerHome } from '../../work/homes/homes.ts';
+import { askEach, distinct, homesUnder, merged, sumOf } from '../../work/homes/listing.ts';
+import type { AcrossHomes } from '../../work/homes/listing-options.ts';
+import type { SavedAgent } from '../agents.ts';
 import { AgentRecords } from './agent-records.ts';
 import type { RecordContent, RecordInfo, RecordListOptions, Records, TakeOptions, TakeResult } from './records.ts';
+
+const idOf = ({ id }: { readonly id: AgentId }): AgentId => id;
 
 export class HomeRecords implements Records {
   /** Only agents that sleep have a home, so the supervisor takes its records here. */
@@ -49,21 +54,45 @@ export class HomeRecords implements Records {
     return this.#of(id, options, (records) => records.keep(id, kind, options));
   }
 
-  async *list(kind: string, options?: RecordListOptions): AsyncGenerator<RecordInfo, void> {
-    for (const home of this.#homes.all(kind)) yield* this.at(home).list(kind, options);
+  async *list(kind: string, given: RecordListOptions & AcrossHomes = {}): AsyncGenerator<RecordInfo, void> {
+    const { onAbsent, ...options } = given;
+    const homes = await homesUnder(this.#homes, options.prefix || `${kind}/`, options);
+    yield* merged(homes, (home) => this.at(home).list(kind, options), idOf, onAbsent);
+  }
+
+  async *saved(
+    prefix: string,
+    { onAbsent, ...options }: OrderingOptions & AcrossHomes,
+  ): AsyncGenerator<SavedAgent, void> {
+    const homes = await homesUnder(this.#homes, prefix, options);
+    yield* merged(homes, (home) => this.at(home).saved(prefix, options), idOf, onAbsent);
   }
 
   count(kind: string, options?: OrderingOptions): Promise<number> {
-    return this.#sum(kind, (records) => records.count(kind, options));
+    return sumOf(this.#homes.all(kind), (home) => this.at(home).count(kind, options));
   }
 
-  deleteAll(kind: string, options?: Omit<RecordListOptions, 'after'>): Promise<number> {
-    return this.#sum(kind, (records) => records.deleteAll(kind, options));
+  /** Like `count` for several kinds. A home that is absent for one of them counts for none. */
+  async counts(kinds: readonly string[], { onAbsent, ...options }: OrderingOptions & AcrossHomes): Promise<number[]> {
+    const homesOf = kinds.map((kind) => this.#homes.all(kind));
+    const countIn = (home: Home): Promise<number[]> =>
+      Promise.all(
+        kinds.map((kind, at) =>
+          homesOf[at]?.some(({ name }) => name === home.name) ? this.at(home).count(kind, options) : 0,
+        ),
+      );
+    const counts = await askEach(distinct(homesOf.flat()), countIn, onAbsent);
+    return kinds.map((_, at) => counts.reduce((sum, ofHome) => sum + (ofHome[at] as number), 0));
   }
 
-  async #sum(kind: string, count: (records: AgentRecords) => Promise<number>): Promise<number> {
-    const counts = await Promise.all(this.#homes.all(kind).map((home) => count(this.at(home))));
-    return counts.reduce((sum, one) => sum + one, 0);
+  /** Rejects unless all homes answer that may have agents with this prefix. */
+  async requireAll(kind: string, prefix: string, options: OrderingOptions): Promise<void> {
+    await askEach(await homesUnder(this.#homes, prefix, options), (home) => this.at(home).count(kind, options));
+  }
+
+  async deleteAll(kind: string, options: Omit<RecordListOptions, 'after'> = {}): Promise<number> {
+    const homes = await homesUnder(this.#homes, options.prefix || `${kind}/`, options);
+    return sumOf(homes, (home) => this.at(home).deleteAll(kind, options));
   }
 
   async stop(): Promise<void> {

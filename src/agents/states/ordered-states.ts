@@ -10,8 +10,7 @@ import { entryKeys, formerFilterKey } from '../../protocols/sharing/entry-keys.t
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { type CommandClient, isExpected, parseReply, unwrap } from '../../protocols/store/store.ts';
-import type { SavedAgent } from '../agents.ts';
-import { filterSchema, type OrderedSave, pageSchema, savesSchema, sizeOf } from './commands.ts';
+import { filterSchema, type OrderedSave, savesSchema, sizeOf } from './commands.ts';
 import { IdFilter } from './id-filter.ts';
 import type { OwnStore } from './own-store.ts';
 import { includes, maxStateBytes, type SaveName } from './version-vector.ts';
@@ -148,14 +147,6 @@ export class OrderedStates {
       keepNewest(this.#known, id, saves.map(knownOf), maxKnown);
       return saves;
     });
-  }
-
-  /** Unlike the other methods, it throws if the validators do not answer. */
-  async *list(prefix: string, signal: AbortSignal | undefined): AsyncGenerator<SavedAgent, void> {
-    const query = { kind: 'states.page', prefix };
-    for await (const { saves } of this.#parts.client.pages(query, pageSchema, ({ next }) => next, { signal })) {
-      for (const [id, kind, bytes] of saves) yield { id, kind, bytes };
-    }
   }
 
   /**

@@ -1,4 +1,4 @@
-/** The watchers of agents on this node. A kind costs one subscription and one timer, and the watchers of an agent share its reads. */
+/** The watchers of agents on this node. A kind costs one subscription and one timer in each home, and the watchers of an agent share its reads. */
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
@@ -11,8 +11,9 @@ import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import { handlerFailed } from '../../protocols/messaging/outcome.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { CommandClient } from '../../protocols/store/store.ts';
 import { decodeStored, signalArguments } from '../../protocols/store/store.ts';
+import { Homed } from '../../work/homes/homed.ts';
+import { type Home, type Homes, PerHome } from '../../work/homes/homes.ts';
 import { checkStart } from '../arguments.ts';
 import { kindOfId, type SleepingKinds } from '../sleep/kinds.ts';
 import { savedTopic } from '../states/commands.ts';
@@ -21,7 +22,7 @@ import { viewAnswer, viewsId } from './view-host.ts';
 
 interface Parts {
   readonly clock: Clock;
-  readonly client: CommandClient;
+  readonly homes: Homes;
   readonly entries: Pick<SharedEntries, 'onAnyKey'>;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
   readonly kinds: SleepingKinds;
@@ -51,7 +52,7 @@ const unknownMs = 10_000;
 
 export class ViewWatches {
   readonly #parts: Parts;
-  readonly #kinds = new Map<string, KindWatch>();
+  readonly #kinds = new PerHome(() => new Map<string, KindWatch>());
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -61,15 +62,19 @@ export class ViewWatches {
     const { signal } = checkCall('watch', signalArguments, options);
     checkStart(id, undefined);
     if (kindOfId(id) === '') throw unpublished(id);
-    return closable(signal, (over) => this.#views<View>(id, over));
+    const agent = new Homed(this.#parts.homes, id, (home) => home);
+    return closable(signal, (over) =>
+      changesIn<View>(agent.follow({ signal: over }, (home, within) => this.#views(home, id, within))),
+    );
   }
 
-  async *#views<View>(id: AgentId, over: AbortSignal): AsyncGenerator<View, void> {
-    this.#parts.client.assertRunning();
+  async *#views(home: Home, id: AgentId, over: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    home.store.client.assertRunning();
     if (over.aborted) return;
     const name = kindOfId(id);
-    const kind = this.#kinds.get(name) ?? new KindWatch(this.#parts, name, () => this.#kinds.delete(name));
-    this.#kinds.set(name, kind);
+    const kinds = this.#kinds.at(home);
+    const kind = kinds.get(name) ?? new KindWatch(this.#parts, home, name, () => kinds.delete(name));
+    kinds.set(name, kind);
     let news = Promise.withResolvers<void>();
     const tell = (): void => news.resolve();
     const agent = kind.join(id, tell);
@@ -78,15 +83,13 @@ export class ViewWatches {
     // An earlier read may lack a save that this watcher knows of.
     const { asked } = agent;
     try {
-      for (let last: Uint8Array | undefined; ; ) {
+      for (;;) {
         await news.promise;
         news = Promise.withResolvers();
         const { view, answered, error } = agent;
         if (endsNormally(error, over)) return;
         if (error !== undefined) throw error;
-        if (answered < asked || view === undefined || (last && Buffer.compare(last, view) === 0)) continue;
-        last = view;
-        yield decodeStored<View>(view);
+        if (answered >= asked && view !== undefined) yield view;
       }
     } finally {
       over.removeEventListener('abort', leave);
@@ -95,16 +98,27 @@ export class ViewWatches {
   }
 }
 
+async function* changesIn<View>(views: AsyncIterable<Uint8Array>): AsyncGenerator<View, void> {
+  let last: Uint8Array | undefined;
+  for await (const view of views) {
+    if (last !== undefined && Buffer.compare(last, view) === 0) continue;
+    last = view;
+    yield decodeStored<View>(view);
+  }
+}
+
 class KindWatch {
   readonly #parts: Parts;
+  readonly #home: string;
   readonly #kind: string;
   /** The one that was polled longest ago comes first. */
   readonly #agents = new Map<AgentId, Watched>();
   readonly #reads = new Semaphore(maxReads);
   readonly #over = new AbortController();
 
-  constructor(parts: Parts, kind: string, onEnd: () => void) {
+  constructor(parts: Parts, home: Home, kind: string, onEnd: () => void) {
     this.#parts = parts;
+    this.#home = home.name;
     this.#kind = kind;
     const refreshAll = (): void => {
       for (const agent of this.#agents.values()) this.#refresh(agent);
@@ -113,7 +127,7 @@ class KindWatch {
     const unsubscribe = parts.entries.onAnyKey((changed) => {
       if (changed === key) refreshAll();
     });
-    const following = parts.client.follow({
+    const following = home.store.client.follow({
       topics: [savedTopic(kind)],
       read: async () => this.#poll(),
       onEvent: (id) => this.#refresh(this.#agents.get(id as AgentId)),
@@ -194,14 +208,15 @@ class KindWatch {
   }
 
   async #ask({ id, since, turn, version: known }: Watched): Promise<v.InferOutput<typeof viewAnswer>> {
-    const { kinds, clock, messaging } = this.#parts;
+    const { kinds, clock, messaging, homes } = this.#parts;
     const kind = this.#kind;
-    const hosts = kinds.hosts.of(kind);
+    // Only a host of the home reads the state, so that it stays there, and a site needs no other node.
+    const hosts = kinds.hosts.serving(kind, this.#home);
     const able = hosts.flatMap(({ node, publishes }) => (publishes === undefined ? [] : [node]));
     const node = ownerOf(id, able, turn);
     if (node === undefined) {
       if (hosts.length > 0) throw unpublished(id);
-      if (kinds.has(kind) || clock.now() < since + unknownMs) return undefined;
+      if (kinds.has(kind) || homes.ruleOf(kind) !== undefined || clock.now() < since + unknownMs) return undefined;
       const text = `Agent '${id}' cannot be watched: no node hosts the kind '${kind}'. Check the id, or start a host.`;
       throw new QuorateError('NOT_FOUND', text, { id, kind });
     }

@@ -7,6 +7,7 @@ import type { DeployControl } from '../../base/forwarding.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { argument, flag, option, text, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
+import { lacking, without } from '../../control/operations/listing.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
 import { plural } from '../../control/text.ts';
 import type { Mesh } from '../../index.ts';
@@ -31,9 +32,10 @@ export const check = command({
     ),
     backup: option('--backup <file>', "check a file from 'quorate backup' instead of the running mesh", text),
     openOnly: option('--open-only', 'leave out the states of agents without an open call', flag),
+    without,
     encryptionKeyFile,
   },
-  async run({ modules, backup, openOnly, encryptionKeyFile: keyFile }, context) {
+  async run({ modules, backup, openOnly, without: homes, encryptionKeyFile: keyFile }, context) {
     const { terminal, json, interrupted } = context;
     const { checkDeploy } = await import('../../testing.ts');
     const loaded = await Promise.all(modules.map(codeIn));
@@ -41,7 +43,9 @@ export const check = command({
     const options = { openOnly, signal: interrupted, ...printing(context) };
     const machines = loaded.flatMap((module) => module.machines);
     const report = await (backup === undefined
-      ? withNode(context.node, (node) => checkDeploy(node, code, options))
+      ? withNode(context.node, (node) =>
+          lacking(homes, (onAbsent) => checkDeploy(node, code, { ...options, onAbsent })),
+        )
       : asFile(backup, context, (file) => checkDeploy({ backup: file, machines, ...keyIn(keyFile) }, code, options)));
     const { runs, states, broken, skipped } = report;
     terminal.out(`${json ? toJson({ runs, states, broken, skipped }) : summaryOf(report)}\n`);
@@ -72,9 +76,10 @@ async function withNode<T>(name: string | undefined, use: (node: Mesh) => Promis
   }
 }
 
-const stateOf = (client: ControlClient): Pick<DeployControl, 'query' | 'load'> => ({
-  query: async (request) => (await client.request('storage read', { request })) as Uint8Array,
-  load: async (request) => (await client.request('storage read', { request, isValue: true })) as Uint8Array,
+const stateOf = (client: ControlClient): Pick<DeployControl, 'homes' | 'query' | 'load'> => ({
+  homes: async () => (await client.request('storage read', {})) as string[],
+  query: async (request, home) => (await client.request('storage read', { request, home })) as Uint8Array,
+  load: async (request, home) => (await client.request('storage read', { request, home, isValue: true })) as Uint8Array,
 });
 
 /** Prints each problem as it is found, so that none needs to be kept. */

@@ -11,7 +11,7 @@ import { act } from '../overview/actions.ts';
 import * as replies from '../replies.ts';
 import { fieldsOf, typeOf } from '../schema-text.ts';
 import { paint, paintState, table } from '../text.ts';
-import { collect } from './listing.ts';
+import { collect, lacking, without } from './listing.ts';
 
 type Registry = Mesh['registry'];
 type AgentRecord = ReturnType<Registry['query']>[number];
@@ -53,22 +53,25 @@ export const agents = operation({
     ...input,
     all: option('--all <kind>', 'list the durable agents of this kind, including sleeping ones', text),
     prefix: option('--prefix <text>', 'with --all: only keys that start with this', text),
+    without,
   },
-  check({ all, prefix, limit: _, ...others }) {
-    if (all === undefined ? prefix === undefined : Object.keys(others).length === 0) return;
+  check({ all, prefix, without: homes, limit: _, ...others }) {
+    if (all === undefined ? (prefix ?? homes) === undefined : Object.keys(others).length === 0) return;
     throw new QuorateError(
       'INVALID_ARGUMENT',
-      '--all KIND goes only with --prefix and --limit, and --prefix needs it.',
+      '--all KIND goes only with --prefix, --without and --limit, and the first two need it.',
     );
   },
-  async run(mesh, { all, prefix = '', ...asked }, { signal }): Promise<Listed | readonly KeyedAgent[]> {
+  async run(mesh, { all, prefix = '', without: homes, ...asked }, { signal }): Promise<Listed | readonly KeyedAgent[]> {
     if (all !== undefined) {
       if (asked.limit === 0) return [];
-      return collect(mesh.agents.all(all, { prefix, signal }), {
-        limit: asked.limit,
-        values: [],
-        narrowing: '--prefix',
-      });
+      return lacking(homes, (onAbsent) =>
+        collect(mesh.agents.all(all, { prefix, signal, onAbsent }), {
+          limit: asked.limit,
+          values: [],
+          narrowing: '--prefix',
+        }),
+      );
     }
     const records = await find(mesh, asked);
     const id = idIn(asked.criteria);

@@ -1,7 +1,7 @@
 /** Lets `quorate check` read the agreed state through a running node. Both directions carry encoded bytes. */
 import * as v from 'valibot';
 import { deploysOf } from '../../base/forwarding.ts';
-import { argument, flag, type Kind, option } from '../field.ts';
+import { argument, flag, type Kind, option, text } from '../field.ts';
 import { operation } from '../operation.ts';
 
 const bytes: Kind<Uint8Array> = {
@@ -15,8 +15,13 @@ export const readState = operation({
   isReading: true,
   summary: 'answer a query of the agreed state',
   input: {
-    request: argument('<request>', 'the encoded query', bytes),
+    request: argument('[request]', 'the encoded query; without it, the answer is the names of the homes', bytes),
+    home: option('--home <name>', 'the home to ask (default: the root)', text),
     isValue: option('--value', 'the request is the reference to a large value', flag),
   },
-  run: async (mesh, { request, isValue }) => (isValue ? deploysOf(mesh).load(request) : deploysOf(mesh).query(request)),
+  async run(mesh, { request, home = '', isValue }): Promise<Uint8Array | readonly string[]> {
+    const deploys = deploysOf(mesh);
+    if (request === undefined) return deploys.homes();
+    return isValue ? deploys.load(request, home) : deploys.query(request, home);
+  },
 });

@@ -14,9 +14,10 @@ import type { AgentPage, Excerpt, KeyedRow } from '../overview/details.ts';
 import { excerptOf, maxFetchedBytes, unread } from '../overview/excerpts.ts';
 import type { WaitOptions } from '../overview/runs.ts';
 import { ago, paint, paintState, table, until } from '../text.ts';
-import { collect, limit } from './listing.ts';
+import { collect, lacking, limit, without } from './listing.ts';
 
 type Agents = Mesh['agents'];
+type Listing = Pick<NonNullable<Parameters<Agents['all']>[1]>, 'signal' | 'onAbsent'>;
 
 const id = argument('<id>', 'the id of the agent: KIND/KEY', text);
 const timeoutMs = timeout();
@@ -28,8 +29,9 @@ export const keyedAgents: readonly Operation[] = [
     access: 'administration',
     isReading: true,
     summary: 'count the durable agents of each kind, and how many are awake',
-    input: { timeoutMs },
-    run: ({ agents }, options, { signal }) => agents.kinds({ ...options, signal }),
+    input: { without, timeoutMs },
+    run: ({ agents }, { without: homes, ...options }, { signal }) =>
+      lacking(homes, (onAbsent) => agents.kinds({ ...options, signal, onAbsent })),
   }),
   operation({
     name: 'agents find',
@@ -41,16 +43,19 @@ export const keyedAgents: readonly Operation[] = [
       prefix: option('--prefix <text>', 'only keys with this prefix; without --kind, it also matches KIND/KEY', text),
       after: option('--after <key>', 'with --kind: only keys after this one, for the next page', text),
       limit,
+      without,
     },
     check({ kind, after }) {
       if (after !== undefined && kind === undefined)
         throw new QuorateError('INVALID_ARGUMENT', '--after needs --kind.');
     },
-    run({ agents }, { kind, prefix = '', limit: most, ...range }, { signal }) {
-      const found =
-        kind === undefined ? inAllKinds(agents, prefix, signal) : agents.all(kind, { prefix, ...range, signal });
-      return collect<KeyedRow>(found, { limit: most, values: [], narrowing: '--prefix' });
-    },
+    run: ({ agents }, { kind, prefix = '', limit: most, without: homes, ...range }, { signal }) =>
+      lacking(homes, (onAbsent) => {
+        const how = { signal, onAbsent };
+        const found =
+          kind === undefined ? inAllKinds(agents, prefix, how) : agents.all(kind, { prefix, ...range, ...how });
+        return collect<KeyedRow>(found, { limit: most, values: [], narrowing: '--prefix' });
+      }),
   }),
   operation({
     name: 'inspect',
@@ -85,10 +90,10 @@ is cut off after 40,000 characters, except with --json.`,
   }),
 ];
 
-async function* inAllKinds(agents: Agents, sought: string, signal: AbortSignal): AsyncGenerator<KeyedRow, void> {
-  for (const { kind } of await agents.kinds({ signal })) {
+async function* inAllKinds(agents: Agents, sought: string, how: Listing): AsyncGenerator<KeyedRow, void> {
+  for (const { kind } of await agents.kinds(how)) {
     const prefix = sought.startsWith(`${kind}/`) ? sought.slice(kind.length + 1) : sought;
-    if (Buffer.byteLength(`${kind}/${prefix}`) <= maxIdBytes) yield* agents.all(kind, { prefix, signal });
+    if (Buffer.byteLength(`${kind}/${prefix}`) <= maxIdBytes) yield* agents.all(kind, { prefix, ...how });
   }
 }
 

@@ -1,9 +1,11 @@
 /** Bounds the lists of tasks, map entries and saved states, which may have millions of items, each with large values. */
 import * as v from 'valibot';
+import { homesAbsent } from '../../base/absent-homes.ts';
 import { encodeHeld } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { option, wholeFrom } from '../field.ts';
+import { quote } from '../shell/join-line.ts';
 import { paint } from '../text.ts';
 
 /**
@@ -23,6 +25,24 @@ export const limit = option('--limit <n>', `maximum number of items (at most ${m
   ...whole,
   schema: v.pipe(whole.schema, v.maxValue(maxListed, `must be at most ${maxListed}`)),
 });
+
+export const without = option('--without <homes>', "go on even if these homes do not answer: a,b. The root is ''", {
+  schema: v.array(v.string(), 'must be names of homes'),
+  parse: (typed) => `${typed}`.split(',').map((name) => name.trim()),
+});
+
+/** A reply is a plain list, so it may lack only the homes that its caller has named. The error names the others. */
+export async function lacking<List>(
+  tolerated: readonly string[] = [],
+  list: (onAbsent: (home: string) => void) => Promise<List>,
+): Promise<List> {
+  const absent = new Set<string>();
+  const found = await list((home) => absent.add(home));
+  const missed = [...absent].filter((home) => !tolerated.includes(home));
+  if (missed.length === 0) return found;
+  const flag = quote([...tolerated, ...missed].join(','));
+  throw homesAbsent(missed, `The answer would not be whole. To go on, add: --without ${flag}`);
+}
 
 export const tooLong = (narrowing?: string): QuorateError =>
   new QuorateError(

@@ -6,7 +6,7 @@ import { preview, toJson } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
 import { timingOf } from '../overview/schedules.ts';
 import { paint, paintState, plural, table } from '../text.ts';
-import { collect, limit } from './listing.ts';
+import { collect, lacking, limit, without } from './listing.ts';
 
 type Details = NonNullable<Awaited<ReturnType<Mesh['schedules']['get']>>>;
 type Status = Omit<Details, 'input'>;
@@ -53,10 +53,17 @@ export const schedules: readonly Operation[] = [
       prefix: option('--prefix <text>', 'only names that start with this', text),
       stalled: option('--stalled', 'only schedules whose work cannot start', flag),
       limit,
+      without,
       timeoutMs,
     },
-    run: (mesh, { limit: most, ...options }, { signal }) =>
-      collect(mesh.schedules.list({ ...options, signal }), { limit: most, values: [], narrowing: '--prefix' }),
+    run: (mesh, { limit: most, without: homes, ...options }, { signal }) =>
+      lacking(homes, (onAbsent) =>
+        collect(mesh.schedules.list({ ...options, signal, onAbsent }), {
+          limit: most,
+          values: [],
+          narrowing: '--prefix',
+        }),
+      ),
     text(all) {
       if (all.length === 0) return `${paint.dim('There are no schedules.')}\n`;
       const rows = all.map(({ name: of, state, definition, next: [next], recent: [last] }) => [

@@ -1,6 +1,7 @@
 /** Finds agents by criteria, awake or asleep, and wakes none. */
 
 import * as v from 'valibot';
+import { homesInWords } from '../../base/absent-homes.ts';
 import { argument, criteria, option, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { operation } from '../operation.ts';
@@ -23,6 +24,9 @@ const page = v.object({
   ),
   next: v.optional(v.pipe(replies.text, v.description('Set if more agents may match: pass it as `after`.'))),
   indexing: v.pipe(replies.list(replies.text), v.description('The kinds whose new metadata is still being indexed.')),
+  absent: v.optional(
+    v.pipe(replies.list(replies.text), v.description('Set if homes did not answer. The page lacks their agents.')),
+  ),
 });
 
 /** One text may hold all terms, as in the dashboard's search field. */
@@ -62,12 +66,13 @@ The metadata of an agent is below 'custom'.
       criteriaOrText,
     ),
     prefix: option('--prefix <text>', 'only ids that start with this', text),
+    home: option('--home <name>', 'only agents that live in this home', text),
     after: option('--after <id>', 'only ids after this one, for the next page', text),
     limit: option('--limit <n>', 'maximum number of agents (default 100, at most 1000)', wholeFrom(1)),
     timeoutMs: timeout(),
   },
   run: ({ agents }, { where, ...options }, { signal }) => agents.find(where, { ...options, signal }),
-  text({ agents, next, indexing }, { nameOf }) {
+  text({ agents, next, indexing, absent }, { nameOf }) {
     const rows = agents.map(({ id, capabilities, zone, node, custom }) => [
       paint.bold(id),
       capabilities.join(','),
@@ -78,12 +83,16 @@ The metadata of an agent is below 'custom'.
         .join(' '),
     ]);
     const notes = [
-      rows.length === 0 && next === undefined && 'No agent matches.',
+      rows.length === 0 && (next ?? absent) === undefined && 'No agent matches.',
+      absent !== undefined && `The validators of ${homesInWords(absent)} did not answer, so agents may be missing.`,
       next !== undefined && `More agents may match. For the next page, add: --after ${quote(next)}`,
       ...indexing.map((kind) => `The metadata of '${kind}' is still being indexed, so its agents may be missing.`),
     ];
     const listed = rows.length === 0 ? '' : table(['AGENT', 'CAPABILITIES', 'ZONE', 'NODE', 'CUSTOM'], rows);
     return listed + notes.flatMap((note) => (note ? [`${paint.dim(note)}\n`] : [])).join('');
   },
-  outcome: ({ agents, next }) => (agents.length === 0 && next === undefined ? 'noMatch' : undefined),
+  outcome({ agents, next, absent }) {
+    if (absent !== undefined) return 'failure';
+    return agents.length === 0 && next === undefined ? 'noMatch' : undefined;
+  },
 });

@@ -7,7 +7,7 @@ import { toJson } from '../json.ts';
 import { needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint, paintState, plural, table } from '../text.ts';
-import { collect, limit } from './listing.ts';
+import { collect, lacking, limit, without } from './listing.ts';
 
 const timeoutMs = timeout();
 const streamName = argument('<name>', 'the name of the stream', text);
@@ -27,9 +27,15 @@ export const streams: readonly Operation[] = [
     isReading: true,
     summary: 'list the streams, with their states and sizes',
     isDefault: true,
-    input: { prefix: argument('[prefix]', 'only names that start with this', text), limit, timeoutMs },
-    run: (mesh, { limit: most, ...options }, { signal }) =>
-      collect(mesh.streams.list({ ...options, signal }), { limit: most, values: [], narrowing: 'a prefix' }),
+    input: { prefix: argument('[prefix]', 'only names that start with this', text), limit, without, timeoutMs },
+    run: (mesh, { limit: most, without: homes, ...options }, { signal }) =>
+      lacking(homes, (onAbsent) =>
+        collect(mesh.streams.list({ ...options, signal, onAbsent }), {
+          limit: most,
+          values: [],
+          narrowing: 'a prefix',
+        }),
+      ),
     text(all) {
       if (all.length === 0) return `${paint.dim('No stream was found.')}\n`;
       const rows = all.map(({ name, state, items, bytes }) => [name, paintState(state), `${items}`, byteSize(bytes)]);

@@ -6,7 +6,7 @@ import { argument, flag, json, option, text, timeout, wholeFrom } from '../field
 import { findNode } from '../find-node.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { paint, plural, table } from '../text.ts';
-import { collect, limit } from './listing.ts';
+import { collect, lacking, limit, without } from './listing.ts';
 
 type Placement = ReturnType<Mesh['agents']['plan']>[number];
 type AgentStatus = ReturnType<Mesh['agents']['list']>[number];
@@ -69,9 +69,15 @@ export const supervision: readonly Operation[] = [
     access: 'administration',
     isReading: true,
     summary: 'list the saved states that the validators store, such as large ones and those of ended agents',
-    input: { prefix: option('--prefix <text>', 'only ids with this prefix', text), limit },
-    run: (mesh, { limit: most, ...options }, { signal }) =>
-      collect(mesh.agents.saved({ ...options, signal }), { limit: most, values: [], narrowing: '--prefix' }),
+    input: { prefix: option('--prefix <text>', 'only ids with this prefix', text), limit, without },
+    run: (mesh, { limit: most, without: homes, ...options }, { signal }) =>
+      lacking(homes, (onAbsent) =>
+        collect(mesh.agents.saved({ ...options, signal, onAbsent }), {
+          limit: most,
+          values: [],
+          narrowing: '--prefix',
+        }),
+      ),
     text: (saved) =>
       saved.length === 0
         ? `${paint.dim('No saved state was found.')}\n`

@@ -14,7 +14,7 @@ import { needs, type Operation, operation, type Reader } from '../operation.ts';
 import { delayOf, failureOf, queuedBehind, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
 import * as replies from '../replies.ts';
 import { ago, paint, paintState, plural, table } from '../text.ts';
-import { omitted } from './listing.ts';
+import { lacking, omitted, without } from './listing.ts';
 import { runPage } from './run-page.ts';
 import { describeEvent, describeRun, describeStep, describeSteps, id, oneStep, withCommands } from './runs.ts';
 
@@ -66,10 +66,11 @@ A durable call that is shown as 'queued' counts as 'waiting' for --state and
         oneOf('waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'),
       ),
       limit: option('--limit <n>', 'maximum number of runs (default 100)', wholeFrom(1)),
+      without,
       timeoutMs,
     },
-    async run(mesh, options, { signal, client }) {
-      const runs = await mesh.workflows.list({ ...options, signal });
+    async run(mesh, { without: homes, ...options }, { signal, client }) {
+      const runs = await lacking(homes, (onAbsent) => mesh.workflows.list({ ...options, signal, onAbsent }));
       // Its grant may lack some of a subject's own runs.
       return runs.filter(({ id: name }) => client?.may({ verb: 'read', resource: 'runs', name }) ?? true);
     },

@@ -29,6 +29,8 @@ export interface FindOptions {
   readonly limit?: number | undefined;
   /** Only the agents whose ids begin with this. Default: all. */
   readonly prefix?: string | undefined;
+  /** Only the agents that live in this home, and no other home is asked. That of the root is ''. Default: all. */
+  readonly home?: string | undefined;
   /** Continues behind this id, such as the `next` of the page before. */
   readonly after?: AgentId | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -46,4 +48,6 @@ export interface FoundAgents {
    * has finished, some of their agents match by their earlier metadata. Empty if the criteria do not read `custom`.
    */
   readonly indexing: readonly string[];
+  /** Set if homes that may have matches did not answer. The page lacks their agents, and `next` passes them by. */
+  readonly absent?: readonly string[] | undefined;
 }

@@ -89,13 +89,14 @@ export class Keeper {
   async sync(isRequired: boolean): Promise<void> {
     const { updateLog, clock } = this.#parts;
     if (isRequired) return this.#round();
-    if (!updateLog.isReachable()) return this.#sendIn(sendAfterMs.failed);
+    const name = nameIn(this.#key);
+    if (!updateLog.isReachable(name)) return this.#sendIn(sendAfterMs.failed);
     const ended = this.#round().then(
       () => true,
       // Another failure is in `problem`, and the round is repeated.
       (error: unknown) => !isDeleted(error) || Promise.reject(error),
     );
-    while ((await within(clock, reachMs, ended)) === undefined) if (!updateLog.isReachable()) return;
+    while ((await within(clock, reachMs, ended)) === undefined) if (!updateLog.isReachable(name)) return;
   }
 
   /** As `sync`, if there is anything to send. */

@@ -137,11 +137,11 @@ export class Provider {
   /** Finds the present generation of a document. Without validators, it is the latest that a live node holds. */
   async #find({ name, durable, waitMs, signal }: Opening): Promise<{ key: string; isDurable: boolean }> {
     const { updateLog } = this.#parts;
-    await untilAborted(updateLog.whenStarted(), signal);
+    await untilAborted(updateLog.whenStarted(name), signal);
     const isOfAgent = updateLog.isOfAgent(name);
     let found: Standing[] | undefined;
     if (durable) found = await this.#standings.look([name], { signal });
-    else if (updateLog.isReachable()) {
+    else if (updateLog.isReachable(name)) {
       const timeoutMs = isOfAgent ? Math.min(Math.max(waitMs, askMs), longestLookMs) : askMs;
       found = await this.#standings.look([name], { signal, timeoutMs }).catch(ignoring(...unavailable));
     }

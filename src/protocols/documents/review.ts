@@ -71,9 +71,12 @@ export class Review {
 
   async #run(): Promise<void> {
     const { updateLog, standings, drop, handIn } = this.#parts;
-    if (this.#isRunning || !updateLog.isReachable()) return this.#runIn(reviewMs.again);
-    const keys = [...this.#due];
-    this.#due.clear();
+    const isReachable = (key: string): boolean => updateLog.isReachable(nameIn(key));
+    // The copies of a home that is away must not hold up those of the others.
+    const keys = this.#isRunning ? [] : [...this.#due].filter(isReachable);
+    for (const key of keys) this.#due.delete(key);
+    if (this.#due.size > 0) this.#runIn(reviewMs.again);
+    if (keys.length === 0) return;
     this.#isRunning = true;
     await this.#attempt(keys, async () => {
       const found = await standings.look(keys.map(nameIn));
@@ -85,7 +88,7 @@ export class Review {
         else this.problems.delete(key);
       }
       for (const [key, last] of durable) {
-        if (this.#hasStopped || !updateLog.isReachable()) this.add(key);
+        if (this.#hasStopped || !isReachable(key)) this.add(key);
         else await this.#settle(key, () => handIn(key, last));
       }
     });

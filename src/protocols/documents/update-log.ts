@@ -34,9 +34,10 @@ export interface Appended {
 }
 
 export interface UpdateLog {
-  isReachable(): boolean;
+  /** Whether the validators that keep this document are likely to answer. */
+  isReachable(name: string): boolean;
   /** Resolves when `isReachable` can be believed, which takes a moment after the start. */
-  whenStarted(): Promise<void>;
+  whenStarted(name: string): Promise<void>;
   /** Whether the name belongs to an agent, as far as this node can tell by itself. */
   isOfAgent(name: string): boolean;
   /** A document of an agent whose kind names its hosts is only on those. */

@@ -17,3 +17,10 @@ export const isAlarm = (schedule: string): boolean => schedule.startsWith(alarms
 export const alarmsUnder = (ids: string): string => alarmsPrefix + ids.replace(/[%#]/g, encodeURIComponent);
 
 export const alarmsOf = (id: string): string => `${alarmsUnder(id)}#`;
+
+/** Returns how the names begin that belong to the agents of the alarms under a prefix. */
+export function agentsOfAlarms(prefix: string): string {
+  const [escaped = '', name] = prefix.slice(alarmsPrefix.length).split('#', 2);
+  const ids = escaped.replace(/%2?$/, '').replace(/%2[35]/g, decodeURIComponent);
+  return name === undefined ? ids : `${ids}/`;
+}

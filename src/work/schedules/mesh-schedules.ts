@@ -6,6 +6,7 @@ import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import { isReleased, orderingOptions, parseReply } from '../../protocols/store/store.ts';
+import { acrossHomes } from '../homes/listing.ts';
 import { alarmsPrefix, isAlarm } from './alarm-names.ts';
 import { problemOf } from './blocked.ts';
 import { calendarOf } from './calendar.ts';
@@ -36,11 +37,12 @@ const textFrom = (least: number) => {
   return v.pipe(v.string(problem), v.check(fits, problem));
 };
 const nameArguments = v.object({ name: textFrom(1), ...orderingOptions });
-const prefixArguments = v.object({ prefix: textFrom(1), ...orderingOptions });
-const listArguments = v.object({
+export const prefixArguments = v.object({ prefix: textFrom(1), ...orderingOptions });
+export const listArguments = v.object({
   prefix: v.optional(textFrom(0), ''),
   after: v.optional(textFrom(0)),
   stalled: v.optional(v.boolean('must be true or false'), false),
+  ...acrossHomes,
   ...orderingOptions,
 });
 const definitionArgument = v.object({ definition: v.looseObject({}, 'must be an object') });

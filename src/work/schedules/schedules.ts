@@ -1,6 +1,7 @@
 /** Work that starts at certain times, once for each tick in the whole mesh. */
 import type { AgentId, Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
+import type { AcrossHomes } from '../homes/listing-options.ts';
 
 /** One of the members of a union, without the fields of the others. */
 export type OneOf<Union, Keys extends PropertyKey = Union extends unknown ? keyof Union : never> = Union extends unknown
@@ -150,7 +151,7 @@ export interface ScheduleDetails extends ScheduleStatus {
   readonly input: Value;
 }
 
-export interface ListSchedulesOptions extends OrderingOptions {
+export interface ListSchedulesOptions extends OrderingOptions, AcrossHomes {
   /** Only names that start with this. The alarms of agents are listed only under `quorate/alarms/`, or if stalled. */
   readonly prefix?: string | undefined;
   /** Starts behind this name. */

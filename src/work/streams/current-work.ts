@@ -6,13 +6,15 @@ import { isNonRetryable } from '../../base/thrown.ts';
 import { heldTask } from '../../protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { currentCall } from '../../protocols/messaging/invocation.ts';
 import type { Store } from '../../protocols/store/store.ts';
+import { rootName } from '../homes/names.ts';
 import { callOfSender } from '../schedules/ringing.ts';
 import { inRun, type PlaceInRun } from '../workflows/tenure.ts';
 import type { Work } from './commands.ts';
 import type { Writer } from './writer.ts';
 
 export interface CurrentWork {
-  readonly id: Work;
+  /** Undefined for the work of another home, whose numbers would name other work in that of the stream. */
+  readonly id: Work | undefined;
   /** Whether the work is done again if it throws this. */
   readonly isRetried?: ((error: unknown) => boolean) | undefined;
   readonly watch?: (writer: Writer<unknown>) => void;
@@ -22,7 +24,7 @@ export const mayBeRetried = (error: unknown): boolean => !isNonRetryable(error);
 
 export function currentWork(store: Store, token: number | undefined): CurrentWork | undefined {
   const place = inRun.getStore();
-  if (place?.tenure.run.store.client === store.client && !place.tenure.over.aborted) {
+  if (place !== undefined && isOfSameNode(place.tenure.run.store, store) && !place.tenure.over.aborted) {
     if (token === undefined || token === place.tenure.run.token) return ofRun(store, place, token !== undefined);
   }
   const task = token === undefined ? undefined : heldTask(store, token);
@@ -35,10 +37,18 @@ export function currentWork(store: Store, token: number | undefined): CurrentWor
   }
   const call = currentCall();
   const alarm = call?.phase === 'running' ? callOfSender(call.confirmedSender ?? '') : undefined;
-  return alarm === undefined ? undefined : { id: ['alarm', alarm], isRetried: mayBeRetried };
+  if (call === undefined || alarm === undefined) return undefined;
+  return { id: livesIn(store, call.agent) ? ['alarm', alarm] : undefined, isRetried: mayBeRetried };
 }
 
-function ofRun({ clock }: Store, { tenure, step }: PlaceInRun, hasToken: boolean): CurrentWork {
+const livesIn = ({ home, sleepers }: Store, agent: string): boolean =>
+  sleepers?.has(agent) ? !sleepers.mayBeElsewhere(agent) : home === rootName;
+
+/** A process may have several nodes. */
+const isOfSameNode = (one: Store, other: Store): boolean =>
+  one.client === other.client || (one.self === other.self && one.home !== other.home);
+
+function ofRun({ clock, home }: Store, { tenure, step }: PlaceInRun, hasToken: boolean): CurrentWork {
   const { run, over, isOfAgent } = tenure;
   // A workflow may share a writer that has no token with other runs.
   const isOwn = hasToken || isOfAgent;
@@ -52,7 +62,7 @@ function ofRun({ clock }: Store, { tenure, step }: PlaceInRun, hasToken: boolean
     else writer.closeUnlessUsed(clock, error);
   };
   return {
-    id: ['run', run.token, run.id, step?.call],
+    id: run.store.home === home ? ['run', run.token, run.id, step?.call] : undefined,
     isRetried: step?.isRetried,
     watch(writer) {
       const onOver = (): void => close(writer);

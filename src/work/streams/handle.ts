@@ -86,7 +86,13 @@ export class StreamHandle<T> implements Stream<T> {
     const work = options?.graceMs === undefined ? currentWork(store, token) : undefined;
     // Always a new signal: many writers may share the given one, and Node.js 22 warns of many listeners.
     const over = AbortSignal.any([signal, owner?.signal].filter((one) => one !== undefined));
-    const part = { name, graceMs, ...config, ...(token !== undefined && { token }), ...(work && { work: work.id }) };
+    const part = {
+      name,
+      graceMs,
+      ...config,
+      ...(token !== undefined && { token }),
+      ...(work?.id && { work: work.id }),
+    };
     const opening = writing.open<T>(part, over);
     owner?.keepAwake(Promise.allSettled([opening.then(({ left }) => left)]));
     return [await opening, work];

@@ -1,9 +1,22 @@
 /** `mesh.streams`: the streams of all homes. A stream lives in the home that its name says. */
+import { checkCall } from '../../base/checks/arguments.ts';
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { Homed } from '../homes/homed.ts';
 import { type Homes, PerHome } from '../homes/homes.ts';
+import { homesUnder, merged, sumOf } from '../homes/listing.ts';
 import { inHomes, type OwnedResources } from '../owned-resources.ts';
-import { MeshStreams, type StreamOwner, type StreamsParts } from './mesh-streams.ts';
-import type { AgentStreams, ListStreamsOptions, Stream, StreamRetention, StreamStatus, Streams } from './streams.ts';
+import { isDry } from './dry.ts';
+import { listArguments, MeshStreams, prefixArguments, type StreamOwner, type StreamsParts } from './mesh-streams.ts';
+import type {
+  AgentStreams,
+  ListStreamsOptions,
+  ReadStreamOptions,
+  Stream,
+  StreamRetention,
+  StreamStatus,
+  Streams,
+} from './streams.ts';
 
 export class HomeStreams implements Streams {
   readonly resources: OwnedResources;
@@ -16,27 +29,71 @@ export class HomeStreams implements Streams {
     this.resources = inHomes(homes, (home) => this.#all.at(home).resources);
   }
 
-  #of(name: string): MeshStreams {
-    return this.#all.at((typeof name === 'string' ? this.#homes.known(name) : undefined) ?? this.#homes.root);
-  }
-
   get<T>(name: string, retention?: StreamRetention): Stream<T> {
-    return this.#of(name).get<T>(name, retention);
+    return this.#handle((streams) => streams.get<T>(name, retention), undefined);
   }
 
-  list(options?: ListStreamsOptions): AsyncIterable<StreamStatus> {
-    return this.#of(options?.prefix ?? '').list(options);
+  async *list(options?: ListStreamsOptions): AsyncGenerator<StreamStatus, void> {
+    const { onAbsent, ...range } = checkCall('list', listArguments, options);
+    const homes = await homesUnder(this.#homes, range.prefix, range);
+    yield* merged(
+      homes,
+      (home) => this.#all.at(home).list(range),
+      ({ name }) => name,
+      onAbsent,
+    );
   }
 
-  deleteAll(prefix: string, options?: OrderingOptions): Promise<number> {
-    return this.#of(prefix).deleteAll(prefix, options);
+  async deleteAll(prefix: string, options?: OrderingOptions): Promise<number> {
+    checkCall('deleteAll', prefixArguments, options, { prefix });
+    const homes = await homesUnder(this.#homes, prefix, options);
+    return sumOf(homes, (home) => this.#all.at(home).deleteAll(prefix, options));
   }
 
   of(owner: StreamOwner): AgentStreams {
-    return this.#of(owner.id).of(owner);
+    const own = new Homed(this.#homes, owner.id, (home) => this.#all.at(home).of(owner));
+    return {
+      get: <T>(name: string, retention?: StreamRetention) =>
+        this.#handle((streams) => streams.of(owner).get<T>(name, retention), owner.token),
+      list: (options) => own.iterate(options, (streams) => streams.list(options)),
+    };
   }
 
   async stop(): Promise<void> {
     await Promise.all(this.#all.made().map((streams) => streams.stop()));
+  }
+
+  #handle<T>(get: (streams: MeshStreams) => Stream<T>, agentToken: number | undefined): Stream<T> {
+    const ofRoot = get(this.#all.at(this.#homes.root));
+    const { name } = ofRoot;
+    // Only a name below a kind can have another home.
+    if (!name.includes('/')) return ofRoot;
+    const stream = new Homed(this.#homes, name, (home) => get(this.#all.at(home)));
+    // A dry run must not give a name its home.
+    const toWrite = (token?: number) => (isDry(agentToken, token) ? 'find' : 'settle');
+    const reading = <Entry>(
+      given: ReadStreamOptions | undefined,
+      read: (handle: Stream<T>, options?: ReadStreamOptions) => AsyncIterable<Entry>,
+    ): AsyncIterable<Entry> => {
+      read(ofRoot, given); // This checks the options, and reads nothing.
+      const options = { ...given };
+      const open = (handle: Stream<T>, signal: AbortSignal) => read(handle, { ...options, signal });
+      return options.live === false ? stream.iterate(options, open) : stream.follow(options, open);
+    };
+    return {
+      name,
+      open: (options) => stream.use(toWrite(options?.token), options, (one) => one.open(options)),
+      pipeFrom: (source, options) =>
+        stream.use(toWrite(options?.token), options, (one) => one.pipeFrom(source, options)),
+      async append(given) {
+        const value = stream.isReady(toWrite()) ? given : (copyPayload(given) as T);
+        return stream.use(toWrite(), undefined, (one) => one.append(value));
+      },
+      read: (options) => reading(options, (one, given) => one.read(given)),
+      items: (options) => reading(options, (one, given) => one.items(given)),
+      info: (options) => stream.use('find', options, (one) => one.info(options)),
+      deleteReader: (reader, options) => stream.use('find', options, (one) => one.deleteReader(reader, options)),
+      delete: (options) => stream.use('find', options, (one) => one.delete(options)),
+    };
   }
 }

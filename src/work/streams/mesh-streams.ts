@@ -4,6 +4,7 @@ import { checkCall, checked, custom } from '../../base/checks/arguments.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { orderingOptions, parseReply } from '../../protocols/store/store.ts';
+import { acrossHomes } from '../homes/listing.ts';
 import type { OwnedResources } from '../owned-resources.ts';
 import { accepted, type Depth, deletedStreams, maxStreamName, streamsPage, unlimited } from './commands.ts';
 import { Feed } from './feed.ts';
@@ -24,10 +25,11 @@ const getArguments = v.object({ name: textOf(1, maxStreamName), keepMs: limit, k
 const ownName = v.object({
   name: v.pipe(textOf(1, maxStreamName), v.excludes('/', "must have no slash: the agent's id is put before it")),
 });
-const prefixArguments = v.object({ prefix: textOf(1, maxStreamName), ...orderingOptions });
-const listArguments = v.object({
+export const prefixArguments = v.object({ prefix: textOf(1, maxStreamName), ...orderingOptions });
+export const listArguments = v.object({
   prefix: v.optional(textOf(0, maxStreamName), ''),
   after: v.optional(textOf(0, maxStreamName)),
+  ...acrossHomes,
   ...orderingOptions,
 });
 

@@ -6,6 +6,7 @@
  */
 import type { Thrown } from '../../base/thrown.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
+import type { AcrossHomes } from '../homes/listing-options.ts';
 
 /** Applied whenever a handle opens the stream or appends to it. An option that is left out stays as it is. */
 export interface StreamRetention {
@@ -156,7 +157,7 @@ export interface Stream<T = unknown> {
    *
    * @remarks
    * A stream belongs to the work that opened it: the run of a workflow or durable method, the handler of an alarm, or
-   * the task whose `token` it was given. In a browser, a step must open it before its first `await` for that.
+   * the task whose `token` it was given. It waits only for work of its own home. In a browser, a step must open it before its first `await` for that.
    *
    * An interrupted stream waits for as long as its work is paused, stuck, or waiting for a retry or a host. It fails
    * within 10 s if the work fails for good or is cancelled. If the work is done or deleted, or has gone past the step,
@@ -228,7 +229,7 @@ export interface Stream<T = unknown> {
   delete(options?: OrderingOptions): Promise<boolean>;
 }
 
-export interface ListStreamsOptions extends OrderingOptions {
+export interface ListStreamsOptions extends OrderingOptions, AcrossHomes {
   /** Only names that start with this. */
   readonly prefix?: string | undefined;
   /** Starts behind this name. */
@@ -239,7 +240,7 @@ export interface ListStreamsOptions extends OrderingOptions {
  * The durable streams of the whole mesh. A name has 1 to 400 characters.
  *
  * @remarks
- * A hybrid node needs its link to use them. When the storage is full, `open` and `append` are refused, but open writers
+ * A stream below the id of an agent is in that agent's home. A hybrid node needs its link for those of others. When the storage is full, `open` and `append` are refused, but open writers
  * can finish. `coordination.storage()` groups streams by the part of their names before the first slash.
  */
 export interface Streams {
@@ -247,7 +248,10 @@ export interface Streams {
   get<T = unknown>(name: string, retention?: StreamRetention): Stream<T>;
   /** Yields the streams by name. It reads a page at a time. */
   list(options?: ListStreamsOptions): AsyncIterable<StreamStatus>;
-  /** Deletes the streams whose names start with `prefix`, which must not be empty. Resolves with their number. */
+  /**
+   * Deletes the streams whose names start with `prefix`, which must not be empty. Resolves with their number. If a home
+   * does not answer, it deletes those of the others, and rejects with `NO_QUORUM` and `data.absent`.
+   */
   deleteAll(prefix: string, options?: OrderingOptions): Promise<number>;
 }
 

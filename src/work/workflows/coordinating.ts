@@ -5,7 +5,7 @@
 
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { checkCall, checked, invalid, oneOf } from '../../base/checks/arguments.ts';
+import { checkCall, checked, oneOf } from '../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { noNode } from '../../base/identity/node-id.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
@@ -35,14 +35,13 @@ import { idOf, invite } from '../../protocols/coordination/primitives/voices.ts'
 import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
 import type { InScope } from '../../protocols/store/options.ts';
 import { givenName, parseReply, type Store } from '../../protocols/store/store.ts';
-import { rootName, zoneIn } from '../homes/names.ts';
-import { kindAbove } from '../host-rules.ts';
+import { rootName } from '../homes/names.ts';
 import { type Claim, resendForever } from './claims.ts';
 import { delegate } from './delegate.ts';
 import type { Execution } from './execution.ts';
 import { stepFailed } from './failures.ts';
 import type { MeshFlow, RunLock } from './mesh-flow.ts';
-import type { Tenure } from './tenure.ts';
+import { type Tenure, zoneOfRun } from './tenure.ts';
 import type { Wait, Waits } from './waits.ts';
 
 type Coordinating = Pick<MeshFlow, 'lock' | 'semaphore' | 'arrive' | 'propose' | 'auction'>;
@@ -138,12 +137,11 @@ export class Coordinator implements Coordinating {
 
   /** Returns the name under which the validators know something, and whether those of this run's home keep it. */
   #place(name: string, scope: InScope['scope']): Place {
-    const { home, services } = this.#execution.tenure.run.store;
+    const { store } = this.#execution.tenure.run;
+    const { home } = store;
     if (checked(scopeArguments, { scope }).scope !== 'zone')
       return { id: name, isHere: home === rootName || name.startsWith(`zone/${home}/`) };
-    const { id } = this.#execution;
-    if (services?.homes.ruleOf(kindAbove(id)) === 'zone') return { id: `zone/${zoneIn(id)}/${name}`, isHere: true };
-    throw invalid(`Run '${id}' has no zone`, { scope: "can be 'zone' only in the calls of a kind with home: 'zone'" });
+    return { id: `zone/${zoneOfRun(store, this.#execution.id)}/${name}`, isHere: true };
   }
 
   async lock(name: string, options?: Parameters<MeshFlow['lock']>[1]): Promise<RunLock> {

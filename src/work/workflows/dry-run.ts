@@ -59,10 +59,17 @@ export async function* openRuns(client: CommandClient, only?: 'stuck' | 'parked'
   for await (const { runs } of client.pages(query, openRunsSchema, ({ next }) => next)) yield* runs;
 }
 
+export const readerOf = ({ home, client }: Pick<Store, 'home' | 'client'>): StateReader => ({
+  home,
+  query: (query) => client.query(query),
+  load: (stored) => client.load(stored),
+});
+
 export type ReadingStore = Store & { readonly client: ReadingClient };
 
 export const readingStore = (store: Store, reader: StateReader): ReadingStore => ({
   ...store,
+  home: reader.home ?? store.home,
   clock: reader.clock ?? store.clock,
   client: new ReadingClient(reader, store),
   telemetry: undefined,

@@ -1,32 +1,37 @@
 /** `flow.find`: a search of agents as one step, so that a replay gets the agents that the first execution got. */
 
 import * as v from 'valibot';
-import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
+import { homesAbsent } from '../../base/absent-homes.ts';
+import { checkCall, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { NonRetryableError } from '../../base/thrown.ts';
 import { type Criteria, compileCriteria } from '../../crdt/registry/criteria.ts';
-import { type FoundAgent, type FoundAgents, maxFound } from '../../crdt/registry/search.ts';
+import { type FindOptions, type FoundAgent, type FoundAgents, maxFound } from '../../crdt/registry/search.ts';
 import type { Flow } from './calls.ts';
 import type { FlowServices } from './flow-services.ts';
 import type { MeshFlow } from './mesh-flow.ts';
-import { inRun } from './tenure.ts';
+import { inRun, type RunStore, zoneOfRun } from './tenure.ts';
 
-const findArguments = v.object({ first: v.optional(wholeFrom(1, maxFound)) });
+const findArguments = v.object({
+  first: v.optional(wholeFrom(1, maxFound)),
+  scope: v.optional(oneOf('cluster', 'zone')),
+});
 /** With pauses that grow to a minute, these outlast the indexing of a million agents, or an upgrade of the validators. */
 const retries = 120;
 
 export async function flowFind(
   flow: Pick<Flow, 'step'>,
-  services: FlowServices | undefined,
+  { id, store }: { readonly id: string; readonly store: RunStore },
   ...[given, options]: Parameters<MeshFlow['find']>
 ): Promise<readonly FoundAgent[]> {
-  const { first } = checkCall('flow.find', findArguments, options);
+  const { first, scope } = checkCall('flow.find', findArguments, options);
+  const home = scope === 'zone' ? zoneOfRun(store, id) : undefined;
   const criteria = defensiveCopy(given);
   compileCriteria(criteria); // A mistake is thrown at once, and not retried.
   // A dry run has no services, but begins no step either.
   const run = ({ signal }: { readonly signal?: AbortSignal }) =>
-    search(services as FlowServices, criteria, first, signal);
+    search(store.services as FlowServices, criteria, first, { home, signal });
   const found = await (inRun.getStore()?.step === undefined ? flow.step('find agents', run, { retries }) : run({}));
   if (found !== undefined) return found;
   const text = `More than ${maxFound} agents match the criteria of flow.find. Narrow them, ask for some with { first: 10 }, or read the pages of agents.find in steps.`;
@@ -38,16 +43,21 @@ async function search(
   services: FlowServices,
   criteria: Criteria,
   first: number | undefined,
-  signal: AbortSignal | undefined,
+  within: Pick<FindOptions, 'home' | 'signal'>,
 ): Promise<FoundAgent[] | undefined> {
   const wanted = first ?? maxFound + 1;
   const found: FoundAgent[] = [];
   let after: string | undefined;
   do {
     const limit = Math.min(wanted - found.length, maxFound);
-    const page: FoundAgents = await services.find(criteria, { limit, after, signal }).catch(finalIfForbidden);
+    const page: FoundAgents = await services.find(criteria, { limit, after, ...within }).catch(finalIfForbidden);
     const [kind] = page.indexing;
     // The journal would keep a wrong result for good.
+    if (page.absent !== undefined)
+      throw homesAbsent(
+        page.absent,
+        "flow.find waits for them. To go on alone, narrow the criteria, or pass scope: 'zone'.",
+      );
     if (kind !== undefined) {
       const text = `The metadata of the agents of '${kind}' is still being indexed after a deploy. That needs a running host of the kind.`;
       throw new QuorateError('NOT_SETTLED', text, { kind });

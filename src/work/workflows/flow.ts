@@ -9,7 +9,6 @@ import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import { encodeInput, givenName, type Store, signalArguments } from '../../protocols/store/store.ts';
 import { unitOf } from '../homes/names.ts';
-import { kindAbove } from '../host-rules.ts';
 import type { Undo } from './attempts.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
 import { Coordinator } from './coordinating.ts';
@@ -19,6 +18,7 @@ import { flowFind } from './flow-find.ts';
 import { flowVariable } from './flow-variable.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { Call } from './open-calls.ts';
+import { hasHome } from './tenure.ts';
 import { failOnAbort, racePromise, Waits, waitBehind } from './waits.ts';
 
 const isFunction = (given: unknown): given is () => unknown => typeof given === 'function';
@@ -152,7 +152,7 @@ export function flowOver(
       })) as never;
     }),
     patched: (name: string): boolean => execution.patched(checked(patchArguments, { name }).name),
-    find: handedOut((criteria, options) => flowFind(flow, execution.tenure.run.store.services, criteria, options)),
+    find: handedOut((criteria, options) => flowFind(flow, execution.tenure.run, criteria, options)),
     variable: (name) => flowVariable(flow, execution.tenure.run.store.services, name),
     lock: handedOut((name, options) => coordinator.lock(name, options), true),
     semaphore: handedOut((name, options) => coordinator.semaphore(name, options), true),
@@ -260,9 +260,9 @@ function child(execution: Execution, workflow: string, given: unknown, options: 
 
 /** A parent and its child are in one journal. The names decide, so that a single process refuses what a mesh would. */
 function requireSameHome({ id, tenure }: Execution, childId: string): void {
-  const hasHome = (name: string): boolean => tenure.run.store.services?.homes.ruleOf(kindAbove(name)) !== undefined;
-  if (unitOf(id) === unitOf(childId) || !(hasHome(id) || hasHome(childId))) return;
-  const problem = hasHome(id)
+  const { store } = tenure.run;
+  if (unitOf(id) === unitOf(childId) || !(hasHome(store, id) || hasHome(store, childId))) return;
+  const problem = hasHome(store, id)
     ? `must begin with '${unitOf(id)}/', which says where this run lives`
     : 'names another home';
   throw invalid(`The child '${childId}' cannot be started`, {

@@ -1,10 +1,15 @@
 /** `mesh.workflows`: the workflows of all homes. A run lives in the home that its id names. */
+import { checkCall } from '../../base/checks/arguments.ts';
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
+import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome } from '../homes/homes.ts';
+import { homesUnder, merged } from '../homes/listing.ts';
 import type { MeshFlow } from './mesh-flow.ts';
-import { MeshWorkflows } from './mesh-workflows.ts';
+import { listArguments, MeshWorkflows, startArguments } from './mesh-workflows.ts';
+import { standInWorkflow } from './stand-in-requests.ts';
 import type {
   ListRunsOptions,
   StartRunOptions,
@@ -46,27 +51,69 @@ export class HomeWorkflows implements Workflows {
 
   async start<Result = Value>(
     workflow: string,
-    input?: unknown,
+    given?: unknown,
     options?: StartRunOptions,
   ): Promise<WorkflowRun<Result>> {
     const id = options?.id;
-    const homes = this.#homes;
-    const home = typeof id === 'string' ? (homes.known(id) ?? (await homes.settle(id, options))) : homes.root;
-    return this.at(home).start<Result>(workflow, input, options);
+    const known = typeof id === 'string' ? this.#homes.known(id) : this.#homes.root;
+    if (known !== undefined) return this.at(known).start<Result>(workflow, given, options);
+    const { signal, timeoutMs } = checkCall('start', startArguments, options, { workflow });
+    const input = copyPayload(given);
+    return this.at(await this.#homes.settle(id as string, { signal, timeoutMs })).start(workflow, input, options);
   }
 
   get<Result = Value>(id: string): WorkflowRun<Result> {
-    const home = typeof id === 'string' ? this.#homes.known(id) : undefined;
-    return this.at(home ?? this.#homes.root).get<Result>(id);
+    const ofRoot = this.root.get<Result>(id);
+    // Only an id below a kind can have another home.
+    if (!id.includes('/')) return ofRoot;
+    // A run has its home before it starts, so no use of its handle has to settle one.
+    const run = new Homed(this.#homes, id, (home) => this.at(home).get<Result>(id));
+    return {
+      id,
+      result: (options) => run.wait(options, (one) => one.result(options)),
+      status: (options) => run.use('find', options, (one) => one.status(options)),
+      watch(options = {}) {
+        ofRoot.watch(options); // This checks the options, and reads nothing.
+        return run.follow(options, (one, signal) => one.watch({ signal }));
+      },
+      history: (options) => run.use('find', options, (one) => one.history(options)),
+      steps: (options) => run.use('find', options, (one) => one.steps(options)),
+      pause: (options) => run.use('find', options, (one) => one.pause(options)),
+      resume: (options) => run.use('find', options, (one) => one.resume(options)),
+      cancel: (options) => run.use('find', options, (one) => one.cancel(options)),
+      delete: (options) => run.use('find', options, (one) => one.delete(options)),
+      rerun: (options) => run.use('find', options, (one) => one.rerun(options)),
+      async signal(event, given, options) {
+        const value = run.isReady('find') ? given : copyPayload(given);
+        return run.use('find', options, (one) => one.signal(event, value, options));
+      },
+      approve: (question, decision, options) =>
+        run.use('find', options, (one) => one.approve(question, decision, options)),
+    };
   }
 
-  list(options?: ListRunsOptions): Promise<readonly WorkflowStatus[]> {
-    const home = typeof options?.agent === 'string' ? this.#homes.known(options.agent) : undefined;
-    return this.at(home ?? this.#homes.root).list(options);
+  async list(options?: ListRunsOptions): Promise<readonly WorkflowStatus[]> {
+    const { onAbsent, ...wanted } = checkCall('list', listArguments, options);
+    const homes = await this.#homesFor(wanted);
+    const all = this.#all;
+    const runsOf = async function* (home: Home): AsyncGenerator<WorkflowStatus, void> {
+      yield* await all.at(home).list(wanted);
+    };
+    const newest: WorkflowStatus[] = [];
+    for await (const run of merged(homes, runsOf, ({ startedAt }) => -startedAt, onAbsent)) {
+      if (newest.push(run) === wanted.limit) break;
+    }
+    return newest;
   }
 
-  defined(options?: OrderingOptions): Promise<readonly string[]> {
-    return this.root.defined(options);
+  async #homesFor({ agent, subject, signal, timeoutMs }: ListRunsOptions): Promise<readonly Home[]> {
+    if (agent !== undefined) return homesUnder(this.#homes, `${agent}/`, { signal, timeoutMs });
+    // A client's own runs have ids of the root, so its list does not depend on every home.
+    return subject === undefined ? this.#homes.all() : [this.#homes.root];
+  }
+
+  async defined(options?: OrderingOptions): Promise<readonly string[]> {
+    return (await this.root.defined(options)).filter((name) => name !== standInWorkflow);
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */

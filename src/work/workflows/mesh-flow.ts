@@ -24,10 +24,15 @@ export interface MeshFlow extends Flow {
    * gets the same agents. It wakes none, and waits while a new `metadata` is being indexed.
    * Throws `LIMIT_EXCEEDED` if more than 1,000 match, unless you ask for only the `first` so many.
    *
+   * @remarks
+   * It also waits while a home that may have matches does not answer, because the journal would keep a partial answer
+   * for good. A site that must go on alone passes `scope: 'zone'`, which searches only the agents of its home, or names
+   * the `kind` and the `zone` in the criteria.
+   *
    * @example
    * const team = await flow.find({ capabilities: 'review', custom: { language: 'ts' } });
    */
-  find(criteria: Criteria, options?: { readonly first?: number }): Promise<readonly FoundAgent[]>;
+  find(criteria: Criteria, options?: { readonly first?: number } & InScope): Promise<readonly FoundAgent[]>;
   /**
    * Opens a vote, wakes the agents that take part, and resolves with the decision. That stays in the journal with its
    * certificate. If this run ends or is cancelled first, the proposal is withdrawn. It rejects like `coordination.propose`.

@@ -14,13 +14,14 @@ import {
   orderingOptions,
   type Store,
 } from '../../protocols/store/store.ts';
+import { acrossHomes } from '../homes/listing.ts';
 import type { Child } from './children.ts';
 import { states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import { type HandleParts, runHandle } from './run-handle.ts';
 import { RunReader } from './run-reader.ts';
-import { untilStored } from './tenure.ts';
+import { hasHome, type RunStore, untilStored } from './tenure.ts';
 import { WorkflowWorker } from './workflow-worker.ts';
 import type {
   ListRunsOptions,
@@ -32,24 +33,25 @@ import type {
   Workflows,
 } from './workflows.ts';
 
-const startArguments = v.object({
+export const startArguments = v.object({
   workflow: givenName,
   id: v.optional(givenName),
   subject: v.optional(givenName),
   ...orderingOptions,
 });
-const listArguments = v.object({
+export const listArguments = v.object({
   workflow: v.optional(givenName),
   agent: v.optional(givenName),
   subject: v.optional(givenName),
   open: v.optional(v.boolean('must be true or false')),
   state: v.optional(v.picklist(states, `must be one of ${states.join(', ')}`)),
   limit: v.optional(wholeFrom(1, 100_000), 100),
+  ...acrossHomes,
   ...orderingOptions,
 });
 
 export class MeshWorkflows implements Workflows {
-  readonly #store: Store;
+  readonly #store: RunStore;
   readonly worker: WorkflowWorker;
   readonly #handles: HandleParts;
   /** The number in the last id that was generated. */
@@ -107,7 +109,9 @@ export class MeshWorkflows implements Workflows {
   /** Counts up from a random number, so that the runs of one process are neighbours in the index of ids. */
   #nextId(workflow: string): string {
     this.#lastId = ((this.#lastId ?? Number.parseInt(newId(this.#store).slice(0, 12), 16)) + 1) % 16 ** 12;
-    return `${workflow.slice(0, 200).toWellFormed()}-${this.#lastId.toString(16).padStart(12, '0')}`;
+    // An id below a kind would say that the run is in one of its homes.
+    const name = hasHome(this.#store, workflow) ? workflow.replaceAll('/', '-') : workflow;
+    return `${name.slice(0, 200).toWellFormed()}-${this.#lastId.toString(16).padStart(12, '0')}`;
   }
 
   async #start(started: Child, waiting: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {

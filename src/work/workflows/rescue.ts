@@ -9,7 +9,7 @@ import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { pause, type Timer } from '../../base/runtime/clock.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { type Following, isExpected, parseReply, type Store } from '../../protocols/store/store.ts';
-import { dryStallMs, type OpenRun, openRuns, type Replayed, type Replayer } from './dry-run.ts';
+import { dryStallMs, type OpenRun, openRuns, type Replayed, type Replayer, readerOf } from './dry-run.ts';
 import { decoded, type StuckReason } from './failures.ts';
 import { foundSchema, stuckTopic } from './journal/commands.ts';
 
@@ -115,7 +115,7 @@ export class Rescue {
     const { client } = this.#store;
     const { problem, isUnknown }: Replayed = this.#code.isForwarded(run)
       ? { isUnknown: true }
-      : await this.#code.replay(run, { reader: client, signal, stallMs: dryStallMs });
+      : await this.#code.replay(run, { reader: readerOf(this.#store), signal, stallMs: dryStallMs });
     // Code that cannot be tried dry gets one real try, which has no effect either if it differs.
     if (problem !== undefined || (isUnknown && !isNewCode)) return false;
     const answer = await client.query({ kind: 'journal.get', id: run.id }, { signal });

@@ -1,7 +1,7 @@
 /** The handle of a run. It works on any node. */
 
 import * as v from 'valibot';
-import { checkCall, checked, wholeFrom } from '../../base/checks/arguments.ts';
+import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
 import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
@@ -19,6 +19,7 @@ import {
   type Store,
   signalArguments,
 } from '../../protocols/store/store.ts';
+import { unitOf } from '../homes/names.ts';
 import type { Approval } from './calls.ts';
 import { decoded, type EndOf, resultOf } from './failures.ts';
 import { eventsIn } from './history.ts';
@@ -29,7 +30,7 @@ import { RerunPlan } from './rerun.ts';
 import { answerQuestion } from './run-approval.ts';
 import { isQueued, noSuchRun, type RunReader } from './run-reader.ts';
 import { stepsArguments, stepsIn } from './steps.ts';
-import { untilStored } from './tenure.ts';
+import { hasHome, untilStored } from './tenure.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from './workflows.ts';
 
 export interface HandleParts {
@@ -233,6 +234,15 @@ async function wasResumed({ store }: HandleParts, id: string, options: OrderingO
   return false;
 }
 
+/** A rerun is in the journal of its original. The names decide, so that a single process refuses what a mesh would. */
+function idOfRerun({ store, newId }: HandleParts, { id, workflow }: Head, given: string | undefined): string {
+  const start = `${id.split('/', 2).join('/').slice(0, 100).toWellFormed()}/`;
+  if (given === undefined) return hasHome(store, id) ? start + newId(workflow.slice(0, 100)) : newId(workflow);
+  if (unitOf(id) === unitOf(given) || !(hasHome(store, id) || hasHome(store, given))) return given;
+  const problem = hasHome(store, id) ? `must begin with '${start}', which says where it lives` : 'names another home';
+  throw invalid(`Run '${id}' cannot be run again as '${given}'`, { id: problem });
+}
+
 /** Returns the id of the new run. With `resumes`, it takes the place of the original. */
 async function rerun(parts: HandleParts, id: string, options: RerunOptions, resumes = false): Promise<string> {
   const { from, id: given, version, ...waiting } = options;
@@ -242,7 +252,7 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions, resu
   const plan = new RerunPlan(head, isNeeded ? await client.loadValue(outcome, waiting) : undefined);
   const outline = { kind: 'journal.outline', id, details: true };
   for await (const entry of entriesOf(client, outline, messages, waiting)) plan.learn(entry);
-  const as = given ?? parts.newId(head.workflow);
+  const as = idOfRerun(parts, head, given);
   // The validators refuse an open run, whatever the step.
   const reused = head.endedAt === undefined && head.state !== 'stuck' ? 0 : plan.reusedBefore(from);
   const command = {

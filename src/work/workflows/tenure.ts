@@ -1,7 +1,10 @@
 /** The time in which one node executes one run, and how it ends. The run's code and its steps can find it. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { invalid } from '../../base/checks/arguments.ts';
 import type { HeldLock, Store } from '../../protocols/store/store.ts';
+import { zoneIn } from '../homes/names.ts';
+import { kindAbove } from '../host-rules.ts';
 import { notOwner, type RunEnd, type StuckReason } from './failures.ts';
 import type { FlowServices } from './flow-services.ts';
 import { type Entry, type Head, isLargeValue, type Written } from './journal/commands.ts';
@@ -36,6 +39,16 @@ export const dryToken = 0;
 
 /** A store without services has no mesh around it, as in tests of the journal. */
 export type RunStore = Store & { readonly services?: FlowServices };
+
+/** Returns the zone that `scope: 'zone'` means in a run. Throws `INVALID_ARGUMENT` if it has none. */
+export function zoneOfRun({ services }: RunStore, id: string): string {
+  if (services?.homes.ruleOf(kindAbove(id)) === 'zone') return zoneIn(id);
+  throw invalid(`Run '${id}' has no zone`, { scope: "can be 'zone' only in the calls of a kind with home: 'zone'" });
+}
+
+/** Whether a name is below a kind that has a rule of homes. */
+export const hasHome = ({ services }: RunStore, name: string): boolean =>
+  services?.homes.ruleOf(kindAbove(name)) !== undefined;
 
 /** A run that the validators have assigned to this node, with the token that fences its writes. */
 export interface OwnedRun extends Pick<Head, 'id' | 'workflow'> {

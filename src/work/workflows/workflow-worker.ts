@@ -53,7 +53,7 @@ const leaveMs = 1_000;
 export class WorkflowWorker {
   readonly store: Store;
   readonly replayer: WorkflowReplayer;
-  /** Set in tests that replay each finished run. */
+  /** Set in tests that replay each finished run. The worker beside this one uses it too. */
   audit: Audit | undefined;
   /** The definitions are only collected for dry runs, so this node takes no runs. */
   isCollecting = false;
@@ -259,8 +259,9 @@ export class WorkflowWorker {
     const { code, slots, optimistic, context, agreedNow, onEntry, sendEnd } = hosting;
     const beforeEnd = (end: Written): Promise<void> | undefined => {
       hosting.beforeEnd?.();
-      const run = this.audit && { id, workflow, version, subject, agent: agent?.id, hasBegun: true };
-      return run && this.audit?.(execution, run, { end, changes: hosting.changes?.() });
+      const { audit } = this.#parts.beside ?? this;
+      const run = audit && { id, workflow, version, subject, agent: agent?.id, hasBegun: true };
+      return run && audit?.(execution, run, { end, changes: hosting.changes?.() });
     };
     const execution: Execution = new Execution({
       store,

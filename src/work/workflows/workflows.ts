@@ -7,6 +7,7 @@
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
+import type { AcrossHomes } from '../homes/listing-options.ts';
 import type { Approval } from './calls.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { StepsOptions, WorkflowStep } from './step.ts';
@@ -65,7 +66,7 @@ export interface Workflows {
   start<Result = Value>(workflow: string, input?: unknown, options?: StartRunOptions): Promise<WorkflowRun<Result>>;
   /** Returns a handle for a run, without checking that the run exists. */
   get<Result = Value>(id: string): WorkflowRun<Result>;
-  /** Lists runs, newest first. Questions above 32 KiB are left out: `status` has them. */
+  /** Lists the runs of all homes, newest first. Questions above 32 KiB are left out: `status` has them. */
   list(options?: ListRunsOptions): Promise<readonly WorkflowStatus[]>;
   /** Returns the names of up to 200 workflows that live nodes define. */
   defined(options?: WaitLimits): Promise<readonly string[]>;
@@ -155,11 +156,11 @@ export interface StartRunOptions extends WaitLimits {
   readonly id?: string | undefined;
 }
 
-export interface ListRunsOptions extends WaitLimits {
+export interface ListRunsOptions extends WaitLimits, AcrossHomes {
   readonly workflow?: string | undefined;
-  /** Lists only the calls of this agent's durable methods. */
+  /** Lists only the calls of this agent's durable methods, and asks only its home. */
   readonly agent?: string | undefined;
-  /** Lists only the workflows that were started with this `subject`, without their children. */
+  /** Lists only the workflows of the root that were started with this `subject`, without their children. */
   readonly subject?: string | undefined;
   /** `true` lists only runs that have not ended, `false` only runs that have. */
   readonly open?: boolean | undefined;
@@ -180,7 +181,10 @@ export interface RerunOptions extends WaitLimits {
    * first step that failed or was undone, or the wait whose timeout or denial failed the run.
    */
   readonly from?: string | number | undefined;
-  /** The id of the new run. Default: as for `start`. Repeating the call with the same id returns the same run. */
+  /**
+   * The id of the new run. Default: as for `start`. Repeating the call with the same id returns the same run. A run with
+   * a home passes it on, so the id then begins with the first two segments of its own.
+   */
   readonly id?: string | undefined;
   /** The version of the new run. Default: the latest one of this node or of most nodes, whichever is higher. */
   readonly version?: number | undefined;

@@ -12,6 +12,7 @@ import { type Criteria, compileCriteria } from '../../../src/crdt/registry/crite
 import { completeFields } from '../../../src/crdt/registry/record-fields.ts';
 import type { FindOptions } from '../../../src/crdt/registry/search.ts';
 import type { RowReader } from '../../../src/protocols/store/declare.ts';
+import type { Homes } from '../../../src/work/homes/homes.ts';
 import { SharedOrder } from '../../protocols/store/local-store.ts';
 import { runs } from '../../simulation/seeds.ts';
 
@@ -50,10 +51,11 @@ function scene(format?: number) {
   const recordsIn = new Map(
     ['default', 'eu', 'us'].map((zone) => [zone, new AgentRecords({ ...shared.node(), zone })]),
   );
+  const root = { name: '', store: { client } };
   const search = new AgentSearch({
-    client,
+    homes: { root, all: () => [root] } as unknown as Homes,
     registry: { lookup: () => undefined, query: () => [] },
-    kinds: { has: () => true, names: () => [], hosts: { of: () => [] } },
+    kinds: { has: () => true, names: () => [], hosts: { of: () => [], serving: () => [] } },
   });
   return {
     reducer,
