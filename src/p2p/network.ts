@@ -19,6 +19,8 @@ export interface Channel {
   readonly protocol: string;
   /** True once closed by either side or lost; `send` then does nothing. */
   readonly closed: boolean;
+  /** True if it runs through a relay, and a new channel would not. Its owner should replace it when it safely can. */
+  readonly isSuperseded?: boolean;
   /**
    * Queues a frame, which must not be modified afterwards. Returns false if the buffer is above its high-water mark.
    * The frame is still queued, but the caller should wait for `drained` before sending more.
@@ -56,6 +58,11 @@ export interface ChannelLimits {
    * Default: all frames of a tick leave together.
    */
   readonly earlyFrames?: number;
+  /**
+   * Whether a late frame costs a lease or a seat. On a full connection, such a channel goes ahead of the others, as long
+   * as it leaves them a share. Default false.
+   */
+  readonly isUrgent?: boolean;
 }
 
 export interface NetworkEvents {
@@ -116,7 +123,7 @@ export interface Network {
    * `NOT_ALLOWED` or `IDENTITY_IN_USE`; an address of this node itself with `INVALID_ARGUMENT` and
    * `data.self` true. `data.unanswered` is true if there was no response, so a process may or may not be running there.
    * If `data.stalled` is true as well, a process began the handshake.
-   * Resolves immediately for the address of a connected peer.
+   * Resolves immediately for the address of a connected peer, unless it would spare that peer's connection a relay.
    *
    * After repeated dials that reach no peer, a host is not dialled for a while, because a malicious peer may have
    * announced it to attack a third party. Addresses marked `configured` are exempt.
@@ -144,6 +151,10 @@ export interface Network {
   peers(): readonly NodeId[];
   /** Returns the peers whose connections carry relayed connections or the application's own streams. */
   carriers(): readonly NodeId[];
+  /** Returns the peers that could relay a connection for this node. Those that it has dialled come first, oldest first. */
+  relays(): readonly NodeId[];
+  /** Returns whether the peer is connected, and only through a relay. */
+  isRelayed(peer: NodeId): boolean;
   /**
    * Returns a number that changes whenever bytes arrive from the peer or the peer accepts bytes buffered here.
    * Returns undefined if the peer is not connected. A large message on a slow link delays the replies behind it,

@@ -63,6 +63,9 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['Yamux receive window, first', 'initialWindowBytes'],
     ['Yamux receive window, largest', 'largeWindowBytes'],
     ['streams of a connection with the largest window', 'maxLargeWindows'],
+    ['send window, first', 'firstWindowBytes'],
+    ['send window, smallest', 'leastWindowBytes'],
+    ['queue that bulk may cause on a short link', 'queueMs', 'SendWindow'],
     ['Yamux frames that have no effect, per second', 'idleFramesPerSecond'],
     ['the same, burst', 'idleFrameBurst'],
     [

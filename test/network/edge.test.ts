@@ -33,7 +33,11 @@ interface Edge {
   /** Starts a node on a host, and returns its address. */
   readonly start: (host: number, options: StartOptions) => Promise<string>;
 }
-type StartOptions = MeshOptions & { readonly hasOffice?: boolean; readonly isSlow?: boolean };
+type StartOptions = MeshOptions & {
+  readonly hasOffice?: boolean;
+  readonly hasMirror?: boolean;
+  readonly isSlow?: boolean;
+};
 
 async function onHosts(count: number, run: (edge: Edge) => Promise<void>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-edge-'));
@@ -111,4 +115,29 @@ it.skipIf(reason !== undefined)(
       await until(async () => (await ask(children[1] as ChildProcess)).kept === 0);
       expect((await ask(children[0] as ChildProcess)).heard).toEqual([1, 2]);
     }),
+);
+
+it.skipIf(reason !== undefined)('two nodes behind firewalls find out that they need a relay', () =>
+  onHosts(3, async ({ hosts, children, start }) => {
+    await hosts.wall([1, 2]);
+    const bootstrap = [await start(0, { mode: 'cluster', coordination: { validators: ['self'] } })];
+    await start(1, { mode: 'cluster', bootstrap, hasOffice: true });
+    await start(2, { mode: 'hybrid', zone: 'shop', bootstrap });
+    const [hub, office, device] = children as [ChildProcess, ChildProcess, ChildProcess];
+    await ask(device, { post: 1 });
+    await until(async () => (await ask(office)).heard.length === 1);
+    const reports = await Promise.all([hub, office].map((child) => ask(child)));
+    expect(reports.map(({ addresses }) => addresses.some((one) => one.includes('p2p-circuit')))).toEqual([false, true]);
+  }),
+);
+
+it.skipIf(reason !== undefined)('a device keeps its lock behind its own bulk on a link of 1 Mbit/s', () =>
+  onHosts(2, async ({ hosts, children, start }) => {
+    const office = await start(0, { mode: 'cluster', coordination: { validators: ['self'] }, hasMirror: true });
+    await start(1, { mode: 'hybrid', zone: 'shop', bootstrap: [office] });
+    const device = children[1] as ChildProcess;
+    await until(async () => (await ask(device)).agents === 1);
+    await hosts.narrow(1, 1);
+    expect(await ask(device, { haul: true })).toMatchObject({ isHeld: true });
+  }),
 );

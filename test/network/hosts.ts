@@ -16,11 +16,13 @@ table ip faults {
   set unheard { type ipv4_addr; }
   chain forgotten { }
   chain loss { }
+  chain wall { }
   chain heard {
     type filter hook input priority -300;
     ip saddr @unheard drop
     jump forgotten
     jump loss
+    jump wall
   }
 }`;
 
@@ -110,6 +112,19 @@ export class Hosts {
       await Promise.all(hearing.map((host) => this.#nft(host, `add ${rule}\ndelete ${rule}`)));
     };
     await Promise.all([hear(one, other), hear(other, one)]);
+  }
+
+  /** A firewall drops the dials of these hosts' ports, and lets their own dials pass. */
+  async wall(hosts: readonly number[]): Promise<void> {
+    const rule = 'add rule ip faults wall iifname eth0 tcp flags & (syn | ack) == syn drop';
+    await Promise.all(hosts.map((host) => this.#nft(host, rule)));
+  }
+
+  /** The host's link carries so much in each direction. */
+  async narrow(host: number, mbit: number): Promise<void> {
+    const limit = ['root', 'tbf', 'rate', `${mbit}mbit`, 'burst', '16kb', 'latency', '100ms'];
+    await run('tc', ['-n', this.#namespace(host), 'qdisc', 'add', 'dev', 'eth0', ...limit]);
+    await run('tc', ['-n', this.#hub, 'qdisc', 'add', 'dev', `h${host}`, ...limit]);
   }
 
   /** Loses so many of a hundred packets at random, of those that these hosts are sent; 0 ends it. */

@@ -93,6 +93,11 @@ export class OutboundChannel {
     return this.#opening === undefined ? 'closed' : 'opening';
   }
 
+  /** See `Channel`. */
+  get isSuperseded(): boolean {
+    return this.#channel?.isSuperseded === true;
+  }
+
   get queuedBytes(): number {
     return this.#queuedBytes;
   }

@@ -12,6 +12,10 @@ export interface PeerChannelsOptions
   readonly network: Pick<Network, 'self' | 'handle' | 'open' | 'isConnected'>;
   /** Longer frames are neither sent nor accepted. */
   readonly maxFrameBytes: number;
+  /** See `ChannelLimits`. */
+  readonly isUrgent?: boolean;
+  /** Returns true for a frame that later ones may overtake. It goes on a second channel. Not for shared channels. */
+  readonly isBulk?: (frame: Uint8Array) => boolean;
   /** Both sides send on the same channel, whichever opened it. Otherwise each side opens its own. */
   readonly shared: boolean;
   /** The sustained rate and the burst of frames that a peer may send. Excess frames are dropped and counted. */
@@ -42,6 +46,7 @@ export class PeerChannels {
   readonly counters: ChannelCounters = { sent: 0, received: 0, overRate: 0 };
   readonly #options: PeerChannelsOptions;
   readonly #outbound = new Map<NodeId, OutboundChannel>();
+  readonly #bulk = new Map<NodeId, OutboundChannel>();
   /** Opened by peers, and not shared. */
   readonly #inbound = new Set<Channel>();
   readonly #allowances: Allowances | undefined;
@@ -49,15 +54,17 @@ export class PeerChannels {
 
   /** Must be called before the network starts. */
   constructor(options: PeerChannelsOptions) {
-    const { network, clock, protocol, maxFrameBytes, allowance } = options;
+    const { network, clock, protocol, maxFrameBytes, allowance, isUrgent = false } = options;
     this.#options = options;
     this.#allowances = allowance && new Allowances(clock, allowance.perSecond, allowance.burst);
-    network.handle(protocol, { maxFrameBytes, maxInboundPerPeer: 2 }, (channel) => this.#accept(channel));
+    // A peer may replace a channel before this node has seen it end.
+    const maxInboundPerPeer = options.isBulk === undefined ? 2 : 4;
+    network.handle(protocol, { maxFrameBytes, maxInboundPerPeer, isUrgent }, (channel) => this.#accept(channel));
   }
 
   /** Sends a frame, best effort. Returns false if it is already certain that the frame will not arrive. */
   send(to: NodeId, frame: Uint8Array): boolean {
-    const { network, ensureConnected, maxFrameBytes, onFrame } = this.#options;
+    const { network, ensureConnected, maxFrameBytes, onFrame, isBulk } = this.#options;
     if (this.#stopped || frame.length > maxFrameBytes) return false;
     if (to === network.self) {
       queueMicrotask(() => {
@@ -66,7 +73,9 @@ export class PeerChannels {
       return true;
     }
     if (ensureConnected === undefined && !network.isConnected(to)) return false;
-    const taken = this.#to(to).send(frame);
+    const outbound = isBulk?.(frame) === true ? this.#bulkTo(to) : this.#to(to);
+    if (outbound.isSuperseded && outbound.queuedBytes === 0) void outbound.close();
+    const taken = outbound.send(frame);
     if (taken) this.counters.sent += 1;
     return taken;
   }
@@ -78,13 +87,13 @@ export class PeerChannels {
 
   /** Yields the peers with which a channel is open or opening. A peer may appear several times. */
   *peers(): Iterable<NodeId> {
-    for (const [peer, { state }] of this.#outbound) if (state !== 'closed') yield peer;
+    for (const [peer, { state }] of [...this.#outbound, ...this.#bulk]) if (state !== 'closed') yield peer;
     for (const { peer } of this.#inbound) yield peer;
   }
 
   /** Ends all channels, and drops their frames. The next frame opens a new one. */
   hangUp(reason: Error): void {
-    for (const channel of [...this.#outbound.values(), ...this.#inbound]) channel.abort(reason);
+    for (const channel of [...this.#outbound.values(), ...this.#bulk.values(), ...this.#inbound]) channel.abort(reason);
   }
 
   stop(): void {
@@ -95,14 +104,11 @@ export class PeerChannels {
   #to(peer: NodeId): OutboundChannel {
     const known = this.#outbound.get(peer);
     if (known !== undefined) return known;
-    if (this.#outbound.size >= maxPeers) this.#forgetClosed();
+    if (this.#outbound.size >= maxPeers) forgetClosed(this.#outbound);
     const outbound: OutboundChannel = new OutboundChannel({
       ...this.#options,
       peer,
-      onFrame: (frame, channel) => {
-        if (this.#options.shared) this.#receive(channel, frame);
-        else channel.abort(new Error('This channel carries frames one way only.'));
-      },
+      onFrame: this.#options.shared ? (frame, channel) => this.#receive(channel, frame) : refuseFrame,
       onOpened: () => this.#options.onOpened?.(peer),
       onUnreachable: () => this.#options.onUnreachable?.(peer),
       onClosed: () => {
@@ -113,12 +119,15 @@ export class PeerChannels {
     return outbound;
   }
 
-  #forgetClosed(): void {
-    for (const [peer, outbound] of this.#outbound) {
-      if (outbound.state !== 'closed') continue;
-      outbound.abort(new Error('Too many peers.'));
-      this.#outbound.delete(peer);
-    }
+  /** Only the first channel reports whether the peer can be reached. */
+  #bulkTo(peer: NodeId): OutboundChannel {
+    const known = this.#bulk.get(peer);
+    if (known !== undefined) return known;
+    if (this.#bulk.size >= maxPeers) forgetClosed(this.#bulk);
+    const { onOpened, onUnreachable, ...options } = this.#options;
+    const outbound = new OutboundChannel({ ...options, peer, onFrame: refuseFrame, onClosed: () => undefined });
+    this.#bulk.set(peer, outbound);
+    return outbound;
   }
 
   #accept(channel: Channel): void {
@@ -145,6 +154,18 @@ export class PeerChannels {
     if (this.#allowances?.of(peer).allows() === false) this.counters.overRate += 1;
     else this.#options.onFrame(peer, frame, channel);
   }
+}
+
+function forgetClosed(channels: Map<NodeId, OutboundChannel>): void {
+  for (const [peer, outbound] of channels) {
+    if (outbound.state !== 'closed') continue;
+    outbound.abort(new Error('Too many peers.'));
+    channels.delete(peer);
+  }
+}
+
+function refuseFrame(_frame: Uint8Array, channel: Channel): void {
+  channel.abort(new Error('This channel carries frames one way only.'));
 }
 
 function stopping(): Error {

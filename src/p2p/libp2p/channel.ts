@@ -43,6 +43,9 @@ export interface ChannelHooks {
   readonly memory: FrameMemory;
   /** See `ChannelLimits`. */
   readonly earlyFrames?: number | undefined;
+  readonly isUrgent?: boolean | undefined;
+  /** See `Channel`. Default: never. */
+  isSuperseded?(): boolean;
   reportError(error: unknown, where: string): void;
   /** Called when the channel ends, before the receiver is notified. */
   onEnd(channel: Libp2pChannel): void;
@@ -88,6 +91,7 @@ export class Libp2pChannel implements Channel {
     this.protocol = stream.protocol;
     this.#maxFrameBytes = maxFrameBytes;
     this.#hooks = hooks;
+    if (stream instanceof MuxedStream) stream.isUrgent = hooks.isUrgent === true;
     this.#parser = new FrameParser(maxFrameBytes, (frame) => this.#onFrame(frame));
     stream.addEventListener('drain', () => this.#guard(() => this.#onDrain()));
     stream.addEventListener('remoteCloseWrite', () => {
@@ -104,6 +108,10 @@ export class Libp2pChannel implements Channel {
 
   get closed(): boolean {
     return this.#end !== undefined || this.#closing !== undefined;
+  }
+
+  get isSuperseded(): boolean {
+    return this.#hooks.isSuperseded?.() === true;
   }
 
   send(frame: Uint8Array): boolean {

@@ -72,7 +72,9 @@ export class Dialer {
     if (own.includes(withoutPeer(target).toString())) throw ownAddress(address);
     const named = peerOf(target);
     const peer = named ?? this.#known.get(address);
-    if (peer !== undefined && this.#port.sessions.isConnected(peer)) return peer;
+    const { sessions } = this.#port;
+    const sparesRelay = named !== undefined && sessions.isRelayed(named) && relayOf(address) === undefined;
+    if (peer !== undefined && sessions.isConnected(peer) && !sparesRelay) return peer;
     // Refuse only a peer that the address names. The peer that last answered there may have been replaced.
     const denial = named === undefined ? undefined : this.#port.denial(named);
     if (denial !== undefined) throw refusalError('NOT_ALLOWED', denial, 'us', address);

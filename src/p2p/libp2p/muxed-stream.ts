@@ -30,17 +30,23 @@ export interface StreamPort {
   readonly heardAt: number;
   /** Marks the peer as admitted. It may now open other streams, at the rate that `openings` allows. */
   admit(openings: Allowance): void;
-  /** Queues one frame, and returns false under backpressure. `data` has `length` bytes. A window update has no data. */
-  write(type: number, flags: number, stream: number, length: number, data?: Bytes): boolean;
+  /** Returns whether any stream may write so many bytes now, without a claim. */
+  takes(bytes: number): boolean;
+  /** Returns how many of these bytes the stream may write now. If none, its `onTurn` is called later. */
+  claim(stream: MuxedStream, bytes: number): number;
+  /** Queues one frame. `data` has `length` bytes. A window update has no data. */
+  write(type: number, flags: number, stream: number, length: number, data?: Bytes): void;
   /** Writes the queued frames now, instead of at the end of the tick. */
   flush(): void;
-  /** Returns whether one more stream of the connection may have a large window. */
-  allowsLargeWindow(): boolean;
+  /** Returns whether one more stream of the connection may have a large window, given how fast its own fills. */
+  allowsLargeWindow(halfFullAfterMs: number): boolean;
 }
 
 export class MuxedStream extends AbstractStream {
   readonly number: number;
   readonly muxer: StreamPort;
+  /** See `ChannelLimits`. */
+  isUrgent = false;
   /** The flag that the first frame of this side carries. */
   #openingFlag: number;
   #sendWindow = initialWindowBytes;
@@ -49,6 +55,8 @@ export class MuxedStream extends AbstractStream {
   /** The bytes that the peer may still send. */
   #receiveWindow = initialWindowBytes;
   #windowBytes = initialWindowBytes;
+  /** When the first bytes since the last window update arrived. */
+  #fillingSince: number | undefined;
   #pieces = 0;
   #read: ((bytes: Uint8Array) => void) | undefined;
 
@@ -79,6 +87,7 @@ export class MuxedStream extends AbstractStream {
   /** Takes a piece of a data frame. */
   receive(bytes: Uint8Array): void {
     this.#receiveWindow -= bytes.length;
+    this.#fillingSince ??= this.muxer.heardAt;
     if (this.#read !== undefined && this.readStatus === 'readable' && this.readBuffer.byteLength === 0) {
       this.#read(bytes);
       this.#reopenWindow();
@@ -120,7 +129,9 @@ export class MuxedStream extends AbstractStream {
   #reopenWindow(): void {
     let used = this.#windowBytes - this.#receiveWindow - this.readBuffer.byteLength;
     if (used < this.#windowBytes / 2 || this.remoteWriteStatus === 'closed') return;
-    if (!this.hasLargeWindow && this.muxer.allowsLargeWindow()) {
+    const filledMs = this.muxer.heardAt - (this.#fillingSince ?? Number.NEGATIVE_INFINITY);
+    this.#fillingSince = undefined;
+    if (!this.hasLargeWindow && this.muxer.allowsLargeWindow(filledMs)) {
       used += largeWindowBytes - this.#windowBytes;
       this.#windowBytes = largeWindowBytes;
     }
@@ -140,18 +151,26 @@ export class MuxedStream extends AbstractStream {
 
   override send(data: Bytes): boolean {
     const length = data.byteLength;
-    if (!needsNoQueue(this, length, Math.min(this.#sendWindow, this.maxMessageSize ?? length))) return super.send(data);
+    const room = Math.min(this.#sendWindow, this.maxMessageSize ?? length);
+    if (!needsNoQueue(this, length, room) || !this.muxer.takes(length)) return super.send(data);
     this.#sendWindow -= length;
-    this.writableNeedsDrain = !this.#write(frameTypes.data, 0, length, data);
-    return !this.writableNeedsDrain;
+    this.#write(frameTypes.data, 0, length, data);
+    return true;
   }
 
   sendData(data: Uint8ArrayList): SendResult {
     this.#blocked = this.#sendWindow < Math.min(leastPartBytes, data.byteLength);
-    if (this.#blocked) return { sentBytes: 0, canSendMore: false };
-    const sentBytes = Math.min(data.byteLength, this.#sendWindow);
+    const sentBytes = this.#blocked ? 0 : this.muxer.claim(this, Math.min(data.byteLength, this.#sendWindow));
+    if (sentBytes === 0) return { sentBytes, canSendMore: false };
     this.#sendWindow -= sentBytes;
-    return { sentBytes, canSendMore: this.#write(frameTypes.data, 0, sentBytes, data.sublist(0, sentBytes)) };
+    this.#write(frameTypes.data, 0, sentBytes, data.sublist(0, sentBytes));
+    return { sentBytes, canSendMore: true };
+  }
+
+  /** Sends buffered data, because the connection has room for this stream. */
+  onTurn(): void {
+    this.writableNeedsDrain = false;
+    if (this.processSendQueue()) this.safeDispatchEvent('drain');
   }
 
   /** Opens or accepts the stream, unless another frame has done so. */
@@ -172,9 +191,9 @@ export class MuxedStream extends AbstractStream {
   sendPause(): void {}
   sendResume(): void {}
 
-  #write(type: number, flags: number, length: number, data?: Bytes): boolean {
+  #write(type: number, flags: number, length: number, data?: Bytes): void {
     const greeting = this.#openingFlag;
     this.#openingFlag = 0;
-    return this.muxer.write(type, flags | greeting, this.number, length, data);
+    this.muxer.write(type, flags | greeting, this.number, length, data);
   }
 }

@@ -4,7 +4,8 @@
  *
  * Intuition. A frame is a 12-byte header, followed by data if it has any. Frames are not reassembled: data is passed
  * to its stream as it arrives, and only a partial header is buffered. The outgoing frames of all streams are collected,
- * and written together at the end of the tick.
+ * and written together at the end of the tick. The connection takes only what its link carries soon (send-window.ts),
+ * which Yamux's pings measure. While it is full, the streams take turns (fair-queue.ts).
  *
  * Invariants. A peer that is not admitted (a stranger) may open only a few streams, use only the hello protocol, and
  * send only a little data. After admission, a connection buffers at most `maxStreams` windows in each direction, even
@@ -23,6 +24,8 @@ import { AbstractStreamMuxer } from '@libp2p/utils';
 import { asError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { Allowance } from '../limits/allowance.ts';
+import { FairQueue } from '../limits/fair-queue.ts';
+import { SendWindow } from '../limits/send-window.ts';
 import { atEndOfTick } from './end-of-tick.ts';
 import { plainBytes } from './frames.ts';
 import { type Bytes, bytesOf } from './message-streams.ts';
@@ -38,6 +41,11 @@ const goAwayCodes = { normal: 0, protocolError: 1, internalError: 2 } as const;
 const maxStreams = 128;
 /** Streams with a large window: 8 MiB together. */
 const maxLargeWindows = 8;
+/**
+ * A peer that does not bound its bytes in flight fills every window, and its urgent frames wait behind all that. It gets
+ * a large window only if it fills half of a small one within this time, which takes 2 Mbit/s.
+ */
+const brisklyMs = 500;
 /** Streams that a stranger may open. One is for its hello, and libp2p's own services may have opened others first. */
 const maxStrangerStreams = 4;
 /** The total bytes that a stranger may send. A hello has about 200. */
@@ -78,6 +86,10 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
   /** Inbound streams whose protocol has not been negotiated yet. */
   readonly #choices = new Map<MuxedStream, ProtocolChoice>();
   readonly #idle: Allowance;
+  readonly #window = new SendWindow();
+  readonly #queue = new FairQueue<MuxedStream>();
+  /** What the stream whose turn it is may send. */
+  #turn: { readonly flow: MuxedStream; readonly bytes: number } | undefined;
   heardAt: number;
   #next: number;
   /** Undefined until the peer is admitted. */
@@ -107,12 +119,8 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     this.#idle = new Allowance(clock, idleFramesPerSecond, idleFrameBurst);
     this.#maxStreams = settings.maxStreams ?? maxStreams;
     this.heardAt = clock.now();
-    // The base class wakes only the streams that libp2p has been given.
-    connection.addEventListener('drain', () => {
-      for (const stream of this.#byNumber.values()) {
-        if (stream.writableNeedsDrain && !this.streams.includes(stream)) stream.onMuxerDrain();
-      }
-    });
+    // Later, because the connection first sends what it has buffered itself.
+    connection.addEventListener('drain', () => queueMicrotask(() => this.#giveTurns()));
   }
 
   admit(openings: Allowance): void {
@@ -169,8 +177,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
         this.#onEnd(stream, flags);
         return;
       case frameTypes.ping:
-        this.#countIdle();
-        if (flags & frameFlags.open) this.write(frameTypes.ping, frameFlags.accept, 0, length);
+        this.#onPing(flags, length);
         return;
       case frameTypes.goAway:
         this.#onGoAway(length);
@@ -178,6 +185,17 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
       default:
         throw new MuxerViolation('a frame of unknown type or version');
     }
+  }
+
+  #onPing(flags: number, id: number): void {
+    if (flags === frameFlags.accept && this.#window.onAnswer(id, this.#clock.now())) {
+      this.#giveTurns();
+      return;
+    }
+    this.#countIdle();
+    if ((flags & frameFlags.open) === 0) return;
+    this.#window.onPeerMark(this.#clock.now());
+    this.write(frameTypes.ping, frameFlags.accept, 0, id);
   }
 
   #onBody(bytes: Uint8Array, at: number): number {
@@ -261,6 +279,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     const forget = (): void => {
       this.#byNumber.delete(number);
       this.#choices.delete(stream);
+      this.#queue.remove(stream);
     };
     stream.addEventListener('close', forget, { once: true });
     return stream;
@@ -272,7 +291,8 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     return count;
   }
 
-  allowsLargeWindow(): boolean {
+  allowsLargeWindow(halfFullAfterMs: number): boolean {
+    if (halfFullAfterMs > brisklyMs && !this.#window.isMutual) return false;
     let large = 0;
     for (const stream of this.#byNumber.values()) if (stream.hasLargeWindow) large += 1;
     return large < maxLargeWindows;
@@ -317,8 +337,35 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
 
   // Writing.
 
-  write(type: number, flags: number, stream: number, length: number, data?: Bytes): boolean {
-    if (this.maConn.status !== 'open') return false;
+  takes(bytes: number): boolean {
+    return bytes <= this.#window.stepBytes && this.#queue.isEmpty && this.#hasRoom();
+  }
+
+  claim(stream: MuxedStream, bytes: number): number {
+    const turn = this.#turn;
+    if (turn?.flow === stream) {
+      this.#turn = undefined;
+      return Math.min(bytes, turn.bytes);
+    }
+    if (this.#queue.isEmpty && this.#hasRoom()) return Math.min(bytes, this.#window.stepBytes);
+    return this.#queue.ask(stream, bytes) ? bytes : 0;
+  }
+
+  #hasRoom(): boolean {
+    const { status, writableNeedsDrain } = this.maConn;
+    return status === 'open' && !writableNeedsDrain && this.#window.isOpen(this.#clock.now());
+  }
+
+  #giveTurns(): void {
+    while (!this.#queue.isEmpty && this.#hasRoom()) {
+      this.#turn = this.#queue.next(this.#window.stepBytes);
+      this.#turn?.flow.onTurn();
+      this.#turn = undefined;
+    }
+  }
+
+  write(type: number, flags: number, stream: number, length: number, data?: Bytes): void {
+    if (this.maConn.status !== 'open') return;
     if (this.#unsentBytes === 0) atEndOfTick('connection', this.flush);
     const header = new Uint8Array(headerBytes);
     setWord(header, 0, (type << 16) | flags);
@@ -328,8 +375,11 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     if (data instanceof Uint8Array) this.#unsent.push(data);
     else for (const piece of data ?? []) this.#unsent.push(piece);
     this.#unsentBytes += headerBytes + (data?.length ?? 0);
-    if (this.#unsentBytes >= maxUnsentBytes) this.flush();
-    return !this.maConn.writableNeedsDrain;
+    // A stranger is sent little, and would count pings against its own limits for strangers.
+    const isCounted = data !== undefined && this.#openings !== undefined;
+    const mark = isCounted ? this.#window.onSent(length, this.#clock.now()) : undefined;
+    if (mark !== undefined) this.write(frameTypes.ping, frameFlags.open, 0, mark);
+    else if (this.#unsentBytes >= maxUnsentBytes) this.flush();
   }
 
   readonly flush = (): void => {
@@ -339,7 +389,8 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     this.#unsent = [];
     this.#unsentBytes = 0;
     try {
-      if (this.maConn.status === 'open') this.send(bytes);
+      // Not the base class's `send`, which would stop the urgent streams too when the connection is full.
+      if (this.maConn.status === 'open') this.maConn.send(bytes);
     } catch (error) {
       this.maConn.abort(asError(error));
     }

@@ -270,6 +270,14 @@ export class Libp2pNetwork implements Network {
       .map(({ peer }) => peer);
   }
 
+  relays(): readonly NodeId[] {
+    return this.#relays.candidates;
+  }
+
+  isRelayed(peer: NodeId): boolean {
+    return this.#sessions.isRelayed(peer);
+  }
+
   progress(peer: NodeId): number | undefined {
     if (!this.isConnected(peer)) return undefined;
     return this.#sessions.ofPeer(peer).reduce((sum, { connection }) => sum + progressOf(connection), 0);

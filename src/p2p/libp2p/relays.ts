@@ -4,12 +4,13 @@
  * read them and the layers above need no changes.
  *
  * Intuition. Every listening node is a relay for the members that dialled it, unless its operator disables that.
- * There are no reservations: a connection to the relay is enough. A node may dial into a wider network than the one in
- * which it can be dialled. It then chooses two relays there and announces them among its addresses. If it loses one,
- * it chooses another.
+ * There are no reservations: a connection to the relay is enough. So a node whose dial has failed asks its own relays,
+ * whatever the target has announced (membership/dialer.ts). It includes its addresses. If the target can dial those,
+ * the relay is not needed.
  *
- * A node that can be dialled includes its addresses when it requests a connection. The target then dials it directly,
- * and the relay is not needed.
+ * Otherwise both ends have learned that somebody cannot dial them, and each announces the relay among its addresses.
+ * That spares other nodes the wait and the search. A node that dials into a wider network than the one in which it
+ * listens need not try: it announces two relays there from the start, and replaces a lost one.
  */
 
 import type { MultiaddrConnection } from '@libp2p/interface';
@@ -17,12 +18,13 @@ import { tryGetNetConfig } from '@libp2p/utils';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
+import { keepNewest } from '../../base/collections/newest.ts';
 import { encodeValue } from '../../base/encoding/codec.ts';
 import { decodeAnyForm } from '../../base/encoding/payload.ts';
 import { asError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { relayedAddress, relayOf } from '../../base/identity/relayed-address.ts';
-import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
 import { whenDrained } from '../channels/drain-waiters.ts';
 import { Allowances } from '../limits/allowance.ts';
@@ -42,7 +44,12 @@ const visitProtocol = '/quorate/visit/1';
  * @limit Nodes
  */
 const maxRelayed = 32;
-const limits = { maxFrameBytes: maxRelayedFrameBytes, maxInboundPerPeer: maxRelayed };
+/** Urgent, because a relayed connection may carry leases. Its two ends put those first, and bound the rest. */
+const limits = { maxFrameBytes: maxRelayedFrameBytes, maxInboundPerPeer: maxRelayed, isUrgent: true };
+/** How long a relay stays announced after it was needed, and for as long again while it carries a connection. */
+const neededMs = 600_000;
+/** The most peers of which this node remembers that they were relayed. */
+const maxRemembered = 1_024;
 /** A node keeps two relays, so that it stays reachable while it replaces one. */
 const wantedRelays = 2;
 /** The most addresses in a request that the target may dial directly. */
@@ -84,6 +91,10 @@ export interface RelaysPort extends Pick<Network, 'self' | 'open' | 'handle'> {
 export class Relays implements RelayedConnections {
   readonly #port: RelaysPort;
   #chosen: readonly NodeId[] = [];
+  /** The relays that were needed because a dial of this node's addresses had failed. */
+  readonly #needed = new Map<NodeId, Timer>();
+  /** The peers whose last connection was relayed. They would only wait for a dial-back to fail again. */
+  readonly #relayed = new Map<NodeId, true>();
   /**
    * The channels that this node relays, keyed by requester and target. Each pair has at most one: a new request means
    * that the old channel is lost, and one requester must not use up the target's limit.
@@ -108,15 +119,43 @@ export class Relays implements RelayedConnections {
     return this.#chosen.map((relay) => relayedAddress(relay, this.#port.self));
   }
 
-  /** Updates the chosen relays after a connection has opened or closed. Keeps usable relays, and replaces lost ones. */
+  /** See `Network.relays`. A peer that this node could dial is the most likely to be dialled by others. */
+  get candidates(): readonly NodeId[] {
+    const willing = this.#port.sessions.all.filter(mayRelay);
+    return [...new Set([...willing.filter(({ outbound }) => outbound), ...willing].map(({ peer }) => peer))];
+  }
+
+  /** Takes note of a connection that has opened or closed. */
   update(changed: PeerSession): void {
+    if (changed.admitted && changed.isRelayed) keepNewest(this.#relayed, changed.peer, true, maxRemembered);
+    else if (changed.admitted) this.#relayed.delete(changed.peer);
     const isMissing = this.#chosen.length < wantedRelays && mayRelay(changed);
-    if (!isMissing && !this.#chosen.includes(changed.peer)) return;
-    const { sessions, rng } = this.#port;
+    if (isMissing || this.#chosen.includes(changed.peer)) this.#choose();
+  }
+
+  #onNeeded(relay: NodeId): void {
+    const { clock, sessions } = this.#port;
+    this.#needed.get(relay)?.cancel();
+    const lapse = (): void => {
+      this.#needed.delete(relay);
+      if (sessions.ofPeer(relay).some(isCarrier)) this.#onNeeded(relay);
+      else this.#choose();
+    };
+    this.#needed.set(relay, clock.after(neededMs, lapse));
+    this.#choose();
+  }
+
+  /** Returns the relays that this node has dialled in a wider network than the one in which it listens. */
+  #beyond(): NodeId[] {
     const own = Math.max(reaches.nowhere, ...this.#port.ownAddresses().map(reachOfAddress));
-    const usable = sessions.all
-      .filter((session) => mayRelay(session) && reachFrom(session) > own)
-      .map(({ peer }) => peer);
+    const isBeyond = (session: PeerSession): boolean => session.outbound && reachFrom(session) > own;
+    return this.#port.sessions.all.filter((one) => mayRelay(one) && isBeyond(one)).map(({ peer }) => peer);
+  }
+
+  /** Keeps usable relays, and replaces lost ones. */
+  #choose(): void {
+    const { rng } = this.#port;
+    const usable = [...new Set([...this.#beyond(), ...this.candidates.filter((peer) => this.#needed.has(peer))])];
     const chosen = this.#chosen.filter((peer) => usable.includes(peer));
     const others = usable.filter((peer) => !chosen.includes(peer));
     while (chosen.length < wantedRelays && others.length > 0)
@@ -147,9 +186,11 @@ export class Relays implements RelayedConnections {
       },
     });
     const [, place = ''] = address.split('/p2p-circuit');
-    channel.send(encodeHead([node, this.#addressesToDial(), place.startsWith('/p2p/') ? [] : [place]]));
+    const offered = this.#relayed.has(node) ? [] : this.#addressesToDial();
+    channel.send(encodeHead([node, offered, place.startsWith('/p2p/') ? [] : [place]]));
     try {
       await untilAborted(answer.promise, signal);
+      if (offered.length > 0 && !this.#port.sessions.isConnected(node)) this.#onNeeded(relay);
       return connection;
     } catch (cause) {
       connection.abort(asError(cause));
@@ -161,9 +202,9 @@ export class Relays implements RelayedConnections {
     this.#accept = accept;
   }
 
-  /** Returns this node's addresses of the widest scope, or none if it needs relays itself. */
+  /** Returns this node's addresses of the widest scope, or none if its relays are beyond that scope. */
   #addressesToDial(): string[] {
-    if (this.#chosen.length > 0) return [];
+    if (this.#beyond().length > 0) return [];
     const own = this.#port.ownAddresses();
     const farthest = Math.max(...own.map(reachOfAddress));
     return own.filter((address) => reachOfAddress(address) === farthest).slice(0, maxAddresses);
@@ -204,6 +245,8 @@ export class Relays implements RelayedConnections {
       void channel.close();
       return { onFrame: () => undefined, onClose: () => undefined };
     }
+    // A visitor without addresses may be a page, which has not tried because it cannot dial by TCP.
+    if (addresses.length > 0 && !this.#port.sessions.isConnected(visitor)) this.#onNeeded(peer);
     channel.send(new Uint8Array(0));
     const connection = new ChannelConnection(channel, 'inbound', multiaddr(relayedAddress(peer, visitor)));
     this.#accept?.(connection);
@@ -230,9 +273,8 @@ export function reachOfAddress(address: string): Reach {
   return reachOf(tryGetNetConfig(multiaddr(address))?.host ?? '');
 }
 
-/** Returns whether the peer can be a relay. This node must have dialled it, which shows that other nodes can too. */
 function mayRelay(session: PeerSession): boolean {
-  return session.relays && session.outbound && session.isUsable && !session.isRelayed;
+  return session.relays && session.isUsable && !session.isRelayed;
 }
 
 function reachFrom({ connection }: PeerSession): Reach {

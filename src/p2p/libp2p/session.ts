@@ -185,6 +185,7 @@ export class PeerSession {
     const channel = new Libp2pChannel(stream, this.peer, maxHelloBytes, {
       clock: this.#port.clock,
       memory: this.frameMemory,
+      isUrgent: true,
       reportError: (error, where) => this.#port.reportError(error, where),
       onEnd: () => undefined,
       onViolation: (reason) => this.#port.onViolation(this, reason),

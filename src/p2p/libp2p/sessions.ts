@@ -57,6 +57,11 @@ export class Sessions {
     return this.#connected.has(peer);
   }
 
+  /** Returns whether the best connection to a peer has a relay. */
+  isRelayed(peer: NodeId): boolean {
+    return this.live(peer)?.isRelayed === true;
+  }
+
   of(connection: Connection): PeerSession | undefined {
     return this.#byConnection.get(connection);
   }

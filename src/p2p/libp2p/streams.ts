@@ -60,7 +60,7 @@ export class Streams {
 
   async open(session: PeerSession, protocol: string, signal: AbortSignal | undefined): Promise<Channel> {
     const { peer } = session;
-    const maxFrameBytes = this.#handlers.get(protocol)?.limits.maxFrameBytes ?? defaultMaxFrameBytes;
+    const maxFrameBytes = this.#limitsOf(protocol)?.maxFrameBytes ?? defaultMaxFrameBytes;
     try {
       const stream = await session.connection.newStream(protocol, signal === undefined ? {} : { signal });
       if (session.isUsable) return this.#newChannel(stream, session, maxFrameBytes, () => undefined);
@@ -81,6 +81,12 @@ export class Streams {
   isUsed({ channels, connection }: PeerSession): boolean {
     const isComing = (stream: Stream): boolean => this.#handlers.has(stream.protocol) && !this.#taken.has(stream);
     return channels.size > 0 || connection.streams.some(isComing);
+  }
+
+  /** A protocol without a handler here has the limits of the one whose name it extends, such as that of the root group. */
+  #limitsOf(protocol: string): ChannelLimits | undefined {
+    const end = protocol.lastIndexOf('/');
+    return this.#handlers.get(protocol)?.limits ?? (end > 0 ? this.#limitsOf(protocol.slice(0, end)) : undefined);
   }
 
   #onStream(protocol: string, handler: Handler, stream: Stream, connection: Connection): void {
@@ -113,10 +119,13 @@ export class Streams {
   }
 
   #newChannel(stream: Stream, session: PeerSession, maxFrameBytes: number, onEnd: () => void): Libp2pChannel {
+    const limits = this.#limitsOf(stream.protocol);
     const hooks: ChannelHooks = {
       clock: this.#port.clock,
       memory: session.frameMemory,
-      earlyFrames: this.#handlers.get(stream.protocol)?.limits.earlyFrames,
+      earlyFrames: limits?.earlyFrames,
+      isUrgent: limits?.isUrgent,
+      isSuperseded: () => session.isRelayed && this.#port.sessions.live(session.peer)?.isRelayed === false,
       reportError: (error, where) => this.#port.reportError(error, where),
       onEnd: (ended) => {
         session.channels.delete(ended);

@@ -316,6 +316,14 @@ export class SimulatedNetwork implements Network {
     return [];
   }
 
+  relays(): readonly NodeId[] {
+    return [];
+  }
+
+  isRelayed(): boolean {
+    return false;
+  }
+
   peers(): readonly NodeId[] {
     return [...new Set([...this.#endpoints].filter((each) => each.admission.admitted).map((each) => each.peer))];
   }

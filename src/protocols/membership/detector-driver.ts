@@ -83,6 +83,7 @@ export class DetectorDriver {
       protocol: controlProtocol,
       maxFrameBytes: maxControlFrameBytes,
       shared: true,
+      isUrgent: true,
       allowance: { perSecond: framesPerSecond, burst: burstFrames },
       drops: 'oldest',
       onFrame: (peer, bytes, channel) => this.#receive(peer, bytes, channel),

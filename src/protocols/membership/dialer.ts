@@ -1,11 +1,15 @@
 /**
  * Connects to members by id, trying their addresses in turn. Concurrent requests for the same member share one dial.
+ *
+ * An address does not tell who can dial it. So when a member's own addresses fail, this node asks its relays, even if
+ * the member announces none. It remembers a relay that got through, so that the next dial need not wait for a timeout.
  */
 
 import { keepNewest } from '../../base/collections/newest.ts';
 import { isQuorateError, messageOf, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { relayOf, throughRelay } from '../../base/identity/relayed-address.ts';
+import { directOnes, relayedAddress, relayOf, throughRelay } from '../../base/identity/relayed-address.ts';
+import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Network } from '../../p2p/network.ts';
@@ -26,11 +30,10 @@ export const dialTimeoutMs = 8_000;
 const maxAddresses = 4;
 /** The same limit including addresses that do not count: this node's own, undialable ones, and outdated ones. */
 const maxAttempts = 16;
-/**
- * How long the direct addresses are tried before the relays are tried too. Only nodes that are hard to dial have
- * relays.
- */
+/** How long the direct addresses are tried before the relays are tried too, if the peer is known to be hard to dial. */
 const headStartMs = 500;
+/** The pauses between the direct dials of a peer that is connected through a relay. They double. */
+const shortcutMs = { first: 5_000, longest: 300_000 } as const;
 /**
  * How long a caller waits for a peer that was recently unreachable. A first dial gets the full timeout. But while a
  * link is down, calls should not keep waiting for dials that keep failing.
@@ -47,8 +50,15 @@ interface Dial {
 interface Attempt {
   readonly peer: NodeId;
   readonly address: string;
-  /** Aborted when the peer no longer has this address, or the dialer stops. */
+  /** Returns the addresses that are still worth an attempt. */
+  readonly among: () => readonly string[];
+  /** Aborted when this address is no longer among those, or the dialer stops. */
   readonly over: AbortController;
+}
+
+interface Shortcut {
+  readonly tries: number;
+  readonly dueAt: number;
 }
 
 export class Dialer {
@@ -60,6 +70,12 @@ export class Dialer {
   readonly #attempts = new Set<Attempt>();
   /** The error of the last dial, for each peer that was unreachable. */
   readonly #lost = new Map<NodeId, QuorateError>();
+  /** The address that led to a peer through a relay, when its own addresses last failed. */
+  readonly #detours = new Map<NodeId, string>();
+  /** A peer whose direct connection broke, and that refuses a dial, has ended. Otherwise it dials this node itself. */
+  readonly #direct = new Map<NodeId, 'made' | 'broken'>();
+  /** When each relayed peer is next dialled directly. */
+  #shortcuts = new Map<NodeId, Shortcut>();
   readonly #stop = new AbortController();
 
   constructor(
@@ -94,16 +110,35 @@ export class Dialer {
 
   /** Aborts attempts at addresses that the peer no longer announces, so that its new addresses are tried. */
   moved(peer: NodeId): void {
-    if (this.#attempts.size === 0) return;
-    const addresses = this.#addressesOf(peer);
     for (const attempt of this.#attempts) {
-      if (attempt.peer === peer && !addresses.includes(attempt.address)) attempt.over.abort();
+      if (attempt.peer === peer && !attempt.among().includes(attempt.address)) attempt.over.abort();
     }
+  }
+
+  /** Dials the relayed peers that are due, because a direct route may have appeared. Call it every few seconds. */
+  seekShortcuts(): void {
+    const now = this.#clock.now();
+    const before = this.#shortcuts;
+    this.#shortcuts = new Map();
+    for (const peer of this.#network.peers().filter((one) => this.#network.isRelayed(one))) {
+      const { tries, dueAt } = before.get(peer) ?? { tries: 0, dueAt: now };
+      const next = { tries: tries + 1, dueAt: now + backoffDelay(tries, shortcutMs.first, shortcutMs.longest) };
+      this.#shortcuts.set(peer, now < dueAt ? { tries, dueAt } : next);
+      if (now >= dueAt) void this.#tryDirect(peer);
+    }
+  }
+
+  /** Records that the peer's connection has ended without a farewell. */
+  broke(peer: NodeId): void {
+    if (this.#direct.has(peer)) this.#direct.set(peer, 'broken');
   }
 
   /** Records that the peer is reachable again. */
   found(peer: NodeId): void {
     this.#lost.delete(peer);
+    if (this.#network.isConnected(peer) && !this.#network.isRelayed(peer))
+      keepNewest(this.#direct, peer, 'made', maxLost);
+    else this.#direct.delete(peer);
   }
 
   /** Records that the peer stopped answering on its connection. */
@@ -127,23 +162,50 @@ export class Dialer {
   }
 
   async #tryAll(peer: NodeId): Promise<DialOutcome> {
-    const direct = this.#tryAddresses(peer, isDirect);
-    if (this.#addressesOf(peer).every(isDirect)) return direct;
-    const early = await within(this.#clock, headStartMs, direct);
-    if (early?.ok === true) return early;
-    const relayed = this.#tryAddresses(peer, isRelayed);
+    const silence = Promise.withResolvers<undefined>();
+    const direct = this.#tryDirect(peer, () => silence.resolve(undefined));
+    const isHard = this.#knownDetours(peer).length > 0;
+    if (!isHard && this.#network.relays().length === 0) return direct;
+    // A peer that is only slow to shake hands gets no relay, because that would add to its load.
+    const early = await (isHard ? within(this.#clock, headStartMs, direct) : Promise.race([direct, silence.promise]));
+    if (early !== undefined && (early.ok || this.#isFinal(peer, early))) return early;
+    const relayed = this.#tryAddresses(peer, () => [...this.#knownDetours(peer), ...this.#guessedDetours(peer)]);
     const first = await Promise.race([direct, relayed]);
-    if (first.ok || (await direct).ok) return { ok: true };
-    const last = await relayed;
-    // A refused direct dial, or a relay that lost the peer, does not prove that the peer has ended.
-    return last.ok ? last : { ...last, refused: false };
+    if (first.ok) return first;
+    const [own, last] = await Promise.all([direct, relayed]);
+    if (own.ok || last.ok) return { ok: true };
+    // A refused direct dial, or a relay that lost the peer, does not prove that a peer with relays has ended.
+    if (isHard) return { ...last, refused: false };
+    if (this.#lost.has(peer)) this.#remember(peer, own.error);
+    return own;
   }
 
-  async #tryAddresses(peer: NodeId, isWanted: (address: string) => boolean): Promise<DialOutcome> {
+  /** Returns whether a failed direct dial has reached the peer's machine, so that no relay would do better. */
+  #isFinal(peer: NodeId, { refused, error }: Extract<DialOutcome, { ok: false }>): boolean {
+    if (this.#addressesOf(peer).some(isRelayed)) return false;
+    return error.data['stalled'] === true || (refused && this.#direct.get(peer) === 'broken');
+  }
+
+  #knownDetours(peer: NodeId): readonly string[] {
+    const last = this.#detours.get(peer);
+    return [...this.#addressesOf(peer).filter(isRelayed), ...(last === undefined ? [] : [last])];
+  }
+
+  #guessedDetours(peer: NodeId): readonly string[] {
+    return this.#network.relays().map((relay) => relayedAddress(relay, peer));
+  }
+
+  #tryDirect(peer: NodeId, onSilence?: () => void): Promise<DialOutcome> {
+    return this.#tryAddresses(peer, () => directOnes(this.#addressesOf(peer)), onSilence);
+  }
+
+  /** Calls `onSilence` for each address from which nothing comes back. */
+  async #tryAddresses(peer: NodeId, among: Attempt['among'], onSilence?: () => void): Promise<DialOutcome> {
     const tried = new Set<string>();
     // Read the addresses again each time, because they may change (see `moved`).
-    const next = (): string | undefined =>
-      this.#addressesOf(peer).find((address) => isWanted(address) && !tried.has(address));
+    const next = (): string | undefined => among().find((address) => !tried.has(address));
+    const isConnected = (): boolean => this.#network.isConnected(peer);
+    const wasConnected = isConnected();
     let refused = true;
     let dialled = 0;
     let left = maxAddresses;
@@ -151,10 +213,11 @@ export class Dialer {
     for (let address = next(); address !== undefined && left > 0 && tried.size < maxAttempts; address = next()) {
       tried.add(address);
       left -= 1;
-      const attempt = { peer, address, over: new AbortController() };
+      const attempt = { peer, address, among, over: new AbortController() };
       try {
         const found = await this.#connect(attempt);
-        if (found === peer || this.#network.isConnected(peer)) return { ok: true };
+        if (found === peer) this.#onReached(peer, address);
+        if (found === peer || (isConnected() && !wasConnected)) return { ok: true };
         error = new QuorateError(
           'PEER_UNREACHABLE',
           `${address} is ${this.#nameOf(found)} now, not ${this.#nameOf(peer)}.`,
@@ -172,13 +235,14 @@ export class Dialer {
         dialled += 1;
         error = failure;
         if (failure.data['unanswered'] === true || error.code !== 'PEER_UNREACHABLE') refused = false;
+        if (failure.data['unanswered'] === true && failure.data['stalled'] !== true) onSilence?.();
       }
       // The peer may have connected to this node in the meantime.
-      if (this.#network.isConnected(peer)) return { ok: true };
+      if (isConnected() && !wasConnected) return { ok: true };
       if (this.#stop.signal.aborted) break;
     }
     error ??= new QuorateError('PEER_UNREACHABLE', `${this.#nameOf(peer)} has announced no address to dial.`, { peer });
-    if (dialled > 0 && !this.#network.isConnected(peer)) this.#remember(peer, error);
+    if (dialled > 0 && !isConnected()) this.#remember(peer, error);
     return { ok: false, refused: refused && dialled > 0, error };
   }
 
@@ -186,7 +250,7 @@ export class Dialer {
     this.#attempts.add(attempt);
     try {
       const relay = relayOf(attempt.address);
-      if (relay !== undefined && !this.#network.isConnected(relay)) await this.#tryAddresses(relay, isDirect);
+      if (relay !== undefined && !this.#network.isConnected(relay)) await this.#tryDirect(relay);
       // Not `firstOf`, which would use memory for each dial until the node stops.
       const { signal } = this.#stop.signal.aborted ? this.#stop : attempt.over;
       const options = { signal, timeoutMs: dialTimeoutMs };
@@ -201,13 +265,17 @@ export class Dialer {
     }
   }
 
+  #onReached(peer: NodeId, address: string): void {
+    if (isRelayed(address)) keepNewest(this.#detours, peer, address, maxLost);
+    else this.#detours.delete(peer);
+  }
+
   #remember(peer: NodeId, error: QuorateError): void {
     keepNewest(this.#lost, peer, error, maxLost);
   }
 }
 
 const isRelayed = (address: string): boolean => relayOf(address) !== undefined;
-const isDirect = (address: string): boolean => !isRelayed(address);
 
 export function asQuorateError(thrown: unknown, address: string): QuorateError {
   if (isQuorateError(thrown)) return thrown;

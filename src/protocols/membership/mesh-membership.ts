@@ -197,7 +197,7 @@ export class MeshMembership implements Membership {
     this.#driver.start();
     this.#unsubscribe.push(
       this.#network.on('peer:connected', ({ peer }) => this.#onConnected(peer)),
-      this.#network.on('peer:disconnected', ({ peer }) => this.#onDisconnected(peer)),
+      this.#network.on('peer:disconnected', ({ peer, graceful }) => this.#onDisconnected(peer, graceful)),
       this.#network.on('moved', () => this.#own.announceAddresses()),
     );
     for (const peer of this.#network.peers()) this.#onConnected(peer);
@@ -294,7 +294,8 @@ export class MeshMembership implements Membership {
     this.#joiner.onConnected(peer);
   }
 
-  #onDisconnected(peer: NodeId): void {
+  #onDisconnected(peer: NodeId, isGraceful: boolean): void {
+    if (!isGraceful) this.#dialer.broke(peer);
     this.#links.disconnected(peer);
     this.#driver.step({ type: 'disconnected', peer });
     if (this.#links.size === 0) this.#joiner.bootstrap.retrySoon();
@@ -381,6 +382,7 @@ export class MeshMembership implements Membership {
     const gossiping = gossipPeers(this.#view, this.self);
     // Observers normally dial this node. It dials them too, in case it cannot be reached from outside.
     for (const id of [...observers, ...gossiping]) if (!this.#links.has(id)) void this.#dialer.dial(id);
+    this.#dialer.seekShortcuts();
     this.#accuser.prune();
     this.#driver.prune();
     this.#updater.recompute();

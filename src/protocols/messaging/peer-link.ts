@@ -88,6 +88,8 @@ export class PeerLink {
 
   /** Assigns an id to the call, so that replies with that id are routed to it. */
   admit(call: LinkedCall): number {
+    // Between two calls, a channel can leave its relay without changing their order.
+    if (this.call.isSuperseded && this.#casts.size + this.bulk.queuedBytes === 0) this.#closeIfIdle();
     const slot = this.#free.pop() ?? this.#calls.length;
     let id: number;
     do {

@@ -49,8 +49,14 @@ export type CommandOutcome =
   | { readonly kind: 'overloaded' };
 
 export type ClientInput =
-  /** `timeoutMs` overrides the option `deadlineMs`. */
-  | { readonly type: 'submit'; readonly id: number; readonly command: Uint8Array; readonly timeoutMs?: number }
+  /** `timeoutMs` overrides the option `deadlineMs`. An urgent command overtakes those that have to wait. */
+  | {
+      readonly type: 'submit';
+      readonly id: number;
+      readonly command: Uint8Array;
+      readonly timeoutMs?: number;
+      readonly isUrgent?: boolean | undefined;
+    }
   | {
       readonly type: 'reconfigure';
       readonly id: number;

@@ -3,6 +3,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { type ClientEffect, type ClientOptions, type CommandOutcome, defaultClientOptions } from './client-contract.ts';
 import { type Group, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
 import { type Digest, digestOf, type Operation, type Request } from './messages.ts';
+import { RequestWindow } from './request-window.ts';
 import type { ValidationContext } from './validate.ts';
 
 /** A command that a caller is waiting for. */
@@ -24,6 +25,8 @@ export interface Outstanding {
   /** The earliest deadline among the waiters. */
   deadline: number;
   readonly sentAt: number;
+  /** The bytes in flight when it was sent, with its own. */
+  readonly inFlight: number;
   readonly replies: Map<NodeId, Digest>;
   retryAt: number;
   retries: number;
@@ -58,7 +61,10 @@ export interface ClientState {
   session: number | undefined;
   nextNumber: number;
   queue: Queued[];
+  /** The ids of the urgent commands that may still be in the queue. */
+  readonly urgent: Set<number>;
   readonly outstanding: Map<number, Outstanding>;
+  readonly window: RequestWindow;
   opening: Outstanding | undefined;
   readonly reads: Map<number, OutstandingRead>;
   nextRead: number;
@@ -106,7 +112,9 @@ export function createClient(setup: ClientSetup): ClientState {
     session: undefined,
     nextNumber: 1,
     queue: [],
+    urgent: new Set(),
     outstanding: new Map(),
+    window: new RequestWindow(),
     opening: undefined,
     reads: new Map(),
     nextRead: firstRead(setup.incarnation),
@@ -127,6 +135,12 @@ export interface ClientTurn {
 
 export function complete(turn: ClientTurn, id: number, outcome: CommandOutcome): void {
   turn.effects.push({ type: 'settled', id, outcome });
+}
+
+export function bytesInFlight({ outstanding }: ClientState): number {
+  let bytes = 0;
+  for (const { request } of outstanding.values()) bytes += request.bytes.length;
+  return bytes;
 }
 
 /** Counts the reply of `from`. Returns true if at least `needed` validators have sent this result. */

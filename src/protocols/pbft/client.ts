@@ -9,6 +9,7 @@
  * Invariants:
  * - A request number is never reused for different content.
  * - At most a session window of requests is in flight.
+ * - Commands are sent in the order of their submission, except that urgent ones overtake those that have to wait.
  * - No new request is sent while fewer than a quorum of validators are reachable, so its commands have not run.
  * - A command abandoned at its deadline is acknowledged, so it cannot run after the next request.
  *   Its outcome is reported as unknown.
@@ -20,6 +21,7 @@ import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { ClientEffect, ClientInput } from './client-contract.ts';
 import {
   agreed,
+  bytesInFlight,
   type ClientState,
   type ClientTurn,
   complete,
@@ -34,7 +36,7 @@ import {
 } from './client-state.ts';
 import type { Now } from './effects.ts';
 import { decodeOutcome, type Outcome, requestBody, requestBytes } from './encoding.ts';
-import { type GroupParameters, quorumOf, weakQuorumOf } from './group.ts';
+import { quorumOf, weakQuorumOf } from './group.ts';
 import {
   bodyBytes,
   type CatchUp,
@@ -62,6 +64,7 @@ function handle(turn: ClientTurn, input: ClientInput): void {
   switch (input.type) {
     case 'submit':
       enqueue(turn, input, input.command);
+      if (input.isUrgent === true) state.urgent.add(input.id);
       break;
     case 'reconfigure':
       enqueue(turn, input, { kind: 'reconfigure', validators: input.validators, f: input.f });
@@ -104,7 +107,10 @@ function enqueue(
 
 function sendQueued(turn: ClientTurn): void {
   const { state } = turn;
-  if (state.queue.length === 0) return;
+  if (state.queue.length === 0) {
+    if (state.urgent.size > 0) state.urgent.clear();
+    return;
+  }
   if (!isQuorumInReach(state)) {
     // The query also reopens channels to validators that are reachable again.
     askValidators(turn);
@@ -114,25 +120,42 @@ function sendQueued(turn: ClientTurn): void {
     state.opening ??= issue(turn, { session: 0, number: state.incarnation, acknowledged: 0 }, { kind: 'open' }, []);
     return;
   }
-  while (state.queue.length > 0 && mayIssue(state)) {
-    const { operation, taken } = bundle(state.queue, state.context.parameters);
-    const number = state.nextNumber++;
-    const oldest = state.outstanding.keys().next().value ?? number;
-    const header = { session: state.session, number, acknowledged: oldest - 1 };
-    state.outstanding.set(number, issue(turn, header, operation, taken));
+  while (state.queue.length > 0 && state.outstanding.size < state.options.maxOutstanding && hasNumber(state)) {
+    const room = state.window.bytes - bytesInFlight(state);
+    if (room <= 0) break;
+    sendNext(turn, state.session, state.queue, room);
   }
+  if (state.urgent.size > 0) sendUrgent(turn, state.session);
 }
 
-/** Returns true if another request fits in flight and in the session window, which starts at the oldest request. */
-function mayIssue(state: ClientState): boolean {
-  const { maxOutstanding } = state.options;
-  const oldest = state.outstanding.keys().next().value ?? state.nextNumber;
-  const { sessionWindow } = state.context.parameters;
-  return state.outstanding.size < maxOutstanding && state.nextNumber < oldest + sessionWindow;
+/** Sends the urgent commands that are left in the queue, however much is in flight. */
+function sendUrgent(turn: ClientTurn, session: number): void {
+  const { state } = turn;
+  const urgent = state.queue.filter(({ id }) => state.urgent.has(id));
+  const others = state.queue.filter(({ id }) => !state.urgent.has(id));
+  while (urgent.length > 0 && hasNumber(state)) sendNext(turn, session, urgent, Number.POSITIVE_INFINITY);
+  // Any that are left take the next free number.
+  state.queue = [...urgent, ...others];
+  state.urgent.clear();
 }
 
-/** Dequeues as many commands as fit in one request. A reconfiguration vote is sent alone. */
-function bundle(queue: Queued[], limits: GroupParameters): { operation: Operation; taken: Queued[] } {
+/** Returns true if another request fits in the session window, which starts at the oldest request. */
+function hasNumber({ outstanding, nextNumber, context }: ClientState): boolean {
+  const oldest = outstanding.keys().next().value ?? nextNumber;
+  return nextNumber < oldest + context.parameters.sessionWindow;
+}
+
+function sendNext(turn: ClientTurn, session: number, queue: Queued[], room: number): void {
+  const { state } = turn;
+  const { maxCommands, maxRequestBytes } = state.context.parameters;
+  const { operation, taken } = bundle(queue, maxCommands, Math.min(room, maxRequestBytes));
+  const number = state.nextNumber++;
+  const oldest = state.outstanding.keys().next().value ?? number;
+  state.outstanding.set(number, issue(turn, { session, number, acknowledged: oldest - 1 }, operation, taken));
+}
+
+/** Dequeues as many commands as fit in one request, and at least one. A reconfiguration vote is sent alone. */
+function bundle(queue: Queued[], maxCommands: number, maxBytes: number): { operation: Operation; taken: Queued[] } {
   const first = (queue[0] as Queued).operation;
   if (!(first instanceof Uint8Array)) return { operation: first, taken: queue.splice(0, 1) };
   const commands: Uint8Array[] = [];
@@ -140,7 +163,7 @@ function bundle(queue: Queued[], limits: GroupParameters): { operation: Operatio
   for (const { operation } of queue) {
     if (!(operation instanceof Uint8Array)) break;
     bytes += operation.length + 8;
-    if (commands.length > 0 && (commands.length >= limits.maxCommands || bytes > limits.maxRequestBytes)) break;
+    if (commands.length > 0 && (commands.length >= maxCommands || bytes > maxBytes)) break;
     commands.push(operation);
   }
   return { operation: { kind: 'commands', commands }, taken: queue.splice(0, commands.length) };
@@ -167,19 +190,26 @@ function issue(
   const request = makeRequest(state, header, operation, !state.isInvited);
   turn.effects.push({ type: 'send', to: recipientsOf(turn, request), message: request });
   const deadline = firstDeadline(waiting);
+  const inFlight = bytesInFlight(state) + request.bytes.length;
   return {
     request,
     waiting: [...waiting],
     deadline,
     sentAt: now,
+    inFlight,
     replies: new Map(),
-    retryAt: now + retryTimeoutOf(state, state.options.retryMs, deadline - now),
+    retryAt: now + retryTimeoutOf(state, state.options.retryMs, deadline - now) + sendingMs(state, request, inFlight),
     retries: 0,
   };
 }
 
 /** Requests of more bytes than this go only to the primary at first. */
 const maxShownBytes = 4 << 10;
+
+/** Returns how much later a large request is retried, because its copies would fill a slow link. */
+function sendingMs({ window, options }: ClientState, { bytes }: Request, inFlight: number): number {
+  return bytes.length > maxShownBytes ? Math.min(window.msFor(inFlight), options.maxRetryMs) : 0;
+}
 
 /**
  * Returns the first recipients of a request: usually the primary alone. After a retry, all validators get it and
@@ -237,8 +267,9 @@ function onReply(turn: ClientTurn, from: NodeId, reply: Reply): void {
   else onOpened(turn, outcome);
 }
 
-function notePace({ state, now }: ClientTurn, { sentAt, retries }: Outstanding): void {
+function notePace({ state, now }: ClientTurn, { sentAt, inFlight, retries }: Outstanding): void {
   const tookMs = now - sentAt;
+  state.window.onAnswer(inFlight, tookMs);
   state.usualMs = state.usualMs === 0 ? tookMs : 0.8 * state.usualMs + 0.2 * tookMs;
   state.stumbled = retries > 0;
 }
@@ -311,6 +342,7 @@ const awaitedOpening = ({ opening, queue }: ClientState): Outstanding | undefine
 /** Reports an unknown outcome for the commands that timed out. Other commands of the request keep waiting. */
 function giveUp(turn: ClientTurn, entry: Outstanding): void {
   const silent = silentSince(turn, entry.sentAt);
+  turn.state.window.onTimeout();
   entry.waiting.forEach((waiting, index) => {
     if (waiting === undefined || turn.now < waiting.deadline) return;
     entry.waiting[index] = undefined;
@@ -328,7 +360,8 @@ function retry(turn: ClientTurn, entry: Outstanding): void {
   // The validators may have changed. Any validator answers this query at once.
   askValidators(turn);
   entry.retries = Math.min(entry.retries + 1, 2);
-  entry.retryAt = now + backoffDelay(entry.retries, retryTimeoutOf(state, state.options.retryMs));
+  const copiesMs = sendingMs(state, request, entry.inFlight * state.group.validators.length);
+  entry.retryAt = now + backoffDelay(entry.retries, retryTimeoutOf(state, state.options.retryMs)) + copiesMs;
 }
 
 function setAlarm(turn: ClientTurn): void {

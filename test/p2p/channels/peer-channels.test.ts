@@ -1,8 +1,10 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { OutboundChannel } from '../../../src/p2p/channels/outbound-channel.ts';
 import { PeerChannels, type PeerChannelsOptions } from '../../../src/p2p/channels/peer-channels.ts';
+import type { Channel } from '../../../src/p2p/network.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 
 interface Side {
@@ -61,6 +63,25 @@ test.each([
     expect(one.heard).toEqual([9]);
   },
 );
+
+test('bulk has a channel of its own, and a channel whose relay is no longer needed is replaced', async () => {
+  const channels: Channel[] = [];
+  const { world, sides } = await pair({
+    shared: false,
+    isBulk: ({ length }) => length > 1,
+    onFrame: (_peer, _frame, channel) => channels.push(channel as Channel),
+  });
+  const [one, two] = sides;
+  const send = async (length: number): Promise<number> => {
+    one.channels.send(two.self, new Uint8Array(length));
+    await world.run(100);
+    return channels.indexOf(channels.at(-1) as Channel);
+  };
+  expect([await send(1), await send(2), await send(1), await send(2)]).toEqual([0, 1, 0, 1]);
+  using isSuperseded = vi.spyOn(OutboundChannel.prototype, 'isSuperseded', 'get');
+  isSuperseded.mockReturnValueOnce(true);
+  expect([await send(1), await send(1), channels[0]?.closed]).toEqual([4, 4, true]);
+});
 
 test('a peer that sends too much loses what is beyond, and is counted', async () => {
   const { world, sides } = await pair({ maxQueuedBytes: 100 });

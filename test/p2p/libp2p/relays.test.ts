@@ -1,9 +1,10 @@
+import { type AddressInfo, Server } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { relayOf, throughRelay } from '../../../src/base/identity/relayed-address.ts';
+import { relayedAddress, relayOf, throughRelay } from '../../../src/base/identity/relayed-address.ts';
 import { realClock, realRng } from '../../../src/base/runtime/clock.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import type { Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network-options.ts';
@@ -68,6 +69,42 @@ it('a node that can be dialled is dialled by the one that it looks for, and need
   expect(connected.at(-1)).toEqual({ peer: behind.self, addresses: [], outbound: false });
   await relay.stop();
   expect(await answers(await open.open(behind.self, echo))).toBe(true);
+});
+
+/** A node that listens, but announces an address where nobody does. Also returns the address where it listens. */
+async function walledIn(relay: Libp2pNetwork) {
+  using listen = vi.spyOn(Server.prototype, 'listen');
+  const { network } = await hidden(relay, { listen: ['/ip4/127.0.0.1/tcp/0'], announce: ['/ip4/127.0.0.1/tcp/1'] });
+  const { port } = (listen.mock.contexts[0] as Server).address() as AddressInfo;
+  return { network, real: `/ip4/127.0.0.1/tcp/${port}/p2p/${network.self}` };
+}
+
+it('two nodes that fail to dial each other announce the relay, and leave it when a direct route appears', async () => {
+  const { network: relay } = await start();
+  const [{ network: one }, { network: other, real }] = [await walledIn(relay), await walledIn(relay)];
+  const announced = () =>
+    [one, other].map((network) => network.addresses().flatMap((address) => relayOf(address) ?? []));
+  expect([announced(), one.relays()]).toEqual([[[], []], [relay.self]]);
+  await one.connect(relayedAddress(relay.self, other.self), { timeoutMs });
+  expect([announced(), one.isRelayed(other.self)]).toEqual([[[relay.self], [relay.self]], true]);
+  const relayed = await one.open(other.self, echo);
+  expect(relayed.isSuperseded).toBe(false);
+
+  await one.connect(real, { timeoutMs });
+  const direct = await one.open(other.self, echo);
+  expect([one.isRelayed(other.self), relayed.isSuperseded, direct.isSuperseded]).toEqual([false, true, false]);
+  expect(await answers(relayed)).toBe(true);
+  await relayed.close();
+  await pollUntil(() => relay.carriers().length === 0);
+  expect(await answers(direct)).toBe(true);
+});
+
+it('a node that can be dialled in one direction only is dialled back, and nobody announces a relay', async () => {
+  const { network: relay } = await start();
+  const [{ network: open }, { network: behind }] = [await start(), await walledIn(relay)];
+  await open.connect(addressOf(relay), { timeoutMs });
+  await open.connect(relayedAddress(relay.self, behind.self), { timeoutMs });
+  expect([open.isRelayed(behind.self), open.addresses().length, behind.addresses().length]).toEqual([false, 1, 1]);
 });
 
 it('a relay dials a node for one who cannot, and all three know which connections carry the relayed one', async () => {
@@ -158,7 +195,7 @@ function visited() {
     self: createIdentity().id,
     clock: { ...realClock, now: () => 0 },
     rng: realRng,
-    sessions: { isConnected: () => false } as Partial<Sessions> as Sessions,
+    sessions: { isConnected: () => false, all: [] } as Partial<Sessions> as Sessions,
     isRelay: false,
     ownAddresses: () => [],
     open: () => Promise.reject(new Error('not here')),

@@ -26,7 +26,13 @@ function dialerOf(
     });
   };
   const isConnected = (id: string): boolean => id !== peer;
-  const network = { connect, isConnected, addresses: () => own } as unknown as Network;
+  const network = {
+    connect,
+    isConnected,
+    addresses: () => own,
+    relays: () => [],
+    isRelayed: () => false,
+  } as unknown as Network;
   return { dialer: new Dialer(network, realClock, String, addressesOf), dialled };
 }
 

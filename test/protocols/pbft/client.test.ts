@@ -100,6 +100,27 @@ describe('a client', () => {
     expect(desk.table.executed().slice(0, 4)).toEqual([2, 2, 2, 2]);
   });
 
+  it('keeps large commands back on a slow link, and sends an urgent one past them', () => {
+    const desk = new Desk();
+    desk.submit(1, 'a');
+    desk.exchange();
+    const large = Array.from({ length: 20 }, (_, at): ClientInput => {
+      return { type: 'submit', id: 10 + at, command: Buffer.alloc(30_000, 'x') };
+    });
+    desk.feed({ type: 'together', inputs: large });
+    const sentBytes = (): number => desk.sent.reduce((sum, { message }) => sum + (message as Request).bytes.length, 0);
+    expect(sentBytes()).toBeLessThan(100_000);
+    // They need this long to leave, so a copy would only be in the way.
+    expect([desk.submit(2, 'later'), desk.wait(700)]).toEqual([[], []]);
+    const renewal = Buffer.from('renewal');
+    expect(desk.feed({ type: 'submit', id: 3, command: renewal, isUrgent: true })).toHaveLength(1);
+    expect(desk.sent.at(-1)?.message).toMatchObject({ operation: { commands: [renewal] } });
+    desk.exchange();
+    const order = [...desk.settled].flatMap(([id, { kind }]) => (kind === 'result' ? [id] : []));
+    expect(order).toHaveLength(23);
+    expect([order.indexOf(3) < 5, order.at(-1)]).toEqual([true, 2]);
+  });
+
   it('repeats the request for a session only while a command waits for it', () => {
     const desk = new Desk();
     desk.submit(1, 'a');

@@ -106,10 +106,11 @@ export class ClientDriver {
   /**
    * Orders a command and returns its result. Rejects with `NO_QUORUM` (never sent), `UNKNOWN_OUTCOME`, `REJECTED`
    * (overloaded, or the validators could not run it), `PAYLOAD_TOO_LARGE`, `STOPPED`, or the reason of the signal.
+   * An urgent command overtakes those that wait here.
    */
-  submit(command: Uint8Array, options: ClientRequestOptions): Promise<Uint8Array> {
+  submit(command: Uint8Array, options: ClientRequestOptions, isUrgent?: boolean): Promise<Uint8Array> {
     const { timeoutMs } = options;
-    return this.#ask({ type: 'submit', id: this.#nextId++, command, timeoutMs }, options, resultOf);
+    return this.#ask({ type: 'submit', id: this.#nextId++, command, timeoutMs, isUrgent }, options, resultOf);
   }
 
   /**

@@ -20,7 +20,7 @@ import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
 import type { TopicListener } from './keyed-waits.ts';
-import type { Ordering, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
+import type { CommandOptions, Ordering, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { ValueLoader } from './value-loader.ts';
 import { ValueSender } from './value-sender.ts';
 import { type Follow, type Following, type Wait, type Watch, Watcher } from './watcher.ts';
@@ -128,7 +128,7 @@ export class CommandClient {
     return this.#sender.send(command, options, options.withinMs ?? this.timeoutOf(options.timeoutMs), order);
   }
 
-  async #order(command: Sent, options: OrderingOptions | undefined): Promise<Answer> {
+  async #order(command: Sent, options: CommandOptions | undefined): Promise<Answer> {
     this.timeoutOf(options?.timeoutMs);
     const began = this.#parts.clock.now();
     const bytes = encodePayload(command, maxCommandBytes);

@@ -6,8 +6,13 @@ import type { Certificate } from '../certificates/certificate.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import type { ValueCarrier } from '../values/carrier.ts';
 
+export interface CommandOptions extends OrderingOptions {
+  /** If true, the command overtakes those of this node that wait to be sent. That is for the renewal of leases. */
+  readonly isUrgent?: boolean;
+}
+
 /** How a command with large values is sent. */
-export interface SubmitOptions extends OrderingOptions {
+export interface SubmitOptions extends CommandOptions {
   /** How far the command's large values may fill the quota (see `QuotaClass`). Default `new`. */
   readonly need?: 'new' | 'open' | undefined;
   /** Commands of one lane are sent in the order of the calls, even if an earlier one must first upload a value. */
@@ -46,7 +51,7 @@ export interface Ordering {
    * not run), `UNKNOWN_OUTCOME` (it may have run, or may still), `REJECTED` (too many commands are queued),
    * `PAYLOAD_TOO_LARGE`, `STOPPED`, or the reason of `signal`.
    */
-  submit(command: Uint8Array, options?: OrderingOptions): Promise<Uint8Array>;
+  submit(command: Uint8Array, options?: CommandOptions): Promise<Uint8Array>;
   /** Answers a query without changing anything. Rejects like `submit`, but never with `UNKNOWN_OUTCOME`. */
   query(query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
   /** Subscribes to the events of one topic, until the returned function is called. */

@@ -336,7 +336,7 @@ class Session {
       carry: carry.map(({ command }) => command),
       detach,
     };
-    const answer = await this.#client.submit(command, round);
+    const answer = await this.#client.submit(command, { ...round, isUrgent: true });
     const [answered, session, areAttached] = parseReply(reply, unwrap(answer));
     const [number, version = 0, endings = []] = session ?? [];
     for (const [handle, reason] of endings) this.#members.get(handle)?.lose(lossReasonOf(reason));

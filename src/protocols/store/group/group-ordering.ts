@@ -10,7 +10,7 @@ import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/w
 import type { ClientRequestOptions } from '../../pbft/driver/client-driver.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
 import type { Certificate } from '../certificates/certificate.ts';
-import type { Ordering, Subscriber } from '../client/ordering.ts';
+import type { CommandOptions, Ordering, Subscriber } from '../client/ordering.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import { GroupValues } from '../values/group-values.ts';
 import type { SplitBrain } from './announcements.ts';
@@ -170,11 +170,11 @@ export class GroupOrdering implements Ordering {
     this.#assertWritable();
   }
 
-  async submit(command: Uint8Array, options: OrderingOptions = {}): Promise<Uint8Array> {
+  async submit(command: Uint8Array, options: CommandOptions = {}): Promise<Uint8Array> {
     const call = this.#callNow(options) ?? (await this.#callWhenReady(options));
     this.#assertWritable();
     try {
-      return await call.client.driver.submit(command, call);
+      return await call.client.driver.submit(command, call, options.isUrgent);
     } catch (error) {
       this.#noteSilence(error);
       throw this.#isCutShort(error) ? switched(error) : error;

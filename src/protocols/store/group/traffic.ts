@@ -3,6 +3,7 @@
  * The cost of each query is charged to the peer that sent it.
  */
 
+import { sameBytes } from '../../../base/encoding/byte-fields.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Identity } from '../../../base/identity/identity.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -11,8 +12,8 @@ import { PeerChannels, type PeerChannelsOptions } from '../../../p2p/channels/pe
 import { DeferredRequests, type RequestHandler } from '../../../p2p/limits/deferred-requests.ts';
 import { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
-import { isEncoded, type Packet } from '../../pbft/encoding.ts';
-import type { Group } from '../../pbft/group.ts';
+import { decodeMessage, encodeOutcome, isEncoded, type Packet } from '../../pbft/encoding.ts';
+import { defaultParameters, type Group } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
 import type { MakeArchive } from '../archive/archive.ts';
 import type { CoordinationMachine } from '../machine/machine.ts';
@@ -49,10 +50,24 @@ const answers: ReadonlySet<number> = new Set([
   messageNumbers.statePart,
   messageNumbers.catchUp,
 ]);
+/** A longer answer is bulk. */
+const maxPromptBytes = 4 << 10;
+const forgotten = encodeOutcome({ kind: 'forgotten' });
 /** The approximate time to encrypt and send an answer. A guess, for slow machines. */
 const msPerByte = 10 / 2 ** 20;
 /** The milliseconds charged for a request signed for another group. Such a client retries without end. */
 const foreignRequestMs = 10;
+
+/** Returns whether a message takes the second channel, so that votes and the answers to renewals do not wait behind it. */
+export function isBulk(bytes: Uint8Array): boolean {
+  if (bytes.length > maxPromptBytes) return answers.has(bytes[0] ?? 0);
+  // The answer to a retry may say that a large reply is forgotten. It must not overtake that reply.
+  if (bytes[0] !== messageNumbers.reply || bytes.at(-1) !== forgotten.at(-1)) return false;
+  const decoded = decodeMessage(bytes, defaultParameters);
+  return (
+    typeof decoded !== 'string' && decoded.message.type === 'reply' && sameBytes(decoded.message.result, forgotten)
+  );
+}
 
 /** The shared dependencies of a group's parts. */
 export interface GroupTools {
@@ -119,6 +134,8 @@ export class GroupTraffic {
       ...common,
       protocol: pbftProtocol,
       maxFrameBytes: maxPbftFrameBytes,
+      isUrgent: true,
+      isBulk,
       onFrame: (from, bytes) => this.#onMessage(from, bytes),
       // A broken channel may mean that a validator died. Reconnect at once, and suspect it if that fails.
       onClosed: (peer) => {
