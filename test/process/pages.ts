@@ -47,9 +47,9 @@ const unwantedFeatures = [
   // The menus of the address bar are pages, which take a second of processor time to load in each window.
   ...['WebUIOmniboxPopup', 'WebUIOmniboxAimPopup'],
 ];
-export const startBrowser = (): Promise<Browser> =>
+export const startBrowser = (program = chromiumProgram as string): Promise<Browser> =>
   chromium.launch({
-    executablePath: chromiumProgram as string,
+    executablePath: program,
     args: [...quiet, `--disable-features=${unwantedFeatures.join()}`],
   });
 

@@ -1,0 +1,30 @@
+// The page of a till. It talks only to its own shop.
+import { connect } from 'quorate/client';
+import type { till } from './agents.ts';
+
+const get = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
+const { shop, prices } = await (await fetch('shop.json')).json();
+const token = async (): Promise<string> => (await fetch('token', { method: 'POST' })).text();
+const client = connect(`ws://${location.host}`, { token });
+
+async function sell(item: string): Promise<void> {
+  get('note').textContent = 'Selling…';
+  try {
+    await client.agents.get<typeof till>('till', shop).sell(item);
+    get('note').textContent = `${item} is sold.`;
+  } catch (error) {
+    get('note').textContent = `${error}`;
+  }
+}
+
+get('shop').textContent = shop;
+for (const [item, price] of Object.entries(prices)) {
+  const button = Object.assign(document.createElement('button'), { textContent: `${item} €${price}` });
+  button.onclick = () => sell(item);
+  get('items').append(button);
+}
+
+async function show(kind: string): Promise<void> {
+  for await (const count of client.agents.watch<number>(`${kind}/${shop}`)) get(kind).textContent = `${count}`;
+}
+await Promise.all([show('till'), show('courier')]);

@@ -1,0 +1,42 @@
+// One shop: an edge device that is its own home. It serves the page of its till, and grants that page's token.
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { build } from 'esbuild';
+import { createMesh } from 'quorate';
+import { serveClients } from 'quorate/http';
+import { courier, prices, till } from './agents.ts';
+import { common, office } from './mesh.ts';
+
+const [shop = 'north', port = '8001'] = process.argv.slice(2);
+const mesh = await createMesh({ ...common, mode: 'hybrid', name: shop, zone: shop, bootstrap: [office] });
+mesh.agents.host(till);
+mesh.agents.host(courier);
+
+const here = (name: string) => join(import.meta.dirname, name);
+const bundle = () => build({ entryPoints: [here('page.ts')], bundle: true, format: 'esm', write: false });
+const routes: Record<string, () => Promise<[type: string, content: string | undefined]>> = {
+  'GET /': async () => ['text/html', await readFile(here('index.html'), 'utf8')],
+  'GET /page.js': async () => ['text/javascript', (await bundle()).outputFiles[0]?.text],
+  'GET /shop.json': async () => ['application/json', JSON.stringify({ shop, prices })],
+  // Put your login in front of this. Both names are the shop's own, so it needs no link to grant them.
+  'POST /token': async () => [
+    'text/plain',
+    await mesh.access.grant({ subject: 'cashier', agents: [`till/${shop}`, `courier/${shop}`] }),
+  ],
+};
+
+const server = createServer(async ({ method, url }, response) => {
+  try {
+    const [type, content] = (await routes[`${method} ${url}`]?.()) ?? [];
+    if (type === undefined) response.writeHead(404).end();
+    else response.writeHead(200, { 'content-type': `${type}; charset=utf-8` }).end(content);
+  } catch (error) {
+    console.error(`Cannot serve ${url}. ${error}`);
+    response.writeHead(500).end();
+  }
+});
+serveClients(mesh, { server });
+await once(server.listen(Number(port), '127.0.0.1'), 'listening');
+console.log(`Open http://127.0.0.1:${port}/`);
