@@ -41,7 +41,7 @@ describe('the story of npm start', () => {
     const { run, leftBehind } = start();
     const { code, out, err } = await run.ended;
     expect({ code, err }).toEqual({ code: exitCodes.ok, err: '' });
-    expect(out.match(/✓/g)).toHaveLength(6);
+    expect(out.match(/✓/g)).toHaveLength(7);
     expect(out).toMatch(/kill -9 \d+ ends (host-\d).*\n.* has voted from (?!\1)host-\d/);
     expect(out).toMatch(/npx quorate init my-team --template team\n$/);
     expect(out.split('\n').filter((line) => line.length > 80 || line.includes('\x1b'))).toEqual([]);

@@ -12,6 +12,7 @@ export interface Started {
 
 export interface DemoProcess extends Started {
   readonly pid: number;
+  readonly exited: Promise<void>;
   /** Sends a message, and resolves with the next one of the process. Ask one thing at a time. */
   ask<Reply>(message: object): Promise<Reply>;
   /** Sends SIGKILL, so the process can neither leave the mesh nor close its sockets. */
@@ -43,6 +44,7 @@ export class DemoProcesses {
     // A process that could not be started has no id, and never exits.
     if (child.pid !== undefined) this.#children.add(child);
     child.once('exit', () => this.#children.delete(child));
+    const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()));
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       if (this.complaints.length < 100) this.complaints.push(`${settings.name}: ${text.trimEnd()}`);
     });
@@ -55,6 +57,7 @@ export class DemoProcesses {
     return {
       pid: child.pid ?? 0,
       node,
+      exited,
       ask(message) {
         child.send(message);
         return reply();

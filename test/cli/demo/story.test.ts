@@ -2,7 +2,9 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
+import { hostOffice, hostShop } from '../../../src/cli/demo/story/chain.ts';
 import type { Hosts } from '../../../src/cli/demo/story/hosts.ts';
 import { Narrator } from '../../../src/cli/demo/story/narrator.ts';
 import { type Services, serveServices, servicesAt } from '../../../src/cli/demo/story/services.ts';
@@ -14,6 +16,7 @@ import { createMesh, type Mesh } from '../../../src/index.ts';
 interface Fault {
   readonly services?: (real: Services) => Partial<Services>;
   readonly successor?: string;
+  readonly isCableWhole?: boolean;
   readonly atStart?: (mesh: Mesh) => Promise<unknown>;
   readonly whileDown?: (mesh: Mesh) => Promise<unknown> | undefined;
 }
@@ -27,24 +30,42 @@ async function play(fault: Fault, printed: string[]): Promise<void> {
   const killed = Promise.withResolvers<void>();
   const first = servicesAt(services.url, 'host-1');
   const second = servicesAt(services.url, fault.successor ?? 'host-2');
+  const cable = { isCut: false, mended: Promise.withResolvers<void>() };
   const real: Services = {
     ...first,
+    book: async (item) => (cable.isCut ? cable.mended.promise.then(() => first.book(item)) : first.book(item)),
     // After the kill, each voter asks again from the successor.
     judge: (agent, signal) =>
       Promise.race([first.judge(agent, signal).then(() => killed.promise), killed.promise]).then(() =>
         second.judge(agent, signal),
       ),
   };
-  hostTeam(mesh, { ...real, ...fault.services?.(real) });
+  const faulty = { ...real, ...fault.services?.(real) };
+  hostTeam(mesh, faulty);
+  hostOffice(mesh, faulty);
+  hostShop(mesh);
+  const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}`;
   await fault.atStart?.(mesh);
   const hosts: Hosts = {
-    start: async () => [`ws://127.0.0.1:${(server.address() as AddressInfo).port}`],
+    start: async () => [url],
     grant: (grant) => mesh.access.grant(grant),
     kill() {
       killed.resolve();
       return 0;
     },
     killAll: async () => void (await fault.whileDown?.(mesh)),
+    shop: {
+      start: async () => url,
+      grant: (grant) => mesh.access.grant(grant),
+      async setCable({ isCut }) {
+        cable.isCut = isCut && fault.isCableWhole !== true;
+        if (!isCut) cable.mended.resolve();
+      },
+      async kill() {
+        while (fault.isCableWhole && services.requests.at(-1)?.agent !== 'coffee') await sleep(10);
+        return 0;
+      },
+    },
   };
   await tellStory({ hosts, services, narrator: new Narrator((text) => printed.push(text)) }, 5);
 }
@@ -60,6 +81,8 @@ const faults: readonly [claim: string, fault: Fault][] = [
     { services: ({ translate, publish }) => ({ translate: (id) => translate(id).then(() => publish(id)) }) },
   ],
   ['still tuned', { whileDown: ({ variables }) => variables.get('temperature')?.coordinate({ value: 1.8 }) }],
+  ['each sale once', { services: ({ book }) => ({ book: (item) => book(item).then(() => book(item)) }) }],
+  ['With the link back', { isCableWhole: true }],
 ];
 
 describe("the demo's story", () => {
@@ -67,7 +90,7 @@ describe("the demo's story", () => {
     const printed: string[] = [];
     await play({}, printed);
     const checks = printed.filter((line) => line.includes('✓'));
-    expect(checks).toHaveLength(6);
+    expect(checks).toHaveLength(7);
     expect(checks.filter((line) => !faults.some(([claim]) => line.includes(claim)))).toEqual([]);
   });
 

@@ -1,4 +1,4 @@
-/** One of the demo's three processes. It is a validator, hosts the agents, and serves clients. */
+/** A process of the demo: one of the three hosts, or the shop. It is a validator, hosts agents, and serves clients. */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -9,7 +9,9 @@ import { ensureNodeKey } from '../../../admin.ts';
 import { serveClients } from '../../../http.ts';
 import { type AccessGrant, createMesh } from '../../../index.ts';
 import type { Started } from '../processes.ts';
-import type { HostSettings, Join, Joined } from './hosts.ts';
+import { layCable } from './cable.ts';
+import { hostOffice, hostShop } from './chain.ts';
+import type { Cable, HostSettings, Join, Joined } from './hosts.ts';
 import { servicesAt } from './services.ts';
 import { hostTeam } from './team.ts';
 
@@ -25,26 +27,36 @@ const tell = (message: Started | Joined | string): unknown => process.send?.(mes
 
 const dataDir = join(folder, name);
 tell({ node: await ensureNodeKey(dataDir) });
-const [{ validators, bootstrap }] = (await once(process, 'message')) as [Join];
+const [{ validators, bootstrap, cable }] = (await once(process, 'message')) as [Join];
+const setCable = cable && layCable(cable.isCut);
 
 const mesh = await createMesh({
-  mode: 'cluster',
+  ...(cable === undefined
+    ? { mode: 'cluster', coordination: { validators, timeoutMs: 60_000 } }
+    : { mode: 'hybrid', zone: name, listen: [], coordination: { zoneValidators: ['self'], timeoutMs: 60_000 } }),
   mesh: meshName,
   name,
   dataDir,
   bootstrap,
-  coordination: { validators, timeoutMs: 60_000 },
   // Keep the demo away from the user's own nodes and archive.
   discover: false,
   archive: false,
 });
-hostTeam(mesh, servicesAt(servicesUrl, name));
+if (cable === undefined) {
+  const services = servicesAt(servicesUrl, name);
+  hostTeam(mesh, services);
+  hostOffice(mesh, services);
+} else hostShop(mesh);
 flushCompileCache(); // For the next host. Node.js would write it at the exit, but this process gets killed.
 
 const server = createServer();
 serveClients(mesh, { server });
 await once(server.listen(0, '127.0.0.1'), 'listening');
 
-// An application would grant tokens behind its login.
-process.on('message', async (grant: AccessGrant) => tell(await mesh.access.grant(grant)));
+process.on('message', async (asked: AccessGrant | Cable) => {
+  // An application would grant tokens behind its login.
+  if ('subject' in asked) return tell(await mesh.access.grant(asked));
+  setCable?.(asked.isCut);
+  return tell('done');
+});
 tell({ addresses: mesh.status().addresses, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}` });

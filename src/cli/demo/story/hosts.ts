@@ -1,4 +1,4 @@
-/** The three processes of the story, as their parent sees them. The parent is no member of their mesh. */
+/** The processes of the story, as their parent sees them. The parent is no member of their mesh. */
 import type { AccessGrant, NodeId } from '../../../index.ts';
 import type { DemoProcess, DemoProcesses } from '../processes.ts';
 import type { Program } from '../program.ts';
@@ -11,6 +11,21 @@ export interface Hosts {
   /** Returns the id of the process that it has killed. */
   kill(name: string): number;
   killAll(): Promise<void>;
+  readonly shop: Shop;
+}
+
+/** An edge device that joins the hosts, and is the home `shop`. */
+export interface Shop {
+  /** Starts it from its data directory, and resolves with its address for clients. */
+  start(cable: Cable): Promise<string>;
+  grant(grant: AccessGrant): Promise<string>;
+  setCable(cable: Cable): Promise<unknown>;
+  /** Resolves with the id of the process, when that has ended. */
+  kill(): Promise<number>;
+}
+
+export interface Cable {
+  readonly isCut: boolean;
 }
 
 /** A host's one argument, as JSON. */
@@ -26,6 +41,8 @@ export interface HostSettings {
 export interface Join {
   readonly validators: readonly NodeId[];
   readonly bootstrap: readonly string[];
+  /** Only the shop has one. */
+  readonly cable?: Cable;
 }
 
 export interface Joined {
@@ -42,6 +59,7 @@ export function hostsIn(
   signal: AbortSignal,
 ): Hosts {
   let hosts = new Map<string, DemoProcess>();
+  let addresses: readonly string[] = [];
   const named = (name: string): DemoProcess => hosts.get(name) as DemoProcess;
   return {
     async start() {
@@ -53,7 +71,8 @@ export function hostsIn(
       const join = (name: string, bootstrap: readonly string[]): Promise<Joined> =>
         named(name).ask({ validators, bootstrap } satisfies Join);
       const first = await join(names[0], []);
-      const others = await Promise.all(names.slice(1).map((name) => join(name, first.addresses)));
+      addresses = first.addresses;
+      const others = await Promise.all(names.slice(1).map((name) => join(name, addresses)));
       return [first, ...others].map(({ url }) => url);
     },
     grant: (grant) => named(names[0]).ask(grant),
@@ -62,5 +81,18 @@ export function hostsIn(
       return named(name).pid;
     },
     killAll: () => processes.kill(),
+    shop: {
+      async start(cable) {
+        hosts.set('shop', await processes.start(program, { ...settings, name: 'shop' }, signal));
+        return (await named('shop').ask<Joined>({ validators: [], bootstrap: addresses, cable } satisfies Join)).url;
+      },
+      grant: (grant) => named('shop').ask(grant),
+      setCable: (cable) => named('shop').ask(cable),
+      async kill() {
+        named('shop').kill();
+        await named('shop').exited;
+        return named('shop').pid;
+      },
+    },
   };
 }

@@ -16,7 +16,7 @@ const translators = 100;
 /** Resolves with the exit code. Rejects if it is interrupted. */
 export async function runStory({ terminal, interrupted }: Shell, deadlineMs: number): Promise<number> {
   terminal.out(`${paint.bold('Durable agents work together on three peers, with no server or database.')}\n`);
-  terminal.out('The processes and kills are real. The model and the publisher are stand-ins.\n');
+  terminal.out('The processes and kills are real. The model, APIs and cable are stand-ins.\n');
   const deadline = AbortSignal.timeout(deadlineMs);
   const signal = AbortSignal.any([interrupted, deadline]);
   const processes = new DemoProcesses();
@@ -36,7 +36,7 @@ export async function runStory({ terminal, interrupted }: Shell, deadlineMs: num
   } finally {
     await processes.kill();
   }
-  terminal.out("\nAll checks passed. The agents' code is in src/cli/demo/story/team.ts.\n");
+  terminal.out('\nAll checks passed. The agents are in src/cli/demo/story/{team,chain}.ts.\n');
   terminal.out(
     `To build your own, install Quorate and run:\n\n  ${paint.cyan('npx quorate init my-team --template team')}\n`,
   );

@@ -1,5 +1,5 @@
 /**
- * Stands in for the APIs that the agents call: a model and a publisher. They run outside the mesh, and record every
+ * Stands in for the APIs that the agents call: a model, a publisher and a book of sales. They run outside the mesh, and record every
  * request, so the demo need not trust the mesh's own account of which steps ran.
  */
 import { once } from 'node:events';
@@ -16,10 +16,12 @@ export interface Services {
   score(agent: string, temperature: number): Promise<number>;
   translate(agent: string): Promise<true>;
   publish(agent: string): Promise<true>;
+  book(item: string): Promise<true>;
 }
 
 export interface ServiceRequest {
   readonly service: keyof Services;
+  /** For `book`, the item. */
   readonly agent: string;
   readonly host: string;
   readonly temperature?: number | undefined;
@@ -80,5 +82,6 @@ export function servicesAt(url: string, host: string): Services {
     score: (agent, temperature) => ask({ service: 'score', agent, temperature }),
     translate: (agent) => ask({ service: 'translate', agent }),
     publish: (agent) => ask({ service: 'publish', agent }),
+    book: (item) => ask({ service: 'book', agent: item }),
   };
 }

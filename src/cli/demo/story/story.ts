@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, type ClientAgent, connect } from '../../../client.ts';
 import { paint } from '../../../control/text.ts';
+import type { Courier, Till } from './chain.ts';
 import type { Hosts } from './hosts.ts';
 import type { Narrator } from './narrator.ts';
 import { bestTemperature, type ServedServices, type Services, worth } from './services.ts';
@@ -58,6 +59,9 @@ export async function tellStory(stage: Stage, translators: number): Promise<void
   using later = connect(await hosts.start(), { token });
   narrator.say('All three have started again from their disks. Now cy translates.');
   await publish(stage, later, waiting);
+
+  narrator.chapter('6. A shop that is cut off');
+  await sellOffline(stage);
 }
 
 async function discover({ narrator }: Stage, app: Client, count: number): Promise<void> {
@@ -137,4 +141,37 @@ async function publish({ services, narrator }: Stage, app: Client, waiting: read
   );
   const remembered = isTuned(await editor(app).temperature());
   narrator.check('The temperature is still tuned.', { remembered }, { remembered: true });
+}
+
+async function sellOffline({ hosts: { shop }, services, narrator }: Stage): Promise<void> {
+  const open = async (isCut: boolean): Promise<Client> => {
+    const url = await shop.start({ isCut });
+    return connect(url, { token: await shop.grant({ subject: 'cashier', agents: ['till/shop', 'courier/shop'] }) });
+  };
+  const sell = (page: Client, item: string): Promise<number> => page.agents.get<Till>('till', 'shop').sell(item);
+  const reported = async (page: Client, count: number): Promise<void> => {
+    while ((await page.agents.get<Courier>('courier', 'shop').reported()) < count) await sleep(pollMs);
+  };
+  const booked = (): string[] => services.requests.flatMap(({ service, agent }) => (service === 'book' ? [agent] : []));
+
+  using page = await open(false);
+  await sell(page, 'tea');
+  await reported(page, 1);
+  narrator.say('A shop joins, and sells tea. The three hosts are its office.');
+  await shop.setCable({ isCut: true });
+  await sell(page, 'coffee');
+  narrator.say('Its link is cut. It sells coffee.');
+  page.close();
+  narrator.say(paint.red(`kill -9 ${await shop.kill()} ends the shop.`));
+  using later = await open(true);
+  const sold = await sell(later, 'cake');
+  narrator.say('It starts again without a link, grants a token, and sells cake.');
+  const whileCut = booked();
+  await shop.setCable({ isCut: false });
+  await reported(later, 3);
+  narrator.check(
+    'With the link back, the office has counted each sale once.',
+    { sold, whileCut, afterwards: booked() },
+    { sold: 3, whileCut: ['tea'], afterwards: ['tea', 'coffee', 'cake'] },
+  );
 }

@@ -1,0 +1,21 @@
+/** Stands in for the cable of a process that listens for no peers. Cutting a real one would need root rights. */
+import { subscribe } from 'node:diagnostics_channel';
+import type { Socket } from 'node:net';
+
+/** Returns a switch. While the cable is cut, every connection that this process opens or has opened fails. */
+export function layCable(isCutAtFirst: boolean): (isCut: boolean) => void {
+  const sockets = new Set<Socket>();
+  let isCut = isCutAtFirst;
+  const enforce = (): void => {
+    if (isCut) for (const socket of sockets) socket.destroy(new Error('The cable is cut.'));
+  };
+  subscribe('net.client.socket', (message) => {
+    const { socket } = message as { readonly socket: Socket };
+    sockets.add(socket.once('close', () => sockets.delete(socket)));
+    process.nextTick(enforce); // The socket has no listeners yet.
+  });
+  return (isCutNow) => {
+    isCut = isCutNow;
+    enforce();
+  };
+}
