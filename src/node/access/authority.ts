@@ -222,7 +222,7 @@ export class Authority implements Omit<Access, 'trust' | 'assignHosts' | 'exclud
       const find = () => ledger.copy.get(keyPrefix + kid);
       if ((find()?.until ?? 0) <= clock.wallNow()) {
         const askedAt = clock.now();
-        await ledger.confirm();
+        await Promise.all([ledger.confirm(), site?.follow()]);
         if (ledger.confirmedAt < askedAt) throw cutOff(site);
       }
       key = find();

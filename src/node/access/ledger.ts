@@ -65,9 +65,13 @@ export class Ledger {
   confirmedAt = Number.NEGATIVE_INFINITY;
   /** The last attempt to confirm the copy has failed. */
   isAway = false;
+  /** When somebody last wanted the copy confirmed. */
+  askedAt = Number.NEGATIVE_INFINITY;
   readonly #parts: LedgerParts;
   readonly #map;
   readonly #listeners: ((key: string) => void)[] = [];
+  readonly #versions = new Map<string, number>();
+  #resting = new AbortController();
   #head = 0;
   #onHead: (() => void) | undefined;
   #watching: Promise<void> | undefined;
@@ -121,6 +125,7 @@ export class Ledger {
 
   /** Tries to raise `confirmedAt` to now. Never rejects. Callers share one read, which begins after they have asked. */
   confirm(): Promise<void> {
+    this.askedAt = this.#parts.clock.now();
     this.#next ??= whenSettled(this.#running).then(() => {
       this.#next = undefined;
       const beganAt = this.#parts.clock.now();
@@ -132,6 +137,12 @@ export class Ledger {
       return this.#running;
     });
     return this.#next;
+  }
+
+  /** Ends the watch. The next `confirm` brings the copy up to date again. */
+  rest(): void {
+    this.#resting.abort();
+    this.#resting = new AbortController();
   }
 
   async #confirm(beganAt: number): Promise<void> {
@@ -150,7 +161,10 @@ export class Ledger {
   }
 
   async #watch(): Promise<void> {
-    for await (const { key, value, version } of this.#map.watch()) {
+    const watch = this.#map.watch({ seen: new Map(this.#versions), signal: this.#resting.signal });
+    for await (const { key, value, version, deleted } of watch) {
+      if (deleted) this.#versions.delete(key);
+      else this.#versions.set(key, version);
       const entry = entryIn(value);
       if (entry === undefined) this.copy.delete(key);
       else this.copy.set(key, entry);

@@ -23,6 +23,8 @@ interface SiteParts extends Omit<LedgerParts, 'coordination'>, SignerParts {
 const lookMs = 10_000;
 /** The longest wait for a root that may have just been cut off. */
 const patienceMs = 1_000;
+/** A node stops watching another home after this long without its tokens, so that it can cease to follow that group. */
+const idleMs = 60_000;
 const appliedAtOnce = 32;
 
 export class Site {
@@ -76,6 +78,10 @@ export class Site {
 
   async #look(): Promise<void> {
     if (this.#parts.stopping.aborted) return;
+    if (!this.#isOwn && this.#parts.clock.now() - this.ledger.askedAt > idleMs) {
+      this.#firstLook = undefined;
+      return this.ledger.rest();
+    }
     this.#alarm.set(this.#parts.clock.now() + lookMs);
     await Promise.all([this.#root.confirm(), this.#isOwn && this.ledger.confirm().then(() => this.#applyAll())]);
   }
