@@ -24,11 +24,7 @@ export function mapsOf<V>(taker: string, mesh: MeshOfMaps, name: string, home: u
   if (homes === undefined) throw invalid(`Cannot create a ${taker}`, { mesh: 'must be a whole mesh to have homes' });
   const made = new Map<string, StrongMap<V>>();
   const at = (zone: string): StrongMap<V> => {
-    if (!made.has(zone)) {
-      // Without this check, the root would take the data of a zone that has no validators.
-      homes.at(zone);
-      made.set(zone, coordination.map<V>(`zone/${zone}/${name}`));
-    }
+    if (!made.has(zone)) made.set(zone, homes.at(zone).coordination.map<V>(`zone/${zone}/${name}`));
     return made.get(zone) as StrongMap<V>;
   };
   return {

@@ -41,7 +41,12 @@ function missing(name: string, wanted: string): never {
 function requireHome(mesh: Mesh, name: string): void {
   const home = /^zone\/([^/]+)\//.exec(name)?.[1];
   if (home === undefined) throw invalid('The map is in no home', { map: 'must be named zone/HOME/NAME' });
-  if (mesh.status().mode !== 'local') mesh.homes.at(home);
+  const { mode, zone } = mesh.status();
+  if (mode === 'local') return;
+  mesh.homes.at(home);
+  if (zone !== home || mesh.homes.list().some((one) => one.isOwn && one.name === home)) return;
+  const text = `This node is in the zone '${zone}' but not in that home, so it takes '${name}' for a map of the root. Use another node, or start this one with home: '${home}'.`;
+  throw new QuorateError('NOT_PERMITTED', text, { zone });
 }
 
 export const atoms: readonly Operation[] = [

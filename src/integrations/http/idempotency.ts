@@ -9,7 +9,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { isFields, tagged } from '../../control/json-form.ts';
 import type { Fields, Input, Operation } from '../../control/operation.ts';
-import type { Lock, Mesh, StrongMap } from '../../index.ts';
+import type { HomeGroup, Lock, Mesh, StrongMap } from '../../index.ts';
 import type { Settings } from './options.ts';
 import { type Problem, Refusal, refusal } from './problems.ts';
 import type { Replies, Reply } from './replies.ts';
@@ -65,19 +65,21 @@ function stateAfter({ code, status }: Problem): KeyRecord['state'] {
 
 export class IdempotencyKeys {
   readonly #mesh: Mesh;
+  readonly #coordination: HomeGroup['coordination'];
   readonly #prefix: string;
   readonly #settings: KeySettings;
   readonly #records: StrongMap<KeyRecord>;
   readonly #expiries: StrongMap<null>;
   #sweeper: NodeJS.Timeout | undefined;
 
-  /** Keeps the keys in a zone or home, or with `''` in the whole mesh. */
-  constructor(mesh: Mesh, zone: string, settings: KeySettings) {
+  /** Keeps the keys with the validators of a zone or home, or with `''` with those of the whole mesh. */
+  constructor(mesh: Mesh, coordination: HomeGroup['coordination'], zone: string, settings: KeySettings) {
     this.#mesh = mesh;
     this.#prefix = zone && `zone/${zone}/`;
+    this.#coordination = coordination;
     this.#settings = settings;
-    this.#records = mesh.coordination.map(this.#prefix + recordsName);
-    this.#expiries = mesh.coordination.map(this.#prefix + expiriesName);
+    this.#records = coordination.map(this.#prefix + recordsName);
+    this.#expiries = coordination.map(this.#prefix + expiriesName);
     this.#sweepLater();
     mesh.on('stopped', () => clearTimeout(this.#sweeper));
   }
@@ -123,7 +125,7 @@ export class IdempotencyKeys {
 
   async #lock(key: string): Promise<Lock> {
     try {
-      return await this.#mesh.coordination.lock(`${this.#prefix}${recordsName}/${key}`, { wait: false });
+      return await this.#coordination.lock(`${this.#prefix}${recordsName}/${key}`, { wait: false });
     } catch (error) {
       throw isQuorateError(error, 'TIMED_OUT') && 'holder' in error.data ? inFlight() : error;
     }

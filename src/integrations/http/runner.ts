@@ -47,8 +47,8 @@ class Context implements OperationContext {
 export class Runner {
   readonly #mesh: Mesh;
   readonly #settings: KeySettings;
-  /** The idempotency keys, by the zone or home that keeps them. */
-  readonly #keys = new Map<string, IdempotencyKeys>();
+  /** The idempotency keys, by the home that keeps them. Those of `scope: 'zone'` are under undefined. */
+  readonly #keys = new Map<string | undefined, IdempotencyKeys>();
   #facts: Facts | undefined;
   /** Gathering begins with the first operation that asks, as most handlers never need it. */
   readonly #gather = (): Facts => {
@@ -107,15 +107,20 @@ export class Runner {
   }
 
   async *#once(request: KeyedRequest, client: Principal | undefined): Replies {
-    const zone = await this.#zoneOf(request, client);
-    const keys = this.#keys.get(zone) ?? new IdempotencyKeys(this.#mesh, zone, this.#settings);
-    this.#keys.set(zone, keys);
+    const home = request.input['scope'] === 'zone' ? undefined : await this.#homeOf(request, client);
+    const keys = this.#keys.get(home) ?? this.#keysIn(home);
+    this.#keys.set(home, keys);
     yield* keys.once(request);
   }
 
+  #keysIn(home: string | undefined): IdempotencyKeys {
+    const mesh = this.#mesh;
+    const { coordination } = home ? mesh.homes.at(home) : mesh;
+    return new IdempotencyKeys(mesh, coordination, home ?? mesh.status().zone, this.#settings);
+  }
+
   /** A key is kept with what its request changes. So it needs no link to the root, and its answer stays in that home. */
-  async #zoneOf({ operation: { access }, input }: KeyedRequest, client: Principal | undefined): Promise<string> {
-    if (input['scope'] === 'zone') return this.#mesh.status().zone;
+  async #homeOf({ operation: { access }, input }: KeyedRequest, client: Principal | undefined): Promise<string> {
     if (client?.home !== undefined) return client.home;
     const [need] = typeof access === 'object' ? access.needs(input) : [];
     if (!need?.name || !ofAgents.includes(need.resource)) return '';

@@ -36,8 +36,9 @@ export interface MeshSaverOptions {
   readonly name?: string | undefined;
   /**
    * Keeps each thread in the home that begins its id, as in `shop-7/ada`. It goes on there while that home is cut off,
-   * and other nodes reach it while they have a link. An id that names no home gets `NOT_FOUND`. What reads all threads
-   * needs all homes. Threads that were stored without this option stay with a checkpointer that lacks it.
+   * and other nodes reach it while they have a link. An id gets `NOT_FOUND` unless `mesh.homes.list()` has its home,
+   * and what reads all threads asks each of those. Threads that were stored without this option stay with a
+   * checkpointer that lacks it.
    */
   readonly home?: 'zone' | undefined;
   /** Turns values into bytes. Default: LangGraph's own serializer. */

@@ -87,6 +87,9 @@ export class HomeDirectory implements MeshHomes {
       get validators() {
         return home.coordination.validators;
       },
+      get coordination() {
+        return home.coordination;
+      },
       storage: (options) => home.coordination.storage(options),
     };
   }

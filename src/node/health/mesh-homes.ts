@@ -1,6 +1,7 @@
 /** The public view of a mesh's homes. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
+import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import type { Validators } from '../../protocols/store/group/validators.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { StorageUsage } from '../../protocols/store/quota/usage.ts';
@@ -26,6 +27,8 @@ export interface MeshHomes {
 export interface HomeGroup {
   /** As `coordination.validators`. Only a validator of this home can vote for a change. */
   readonly validators: Validators;
+  /** The maps and locks of this home. Their names should begin with `zone/HOME/`, as `scope: 'zone'` makes them there. */
+  readonly coordination: Pick<Coordination, 'map' | 'lock'>;
   /** As `coordination.storage`. */
   storage(options?: OrderingOptions): Promise<StorageUsage>;
 }

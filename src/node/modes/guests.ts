@@ -62,6 +62,11 @@ export class Guests<Custom> {
     return home;
   }
 
+  /** Reports whether this node has come to know a home. It stays one while it is cut off. */
+  has(name: string): boolean {
+    return this.#homes.has(name);
+  }
+
   neededPeers(): NodeId[] {
     return [...this.#guests.values()].flatMap(({ ordering }) => ordering.neededPeers());
   }

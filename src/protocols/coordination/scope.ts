@@ -20,18 +20,21 @@ export interface Scopes {
   /** Undefined if one group of validators serves all zones. */
   readonly ofZone?: Coordination | undefined;
   readonly rng: Rng;
+  /** Returns the validators of another zone, if it is a home that this node can reach. */
+  readonly homeOf?: (zone: string) => Coordination | undefined;
   /** Throws if the validators of the mesh do not serve a name of another zone than this node's. */
   readonly checkZone?: (name: string, zone: string) => void;
 }
 
 /** Returns a `Coordination` that routes each call to the validators of its scope. */
-export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: Scopes): Coordination {
+export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, homeOf, checkZone }: Scopes): Coordination {
   const prefix = `zone/${zone}/`;
   const ownerOf = (name: unknown): Coordination => {
     if (typeof name !== 'string' || !name.startsWith('zone/')) return ofCluster;
     if (name.startsWith(prefix)) return ofZone;
-    checkZone?.(name, zoneIn(name));
-    return ofCluster;
+    const home = homeOf?.(zoneIn(name));
+    if (home === undefined) checkZone?.(name, zoneIn(name));
+    return home ?? ofCluster;
   };
   const all = [...new Set([ofCluster, ofZone])];
   return {
