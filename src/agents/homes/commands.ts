@@ -17,6 +17,8 @@ export const maxHomeRules = 1_000;
 export const maxHomes = 4_000;
 /** The most homes or units in a command or an answer. */
 export const pageSize = 400;
+/** A term begins at this many numbers for each millisecond since 1970. No root gives them out that fast. */
+export const numbersPerMs = 1_000;
 
 /** Such a name leaves room for the longest name of a home in the part of an id that `unitOf` reads. */
 export const homedKind = /^[\w.@-]{1,30}$/;

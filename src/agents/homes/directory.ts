@@ -4,13 +4,15 @@
  */
 import * as v from 'valibot';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { type CommandClient, type Following, isExpected, parseReply } from '../../protocols/store/store.ts';
 import type { HomeRule } from '../../work/homes/names.ts';
-import { accepted, changedTopic, homesPage, type Listing, pageSize, refusalError } from './commands.ts';
+import { accepted, changedTopic, homesPage, type Listing, numbersPerMs, pageSize, refusalError } from './commands.ts';
 import type { Facts } from './facts.ts';
 
 export interface DirectoryParts {
+  readonly clock: Clock;
   readonly client: CommandClient;
   readonly facts: Facts;
   /** Returns the rule of this node's own definition of a kind. */
@@ -42,6 +44,7 @@ export class Directory {
   /** Why the root has refused a rule, by `RULE KIND`. */
   readonly #refusals = new Map<string, string>();
   #version: number | undefined;
+  #termSeenAt = 0;
   #following: Following | undefined;
 
   constructor(parts: DirectoryParts) {
@@ -67,6 +70,12 @@ export class Directory {
 
   stop(): void {
     this.#following?.stop();
+  }
+
+  /** A term tells when it began. A node whose clock is behind goes by when it first saw the term. */
+  get termAgeMs(): number {
+    const { clock } = this.#parts;
+    return Math.max(clock.wallNow() - (this.term ?? 0) / numbersPerMs, clock.now() - this.#termSeenAt);
   }
 
   refusalOf(kind: string, rule: HomeRule): string | undefined {
@@ -110,6 +119,7 @@ export class Directory {
     if (first === undefined || (first.term === this.term && first.version < (this.#version ?? 0))) return;
     // A change between two pages leaves the older version here, so the next read makes up for it.
     this.#version = first.version;
+    if (first.term !== this.term) this.#termSeenAt = this.#parts.clock.now();
     Object.assign(this, { term: first.term, isTooOld: false, problem: undefined });
     this.rules = new Map(first.rules);
     this.homes = new Map(read.flatMap((page) => page?.homes ?? []).map((listing) => [listing.name, listing]));

@@ -70,7 +70,8 @@ export class Enrolment {
     const { root, own, takesSpread, directory, onRestored } = this.#parts;
     const { client } = own.store;
     const { term } = directory;
-    if (!term) return;
+    // The root must hear of the other shards before it counts this one as done.
+    if (!term || directory.unlistedShards().length > 0) return;
     // This waits for the group, and so leaves no gap in which a home that has just been founded is not listed.
     if (own.coordination.status().group === undefined)
       await client.query({ kind: 'homes.units', after: 0 }, { signal });

@@ -30,6 +30,8 @@ const partOf = (text: string): number => [...text].reduce((sum, letter) => sum +
 const isFactsKey = (key: string): boolean => key.startsWith(entryKeys.homes.prefix);
 
 export class Facts {
+  /** The kinds whose rule comes from this node's own disk or code. */
+  readonly firstHand = new Set<string>();
   readonly #entries: SharedEntries;
   readonly #heard = new Map<string, Set<string>>(Object.keys(sorts).map((sort) => [sort, new Set()]));
   /** Entries are immutable, so each is read once. */
@@ -83,6 +85,7 @@ export class Facts {
     this.#read.add(value);
     const isNews = (text: unknown): boolean => {
       const [sort = '', name = ''] = typeof text === 'string' ? text.split(' ') : [];
+      if (isOwn && sort !== 'home' && sort !== 'shard') this.firstHand.add(name);
       return this.#heard.has(sort) && (isOwn || !sort.endsWith('?')) && this.add(sort as Sort, name);
     };
     return value.filter(isNews).length > 0;

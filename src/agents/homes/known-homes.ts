@@ -33,7 +33,7 @@ export interface KnownHomesParts {
   readonly isEdge: boolean;
   readonly entries: SharedEntries;
   readonly registry: Pick<LocalRegistry, 'query' | 'lookup'>;
-  readonly rules: Pick<KnownRules, 'hostsOf' | 'onChange'>;
+  readonly rules: Pick<KnownRules, 'hostsOf' | 'isBehind' | 'onChange'>;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -78,6 +78,7 @@ export class KnownHomes implements Homes {
       has: ({ id, claimedAt }) => registry.lookup(id)?.claimedAt === claimedAt,
     });
     const directory = new Directory({
+      clock: parts.clock,
       client: root.store.client,
       facts: this.#facts,
       definedAs: (kind) => this.definitions.get(kind)?.rule,
@@ -88,8 +89,8 @@ export class KnownHomes implements Homes {
     this.directory = directory;
     const onRestored = (): void => cache.drop(own?.name ?? rootName);
     this.enrolment = own && new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onError });
-    const shards = () => [...this.#facts.of('shard')].filter((name) => !directory.homes.get(name)?.conflicts);
-    this.#pins = new Pins({ groups, directory, cache, shards, hosting: (kind) => this.#homesOfHosts(kind) });
+    const hosting = (kind: string): Set<string> => this.#homesOfHosts(kind);
+    this.#pins = new Pins({ groups, directory, cache, facts: this.#facts, hosting });
   }
 
   /** Call it when the node has joined, and before it hosts a kind. */
@@ -137,7 +138,10 @@ export class KnownHomes implements Homes {
 
   /** Notes the rule in a definition that this node calls. */
   expect(kind: string, rule: HomeRule | undefined): void {
-    if (rule !== undefined && this.#claim(kind, rule)) this.#onNews();
+    if (rule === undefined) return;
+    const isNew = !this.#facts.firstHand.has(kind);
+    this.#facts.firstHand.add(kind);
+    if (this.#claim(kind, rule) || isNew) this.#onNews();
   }
 
   #claim(kind: string, rule: HomeRule): boolean {
@@ -171,6 +175,8 @@ export class KnownHomes implements Homes {
     const kept: Fact[] = [...rules].map(([kind, rule]) => [rule, kind]);
     for (const { of, rule, isRecalled } of unconfirmed) {
       if (rules.has(of) || directory.refusalOf(of, rule) !== undefined || hostRules.hostsOf(of) !== undefined) continue;
+      // The word of another member must not reroute a kind whose hosts this node has yet to read.
+      if (hostRules.isBehind && !this.#facts.firstHand.has(of)) continue;
       rules.set(of, rule);
       kept.push([isRecalled ? rule : `${rule}?`, of]);
     }
@@ -339,12 +345,10 @@ export class KnownHomes implements Homes {
     const rule = kind === undefined ? undefined : this.ruleOf(kind);
     if ((kind === undefined ? this.#rules.size === 0 : rule === undefined) || this.#parts.groups.isAlone)
       return [this.root];
-    const { homes } = this.directory;
-    // Before its first read, this node cannot tell whether a home that it has just met is a shard.
-    const mayBeShard = (name: string): boolean =>
-      this.#facts.of('shard').has(name) ||
-      (this.directory.term === undefined && !homes.has(name) && this.#facts.of('shard').size === 0);
-    const names = [...this.#facts.of('home')].filter((name) => rule !== 'spread' || mayBeShard(name));
+    const shards = this.#facts.of('shard');
+    // A node that has not heard from a root yet cannot tell which homes are shards.
+    const isSure = this.directory.term !== undefined || shards.size > 0;
+    const names = [...(rule === 'spread' && isSure ? shards : this.#facts.of('home'))];
     const others = names.sort().map((name) => this.at(name));
     return rule === 'zone' && !this.#doubts.has(kind as string) ? others : [this.root, ...others];
   }
@@ -360,11 +364,10 @@ export class KnownHomes implements Homes {
     if (typeof name !== 'string' || !homeName.test(name))
       throw new QuorateError('NOT_FOUND', NOT_FOUND(), { home: name });
     if (groups.announced().includes(name)) {
-      // An answer shows that this node knows the group that runs under the name.
+      // A node learns which group runs under a name when it first asks that group.
       const home = this.at(name);
-      await home.store.client
-        .hasFormat(Number.MAX_SAFE_INTEGER, { ...options, consistency: 'local' })
-        .catch(ignoring(isRetryable));
+      const asking = home.store.client.query({ kind: 'homes.has', hash: hashOfUnit('') }, options);
+      await asking.catch(ignoring(isRetryable, 'WRONG_VERSION'));
       const [listed, running] = [this.directory.homes.get(name)?.origin, originOf(home)];
       if (listed === undefined || running === undefined || listed === running) {
         const text = `Validators of the home '${name}' are running, so it is not gone. Stop its nodes for good first.`;

@@ -14,14 +14,15 @@ import { rootName, unitOf } from '../../work/homes/names.ts';
 import { kindAbove } from '../../work/host-rules.ts';
 import { accepted, grant, hashOfUnit, location } from './commands.ts';
 import type { Directory } from './directory.ts';
+import { originOf } from './enrolment.ts';
+import type { Facts } from './facts.ts';
 import type { PinCache } from './pin-cache.ts';
 
 export interface PinsParts {
   readonly groups: Groups;
   readonly directory: Directory;
   readonly cache: PinCache;
-  /** Returns the shards whose word counts when they say that they have a unit. */
-  readonly shards: () => readonly string[];
+  readonly facts: Facts;
   /** Returns the homes of a kind's live hosts. */
   readonly hosting: (kind: string) => ReadonlySet<string>;
 }
@@ -44,6 +45,8 @@ interface Search {
 
 /** A shard that has not answered by then is passed over. Milliseconds. */
 const askMs = 2_000;
+/** How long running nodes may take to find a restored root. Milliseconds. */
+const rejoinMs = 30_000;
 
 export function hasQuorum({ coordination }: Home): boolean {
   const { present, quorum } = coordination.status();
@@ -124,7 +127,7 @@ export class Pins {
     if (term !== directory.term) directory.read();
     if (home === rootName && isPinned && term === directory.term) return settledIn(home);
     if (home === rootName && awaited === undefined) return { home };
-    const isThere = home && home !== choice ? await this.#has(home, name, options) : false;
+    const isThere = home ? await this.#has(home, name, options) : false;
     if (isThere) return settledIn(home as string);
     // The caller finds out by itself that this home is down.
     if (isThere === undefined) return { home };
@@ -140,16 +143,21 @@ export class Pins {
 
   /** Returns why the root, as last read, may lack pins of a kind. */
   #doubtOf(kind: string): string | undefined {
-    const { directory } = this.#parts;
+    const { groups, directory, facts } = this.#parts;
     const [unlisted] = directory.unlistedShards();
     if (unlisted !== undefined) return directory.problem ?? `the root does not list the home '${unlisted}' yet`;
-    return directory.rules.has(kind) ? undefined : 'the root has not confirmed the home of its kind yet';
+    if (!directory.rules.has(kind)) return 'the root has not confirmed the home of its kind yet';
+    // The nodes of a listed shard name the other shards. Without one, the backup may be older than all of them.
+    const isRestored = groups.root.coordination.status().origin !== undefined;
+    return isRestored && facts.of('shard').size === 0 && directory.termAgeMs < rejoinMs
+      ? 'the root has just been restored, and waits for homes that its backup may lack'
+      : undefined;
   }
 
   /** Goes through the homes of the kind's hosts in the order of their hashes, until one answers. */
   async #askHashed(name: string, options: OrderingOptions): Promise<{ choice?: string; has?: boolean }> {
-    const { groups, directory, shards, hosting } = this.#parts;
-    const [hosts, usable] = [[...hosting(kindAbove(name))], new Set([rootName, ...shards()])];
+    const { groups, directory, facts, hosting } = this.#parts;
+    const [hosts, usable] = [[...hosting(kindAbove(name))], new Set([rootName, ...facts.of('shard')])];
     const left = new Set(hosts.filter((home) => usable.has(home)));
     const isEdge = (home: string): boolean => {
       const listing = directory.homes.get(home);
@@ -160,14 +168,21 @@ export class Pins {
     for (let choice = ownerOf(unitOf(name), left); choice !== undefined; choice = ownerOf(unitOf(name), left)) {
       if (choice === rootName) return { choice };
       const has = await this.#has(choice, name, options);
-      if (has || (has === false && hasQuorum(groups.at(choice)))) return { choice, has };
+      if (has && this.#isTrusted(choice)) return { choice, has };
+      const [home, origin] = [groups.at(choice), directory.homes.get(choice)?.origin];
+      if (has !== undefined && hasQuorum(home) && originOf(home) === origin) return { choice };
       left.delete(choice);
     }
     return {};
   }
 
+  /** A home with conflicts has units that the root has pinned elsewhere. */
+  #isTrusted(home: string): boolean {
+    return !this.#parts.directory.homes.get(home)?.conflicts;
+  }
+
   async #askAll(name: string, options: OrderingOptions): Promise<string | undefined> {
-    const shards = this.#parts.shards();
+    const shards = [...this.#parts.facts.of('shard')].filter((shard) => this.#isTrusted(shard));
     return shards[(await Promise.all(shards.map((shard) => this.#has(shard, name, options)))).indexOf(true)];
   }
 

@@ -32,6 +32,7 @@ import {
   homesQueries,
   maxHomeRules,
   maxHomes,
+  numbersPerMs,
   pageSize,
   pinnedTopic,
   refused,
@@ -57,8 +58,6 @@ const fence = table<[], number>('homes.fence');
 const units = table<[hash: string]>('homes.unit');
 const unitsByGrant = table<[grant: number], readonly [kind: string, hash: string]>('homes.settled');
 
-/** A term begins at this many numbers for each millisecond since 1970. No root gives them out that fast. */
-const numbersPerMs = 1_000;
 const unlisted = { origin: undefined, isShard: false, isForgotten: false, conflicts: 0 };
 /** Every node depends on these rows, so none of them pays. */
 const ofMesh = { node: '' as NodeId, name: 'homes' };

@@ -168,10 +168,11 @@ export class KnownRules {
     const rules = new Map(read.flatMap((page) => page.rules));
     const isSame = ([kind, nodes]: [string, NodeId[]]): boolean => isSameList(nodes, this.inForce.get(kind) ?? []);
     const hasChanged = rules.size !== this.inForce.size || ![...rules].every(isSame);
+    const isFirst = !this.#hasRead;
     this.inForce = rules;
     this.#hasRead = true;
     this.#firstRead.resolve();
-    if (hasChanged) this.#events.emit('change', undefined);
+    if (hasChanged || isFirst) this.#events.emit('change', undefined);
     if (rules.size > 0) entries.set(hintKey, true);
     else if (hasChanged) entries.delete(hintKey);
   }
