@@ -61,7 +61,8 @@ export class KnownHomes implements Homes {
   #standings = new Map<string, string>();
   #unsubscribes: (() => void)[] = [];
   #phase: 'new' | 'started' | 'stopped' = 'new';
-  #isUsed = false;
+  /** When this node first heard of a rule. */
+  #usedAt: number | undefined;
   #view = '';
   #nextUpdate = Promise.withResolvers<void>();
 
@@ -159,7 +160,7 @@ export class KnownHomes implements Homes {
 
   #onNews(): void {
     this.#update();
-    if (this.#isUsed && this.#phase === 'started' && !this.#parts.groups.isAlone) this.directory.read();
+    if (this.#usedAt !== undefined && this.#phase === 'started' && !this.#parts.groups.isAlone) this.directory.read();
   }
 
   /** Derives the rules from all sources, and remembers what is known. */
@@ -168,8 +169,8 @@ export class KnownHomes implements Homes {
     const { directory } = this;
     const { groups, rules: hostRules } = this.#parts;
     const unconfirmed = directory.unconfirmed();
-    this.#isUsed ||= unconfirmed.length > 0;
-    if (!this.#isUsed) return;
+    if (unconfirmed.length > 0) this.#usedAt ??= this.#parts.clock.now();
+    if (this.#usedAt === undefined) return;
     this.#learnFromRoot();
     const rules = new Map(directory.rules);
     const kept: Fact[] = [...rules].map(([kind, rule]) => [rule, kind]);
@@ -338,7 +339,18 @@ export class KnownHomes implements Homes {
     if (conflict !== undefined) return conflict;
     if (this.#doubts.has(kind)) return 'the root has not confirmed the home of the kind yet';
     const isOwn = rule !== undefined && (home === undefined ? rule === 'zone' : home === this.own?.name);
-    return isOwn ? this.enrolment?.obstacle : undefined;
+    return isOwn ? (this.enrolment?.obstacle ?? this.#doubtOfOwn()) : undefined;
+  }
+
+  /** Returns why this node cannot tell yet whether its home is the listed one. A site does not wait long for the root. */
+  #doubtOfOwn(): string | undefined {
+    const { own, root, directory } = this;
+    if (own === undefined) return undefined;
+    const isEarly = this.#parts.clock.now() - (this.#usedAt ?? 0) < patienceMs;
+    if (isEarly && directory.term === undefined && !directory.isTooOld && hasQuorum(root))
+      return 'it has not read the list of homes yet';
+    const isUnknown = directory.homes.get(own.name)?.origin !== undefined && originOf(own) === undefined;
+    return isUnknown ? `it has not found the validators of the home '${own.name}' yet` : undefined;
   }
 
   all(kind?: string): readonly Home[] {
