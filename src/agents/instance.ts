@@ -19,6 +19,7 @@ import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type { LostEvent, Registration } from '../protocols/registry/registry.ts';
+import type { Listing } from '../protocols/registry/writes.ts';
 import type { Agents } from './agents.ts';
 import type { PlainContext } from './context.ts';
 import type { AgentRunner, DurableHost } from './durable/durable-host.ts';
@@ -40,8 +41,8 @@ export interface InstanceParts {
 export interface InstanceOwner {
   /** The timestamp of the registration. The earliest one wins. */
   readonly claim: number;
-  /** Other nodes may hear of the registration a moment later. */
-  readonly mayWait?: boolean;
+  /** When other nodes hear of the registration. */
+  readonly listing?: Listing;
   /** The validators must grant the id before anything else happens. */
   readonly needsGrant: boolean;
   /** The instance stays registered after `stop`, until `leave`, so that messages wait for its successor. */
@@ -191,7 +192,7 @@ export class AgentInstance {
 
   async #register(): Promise<Registration> {
     const { clock, registry } = this.#parts;
-    const { claim, needsGrant, mayWait } = this.#owner;
+    const { claim, needsGrant, listing } = this.#owner;
     const { startTimeoutMs } = this.kind.config;
     const metadata = (): object => ({ ...this.kind.config.metadata, ...this.#custom() });
     const { signal } = this.#abort;
@@ -199,7 +200,7 @@ export class AgentInstance {
     const make = (token: number | undefined): Promise<AgentHandler> => (made ??= this.#make(token));
     for (let tries = 0; ; tries++) {
       try {
-        return await registry.host(this.id, { metadata, at: claim, isStrong: needsGrant, signal, make, mayWait });
+        return await registry.host(this.id, { metadata, at: claim, isStrong: needsGrant, signal, make, listing });
       } catch (error) {
         // The factory runs once: it may have failed, or its agent may have the token of a grant that has ended now.
         const isFinal = signal.aborted || (made !== undefined && (needsGrant || this.#handler === undefined));

@@ -1,6 +1,7 @@
 /**
  * The reference of `agents.get`. Each message starts or wakes its agent, if that is needed. A durable call has a key
- * that makes it safe to repeat, so the reference sends it again when its host is lost.
+ * that makes it safe to repeat, so the reference sends it again when its host is lost. In a step, it also
+ * waits for as long as the agent's home cannot be reached.
  */
 
 import * as v from 'valibot';
@@ -12,6 +13,7 @@ import { extraArgument, hasExtraArgument } from '../base/extra-argument.ts';
 import { pause } from '../base/runtime/clock.ts';
 import { openedLater } from '../base/runtime/closable.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
+import { firstOf } from '../base/runtime/waiting.ts';
 import type { AgentId } from '../base/value.ts';
 import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';
 import type { AnsweredBy } from '../protocols/messaging/call-policy.ts';
@@ -24,7 +26,9 @@ import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { WorkflowRun } from '../work/workflows/workflows.ts';
 import type { KeyedMessaging, StartedAgent } from './agents.ts';
 import type { DurableCalls, StartCallOptions } from './durable/durable.ts';
-import type { SleepingKinds } from './sleep/kinds.ts';
+import { HeldUp } from './sleep/held-up.ts';
+import { type KindFacts, mayBeDurableMethod, type SleepingKinds } from './sleep/kinds.ts';
+import type { Sleep } from './sleep/sleep.ts';
 import type { SupervisedAgents } from './supervision/supervised-agents.ts';
 
 export interface RefParts {
@@ -32,6 +36,7 @@ export interface RefParts {
   readonly workflows: HomeWorkflows;
   readonly supervised: SupervisedAgents;
   readonly kinds: SleepingKinds;
+  readonly sleep: Pick<Sleep, 'expect' | 'mayCrossHomes'>;
 }
 
 /** The agent behind a reference. `send` makes one attempt to call it. */
@@ -40,29 +45,40 @@ interface Callee {
   readonly kind: string;
   readonly id: AgentId;
   readonly checkSend: SendCheck;
+  /** Call it before a message is sent. */
+  readonly expect: () => void;
   readonly send: (message: unknown, options: CallOptions) => Promise<unknown>;
 }
 
-/** `isDefined` says that the kind comes from `defineAgent`, which its hosts may not have told this node yet. */
-export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId, isDefined = false): StartedAgent<Api> =>
-  withId(createRef<Api>(keyedTarget(parts, kind, id, isDefined), id), id);
+/** `defined` is set if the kind comes from `defineAgent`, which its hosts may not have told this node yet. */
+export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId, defined?: KindFacts): StartedAgent<Api> =>
+  withId(createRef<Api>(keyedTarget(parts, kind, id, defined), id), id);
 
-export function keyedTarget(parts: RefParts, kind: string, id: AgentId, isDefined = false): RefTarget & KeyedMessaging {
+export function keyedTarget(
+  parts: RefParts,
+  kind: string,
+  id: AgentId,
+  defined?: KindFacts,
+): RefTarget & KeyedMessaging {
   const { messaging, supervised, kinds } = parts;
+  const expect = (): void => parts.sleep.expect(kind, defined);
   const send = <Options extends CastOptions, Result>(
     message: unknown,
     options: Options | undefined,
     deliver: (message: unknown, options: Options | undefined) => Promise<Result>,
-  ): Promise<Result> =>
-    messaging.sendQueues.takes(id)
+  ): Promise<Result> => {
+    expect();
+    return messaging.sendQueues.takes(id)
       ? deliver(message, options)
       : supervised.startAndSend(kind, id, message, options, deliver);
+  };
   const checkSend: SendCheck = (target, options, hasExtra) => {
-    if (hasExtra && isDefined) throw extraArgument(options?.method ?? '');
+    if (hasExtra && defined) throw extraArgument(options?.method ?? '');
     messaging.checkSend?.(target, options, hasExtra);
   };
   const callee: Callee = {
     checkSend,
+    expect,
     parts,
     kind,
     id,
@@ -151,13 +167,19 @@ function callMaybeDurable(callee: Callee, message: unknown, options: CallOptions
 }
 
 /** Sends a call again whenever its host is lost, after calling the methods `first` with the same message. */
-async function resent(callee: Callee, given: unknown, options: CallOptions, first: string[]): Promise<unknown> {
+async function resent(callee: Callee, given: unknown, asked: CallOptions, first: string[]): Promise<unknown> {
   const { parts, kind, id, send } = callee;
   const { store } = parts.workflows.root.worker;
   const message = copyPayload(given);
   const beganAt = store.clock.now();
+  callee.expect();
+  const crosses = parts.sleep.mayCrossHomes(kind);
+  const isPlain = crosses && !mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '');
+  const isPatient = crosses && !isPlain && asked.timeoutMs === undefined;
+  using held = isPatient ? HeldUp.inStep(store.clock, parts.messaging.sendQueues, id) : undefined;
+  const options = held ? { ...asked, signal: firstOf(held.signal, asked.signal) } : asked;
   const leftMs = (): number =>
-    beganAt +
+    (held?.lastAt ?? beganAt) +
     (options.timeoutMs ?? parts.kinds.timeoutOf(id) ?? parts.messaging.limits.defaultTimeoutMs) -
     store.clock.now();
   const rest = (): CallOptions => ({ ...options, timeoutMs: Math.max(1, leftMs()) });
@@ -168,9 +190,13 @@ async function resent(callee: Callee, given: unknown, options: CallOptions, firs
       return await send(message, rest());
     } catch (error) {
       if (isQuorateError(error, 'HANDLER_FAILED')) throw error;
+      held?.signal.throwIfAborted();
+      const isExcused = held?.excuses(error) === true;
+      if (isExcused && isQuorateError(error, 'NOT_DELIVERED')) continue;
       // A later attempt that was not delivered says nothing about the first.
       unknown ??= error;
-      if (!isHostLost(error) || !parts.kinds.mayBeDurable(kind) || leftMs() <= againMs) throw unknown;
+      if (!(isExcused || isHostLost(error)) || isPlain || !parts.kinds.mayBeDurable(kind) || leftMs() <= againMs)
+        throw unknown;
     }
   }
 }

@@ -81,7 +81,11 @@ const schema = v.strictObject({ name: text(128), ...metadata, ...own });
 export const ofDefinition: unique symbol = Symbol('ofDefinition');
 
 interface DefinitionOptions {
-  readonly [ofDefinition]?: { readonly clients: readonly string[]; readonly isStrict: boolean };
+  readonly [ofDefinition]?: {
+    readonly clients: readonly string[];
+    readonly actions: readonly string[];
+    readonly isStrict: boolean;
+  };
 }
 
 export type KindConfig = ReturnType<typeof kindConfig>;

@@ -43,7 +43,6 @@ import type {
   StartOptions,
   StuckAgents,
 } from './agents.ts';
-import { definitionMark } from './agents.ts';
 import {
   allArguments,
   checkStart,
@@ -60,7 +59,7 @@ import {
   stopArguments,
 } from './arguments.ts';
 import type { AgentFeatures, PlainContext } from './context.ts';
-import { isAgentDefinition, kindOf } from './definition/hosting.ts';
+import { factsOf, isAgentDefinition, kindOf } from './definition/hosting.ts';
 import { Deploys } from './deploys/deploys.ts';
 import { CallCycles } from './durable/call-cycles.ts';
 import { DurableHost } from './durable/durable-host.ts';
@@ -103,7 +102,7 @@ export interface MeshAgentsParts
     Pick<SavedStatesParts, 'store' | 'peers'> {
   readonly registry: LocalRegistry;
   readonly rng: Rng;
-  readonly membership: Pick<Membership, 'get'>;
+  readonly membership: Membership;
   readonly messaging: LocalMessaging;
   readonly infrastructure: Infrastructure;
   readonly features: AgentFeatures;
@@ -199,7 +198,13 @@ export class MeshAgents implements Agents {
     serveViews(parts, kinds);
     this.#views = new ViewWatches({ ...parts, kinds: this.#sleep.kinds });
     this.#search = new AgentSearch({ ...parts, kinds: this.#sleep.kinds });
-    this.#refs = { messaging: parts.messaging, workflows: this.#runs, supervised, kinds: this.#sleep.kinds };
+    this.#refs = {
+      messaging: parts.messaging,
+      workflows: this.#runs,
+      supervised,
+      kinds: this.#sleep.kinds,
+      sleep: this.#sleep,
+    };
     this.manager = {
       rulesOf: (id) => this.#rulesOf(id),
       keeps: (id) => supervised.keeps(id),
@@ -360,27 +365,28 @@ export class MeshAgents implements Agents {
 
   async kinds(options?: Parameters<Agents['kinds']>[0]): Promise<readonly KindCount[]> {
     const wanted = checkCall('kinds', kindsArguments, options);
-    const { records, registry, homes } = this.#parts;
+    const { records, homes } = this.#parts;
     // The hosts of a kind with homes may all be cut off.
     const kinds = [...new Set([...this.#sleep.kinds.names(), ...homes.kinds()])].sort();
-    const kept = await records.counts(kinds, wanted);
+    const counting = Promise.all(kinds.map((kind) => this.#sleep.countAwake(kind, wanted)));
+    const [kept, awakeOf] = await Promise.all([records.counts(kinds, wanted), counting]);
     return kinds.map((kind, at) => {
-      const awake = registry.query({ kind }).length;
+      const awake = awakeOf[at] as number;
       return { kind, agents: Math.max(kept[at] as number, awake), awake };
     });
   }
 
   async deleteAll(kind: string, options: KeyRange & DeleteAgentOptions = {}): Promise<number> {
     const { prefix: keys, signal, keepDocuments } = checkCall('deleteAll', deleteAllArguments, options, { kind });
-    const { records, registry, features, homes } = this.#parts;
+    const { records, features, homes } = this.#parts;
     const prefix = `${kind}/${keys}`;
     this.#parts.rules.require(prefix);
     const wait = signal === undefined ? {} : { signal };
     const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
       agent.kind === kind && agent.id.startsWith(prefix);
-    const stopAwake = (isDeleted: boolean) =>
-      inBatches(registry.query({ kind }).filter(isMeant), async ({ id }) => {
-        const wasAwake = await this.#sleep.stopIfRegistered(id, wait, { isDeleted });
+    const stopAwake = async (isDeleted: boolean) =>
+      inBatches(await this.#sleep.awake(kind, prefix, wait), async ({ id, node }) => {
+        const wasAwake = await this.#sleep.stopAwake({ id, node }, wait, { isDeleted });
         // An agent whose only edits are still on their way has now lost its record.
         if (wasAwake && isDeleted && !keepDocuments) await features.documents.delete(id, wait);
         return wasAwake;
@@ -420,9 +426,9 @@ export class MeshAgents implements Agents {
     checked(getArguments, { kind, key }, 'agents.get needs a key and a kind');
     const id = `${kind}/${key}`;
     checkStart(id, undefined);
-    if (isAgentDefinition(of) && !this[deploys].isCollecting)
-      this.#parts.homes.expect(kind, Object(of[definitionMark]).home);
-    return keyedRef<Api>(this.#refs, kind, id, isAgentDefinition(of));
+    const defined = isAgentDefinition(of) ? factsOf(of) : undefined;
+    if (!this[deploys].isCollecting) this.#parts.homes.expect(kind, defined?.home);
+    return keyedRef<Api>(this.#refs, kind, id, defined);
   }
 
   messagingFor(id: AgentId): KeyedMessaging | undefined {

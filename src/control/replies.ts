@@ -154,6 +154,7 @@ const runFields = {
           'child',
           'retry',
           'limit',
+          'home',
           'queued',
           'host',
           'agent',

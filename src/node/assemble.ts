@@ -190,7 +190,7 @@ export async function assemble<Custom>(
   const documents = documentsOver(of('documents'), platform, { entries: stores.entries, updateLog });
   const messaging: LocalMessaging = platform.messaging({
     self,
-    registry: agents,
+    registry: agents.forSenders,
     handlers: registry.handlers,
     clock: of('messaging').clock,
     rng,
@@ -239,7 +239,7 @@ export async function assemble<Custom>(
   lifecycle.add('variables', () => variables.stop());
   const infrastructure = infrastructureOver(of('infrastructure'), {
     entries: stores.entries,
-    registry: agents,
+    registry: agents.forSenders,
     membership,
     messaging,
     variables: variables.variables,
@@ -307,7 +307,7 @@ export async function assemble<Custom>(
   const outboxParts: OutboxParts = {
     coordination: coordination.coordination,
     store: coordination.store,
-    registry: agents,
+    registry: agents.forSenders,
     messaging,
     maxMessageBytes: messaging.limits.maxMessageBytes,
     entries: stores.entries,

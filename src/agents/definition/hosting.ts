@@ -24,6 +24,7 @@ import { durable } from '../durable/durable.ts';
 import { type Invited, invitedMethods } from '../durable/invited.ts';
 import { ofDefinition } from '../kind-options.ts';
 import { lostChange } from '../lost-changes.ts';
+import type { KindFacts } from '../sleep/kinds.ts';
 
 type Code = (context: object, message?: unknown) => unknown;
 
@@ -63,7 +64,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
     local: _local,
     vote: _vote,
     bid: _bid,
-    actions: _actions,
+    actions,
     queries: _queries,
     state,
     clients,
@@ -71,7 +72,17 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
     ...options
   } = defined;
   const chosen = { idleMs: defaultIdleMs, ...withoutUndefined(options), ...withoutUndefined(overrides) };
-  return { ...chosen, initialState: state, [ofDefinition]: { clients, isStrict } } as AgentKindOptions;
+  return {
+    ...chosen,
+    initialState: state,
+    [ofDefinition]: { clients, isStrict, actions: Object.keys(actions) },
+  } as AgentKindOptions;
+}
+
+/** Returns what a caller knows of a kind from its definition, before it has heard of a host. */
+export function factsOf(definition: AgentDefinition): KindFacts {
+  const { actions, home, timeoutMs } = definition[definitionMark] as Defined & Omit<KindFacts, 'actions'>;
+  return { ...withoutUndefined({ home, timeoutMs }), actions: Object.keys(actions), mayBeDurable: true };
 }
 
 /** Returns the arguments of `agents.define`. The methods get `agents` in their context. Throws `INVALID_ARGUMENT`. */

@@ -17,7 +17,7 @@ import { kindAbove } from '../../work/host-rules.ts';
 import { inHomes, type OwnedResources } from '../../work/owned-resources.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
 import { kindOfId } from '../sleep/kinds.ts';
-import { hasQuorum } from '../sleep/waker.ts';
+import { hasQuorum } from '../sleep/reach.ts';
 import { kindKey, specKey } from '../supervision/entries.ts';
 import { appended, type CommandOf, deletionsTopic, disowned, maxLooked, standings, updatesPage } from './commands.ts';
 import { idsAbove } from './store.ts';

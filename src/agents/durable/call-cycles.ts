@@ -11,6 +11,7 @@ import * as v from 'valibot';
 import { offeredKey, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -39,9 +40,15 @@ const longestPauseMs = 5_000;
 const maxAsked = 64;
 
 const target = v.object({ agent: v.string(), method: v.string(), key: v.optional(v.string()) });
-const edge = v.object({ ...target.entries, id: v.string(), at: v.number(), isDurable: v.boolean() });
+const edge = v.object({
+  ...target.entries,
+  id: v.string(),
+  at: v.number(),
+  isDurable: v.boolean(),
+  node: v.optional(v.custom<NodeId>(isNodeId)),
+});
 const blocking = v.object({ lane: v.string(), edges: v.array(edge) });
-/** An open call. `isDurable` says from which kind of lane it comes. */
+/** An open call. `isDurable` says from which kind of lane it comes. Only its sender may know the `node` of its agent. */
 type Edge = v.InferOutput<typeof edge>;
 
 interface Caller {
@@ -146,7 +153,17 @@ export class CallCycles {
     const plain = this.#open.has(mailboxLane(agent)) ? mailboxLane(agent) : handlerLane(agent, key);
     const lane = durableCodeOf(handler && findMethod(handler, method)) ? durableLane(agent) : plain;
     const open = [...(this.#open.get(lane) ?? [])];
-    return { lane, edges: open.flatMap(([edge, holds]) => (holds() ? [edge] : [])).slice(0, maxAsked) };
+    return {
+      lane,
+      edges: open
+        .flatMap(([edge, holds]) => (holds() ? [{ ...edge, node: this.#nodeOf(edge.agent) }] : []))
+        .slice(0, maxAsked),
+    };
+  }
+
+  #nodeOf(agent: AgentId): NodeId | undefined {
+    const { registry, messaging } = this.#parts;
+    return registry.forSenders.lookup(agent)?.node ?? messaging.sendQueues.nodeOf(agent);
   }
 
   async #laneHeldUpBy(id: string): Promise<string | undefined> {
@@ -167,8 +184,8 @@ export class CallCycles {
     const { registry, messaging } = this.#parts;
     const paths = new Map([[first.id, [first]]]);
     for (const path of paths.values().take(maxAsked)) {
-      const { agent, method, key } = path.at(-1) as Edge;
-      const node = registry.lookup(agent)?.node;
+      const { agent, method, key, node: told } = path.at(-1) as Edge;
+      const node = registry.lookup(agent)?.node ?? told ?? this.#nodeOf(agent);
       const asking = node && messaging.callAt(node, serviceId, { agent, method, key }, { timeoutMs: longestPauseMs });
       // A node that does not answer is asked again in the next search.
       const answer = await asking?.catch(ignoring(isQuorateError));

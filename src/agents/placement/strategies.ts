@@ -58,7 +58,10 @@ function ownerWithRoom({ id, kind }: SupervisedAgent, candidates: readonly Candi
 }
 
 /** Returns all candidates with the lowest cost, in order. */
-function lowest(candidates: readonly Candidate[], costOf: (candidate: Candidate) => number): readonly Candidate[] {
+export function lowest(
+  candidates: readonly Candidate[],
+  costOf: (candidate: Candidate) => number,
+): readonly Candidate[] {
   let least = Number.POSITIVE_INFINITY;
   let found: Candidate[] = [];
   for (const candidate of candidates) {

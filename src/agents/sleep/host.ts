@@ -12,8 +12,10 @@ import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { MailboxProgress } from '../../protocols/messaging/agent-queues.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import { encodeEntry } from '../../protocols/registry/unlisted.ts';
 import type { Store, Trial } from '../../protocols/store/store.ts';
 import { defaultMaxCrashes, graceMs, isExpected, isPoison, isSuspect } from '../../protocols/store/store.ts';
+import type { Homes } from '../../work/homes/homes.ts';
 import type { FailedAgent } from '../agents.ts';
 import {
   AgentInstance,
@@ -39,8 +41,9 @@ export interface SleepingKind extends HostedKind {
 
 export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
   readonly self: NodeId;
-  readonly registry: Pick<LocalRegistry, 'host' | 'usage' | 'late'>;
+  readonly registry: Pick<LocalRegistry, 'host' | 'usage' | 'late' | 'unlisted' | 'lookup'>;
   readonly records: Records;
+  readonly homes: Pick<Homes, 'ruleOf'>;
   readonly placer: WakePlacer;
   /** The kinds with `idleMs` that this node hosts. */
   readonly hosted: ReadonlyMap<string, SleepingKind>;
@@ -141,8 +144,12 @@ export class Host {
     }
   }
 
-  #entryFor({ id, takesEntry }: WakeRequest) {
-    const gathered = this.#parts.registry.late?.gathered;
+  #entryFor({ id, takesEntry, keepsEntry }: WakeRequest) {
+    const { registry } = this.#parts;
+    // A sender of 0.2.0 needs the record in its registry for a stream.
+    if (!keepsEntry) registry.unlisted?.list(id);
+    if (registry.unlisted?.has(id)) return { unlisted: encodeEntry(registry.lookup(id)) };
+    const gathered = registry.late?.gathered;
     if (!takesEntry) gathered?.publish();
     const entry = gathered?.get(id);
     return entry !== undefined && { entry: encodeInOrder(entry) };
@@ -232,7 +239,7 @@ export class Host {
     return {
       claim: Math.max(0, firstClaim - record.token),
       needsGrant: false, // The record has one holder.
-      mayWait: true,
+      listing: this.#parts.homes.ruleOf(kindOfId(record.id)) === undefined ? 'late' : 'none',
       staysRegistered: false,
       open: async (_, signal) => {
         await this.#admit(activation, record, signal);

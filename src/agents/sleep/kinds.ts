@@ -1,11 +1,14 @@
 /** Tells from the entries of all hosts which kinds of agents sleep. */
 
+import { startSuffix } from '../../base/access/owned-ids.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId } from '../../base/value.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { Homes } from '../../work/homes/homes.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
 import { isKindKey, kindKey, kindOfKey } from '../supervision/entries.ts';
-import type { KindHost, KindHosts } from '../supervision/kind-hosts.ts';
+import { type KindHost, type KindHosts, readKind } from '../supervision/kind-hosts.ts';
 
 /** Returns the part of `KIND/KEY` before the slash, or '' for another id. */
 export function kindOfId(id: AgentId): string {
@@ -16,7 +19,25 @@ export function kindOfId(id: AgentId): string {
 /** The most kinds that are remembered without a host. */
 const maxRemembered = 1_000;
 
+/** What a sender must know of a kind. */
+export type KindFacts = Pick<KindHost, 'timeoutMs' | 'home' | 'mayBeDurable' | 'actions'>;
+
+/** Only a definition names its durable methods beforehand. */
+export const mayBeDurableMethod = ({ actions, mayBeDurable }: KindFacts, method: string): boolean =>
+  method.endsWith(startSuffix) || (actions?.includes(method) ?? mayBeDurable === true);
+
+/** Yields the sleeping kinds that hosts had when this node last ran. */
+export function* formerKinds(former: readonly FormerFeed[]): Iterable<readonly [kind: string, facts: KindFacts]> {
+  for (const { store, entries } of former) {
+    for (const [key, value] of store === 'entries' ? entries : []) {
+      const host = isKindKey(key) ? readKind(value) : undefined;
+      if (host?.sleeps) yield [kindOfKey(key), host];
+    }
+  }
+}
+
 interface Parts {
+  readonly homes: Pick<Homes, 'kinds' | 'ruleOf' | 'onChange'>;
   readonly entries: SharedEntries;
   readonly hosts: KindHosts;
   readonly rules: Pick<KnownRules, 'inForce' | 'onChange'>;
@@ -31,17 +52,19 @@ interface Listeners {
 export class SleepingKinds {
   readonly hosts: KindHosts;
   /** The kinds to which a host gives `idleMs`. One without hosts stays, so that calls wait while all of them restart. */
-  readonly #kinds = new Map<string, Pick<KindHost, 'timeoutMs'>>();
+  readonly #kinds = new Map<string, KindFacts>();
   readonly #mayBeDurable = new Set<string>();
   readonly #entries: SharedEntries;
   readonly #rules: Parts['rules'];
+  readonly #homes: Parts['homes'];
   readonly stop: () => void;
 
-  constructor({ entries, hosts, rules }: Parts, { onChange, onNew }: Listeners) {
+  constructor({ entries, hosts, rules, homes }: Parts, { onChange, onNew }: Listeners) {
     this.hosts = hosts;
     this.#entries = entries;
     this.#rules = rules;
-    for (const kind of [...hosts.kinds(), ...rules.inForce.keys()]) this.#read(kind);
+    this.#homes = homes;
+    for (const kind of [...hosts.kinds(), ...rules.inForce.keys(), ...homes.kinds()]) this.#read(kind);
     const read = (kinds: readonly string[]): void => {
       const unknown = kinds.filter((kind) => !this.has(kind));
       for (const kind of kinds) this.#read(kind);
@@ -51,6 +74,7 @@ export class SleepingKinds {
     const subscriptions = [
       entries.onAnyKey((key) => isKindKey(key) && read([kindOfKey(key)])),
       rules.onChange(() => read([...rules.inForce.keys()])),
+      homes.onChange(() => read([...homes.kinds()])),
     ];
     this.stop = () => {
       for (const unsubscribe of subscriptions) unsubscribe();
@@ -63,6 +87,7 @@ export class SleepingKinds {
     if (host !== undefined) this.#kinds.set(kind, host);
     // Only a kind that sleeps can have a rule, so calls wait for one of its hosts.
     else if (hosts.length === 0 && this.#rules.inForce.has(kind)) this.#kinds.set(kind, this.#kinds.get(kind) ?? {});
+    else if (hosts.length === 0 && this.#homes.ruleOf(kind) !== undefined) this.assume(kind);
     else if (hosts.length > 0 || this.#kinds.size > maxRemembered) this.#kinds.delete(kind);
     if (!this.has(kind)) this.#mayBeDurable.delete(kind);
     else if (
@@ -72,6 +97,21 @@ export class SleepingKinds {
         .some((entry) => Object(entry).mayBeDurable === true)
     )
       this.#mayBeDurable.add(kind);
+  }
+
+  /**
+   * Takes a kind for one that sleeps, until a host says otherwise. A node that has restarted beyond a cut hears of no
+   * host.
+   */
+  assume(kind: string, facts: KindFacts = { mayBeDurable: true }): void {
+    const isNews = this.has(kind) ? facts.actions && !this.factsOf(kind)?.actions : this.#kinds.size <= maxRemembered;
+    if (!isNews || this.hosts.of(kind).length > 0) return;
+    this.#kinds.set(kind, facts);
+    if (facts.mayBeDurable) this.#mayBeDurable.add(kind);
+  }
+
+  factsOf(kind: string): KindFacts | undefined {
+    return this.#kinds.get(kind);
   }
 
   /** Whether the kind has the options that durable methods need. */

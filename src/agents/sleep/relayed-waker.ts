@@ -9,17 +9,18 @@ import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { holdsAll, type Membership } from '../../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
-import type { AgentAddress, WakeAttempt, Waker } from '../../protocols/messaging/send-queues.ts';
-import type { Registry } from '../../protocols/registry/registry.ts';
+import type { AgentAddress, Obstacle, WakeAttempt, Waker } from '../../protocols/messaging/send-queues.ts';
+import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
-import { kindOfId } from './kinds.ts';
+import { type KindFacts, kindOfId, mayBeDurableMethod } from './kinds.ts';
+import { cutOff } from './reach.ts';
 import { findAnswer, findMs, hostId, isClaimOfWake, kindAnswer } from './requests.ts';
 
 export interface RelayedWakerParts {
   readonly clock: Clock;
   readonly membership: Pick<Membership, 'members'>;
-  readonly registry: Pick<Registry, 'lookup' | 'find' | 'count'>;
+  readonly registry: Pick<LocalRegistry, 'forSenders' | 'unlisted' | 'find' | 'count'>;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
   readonly rules: Pick<KnownRules, 'allows'>;
 }
@@ -29,8 +30,8 @@ const againMs = 250;
 
 export class RelayedWaker implements Waker {
   readonly #parts: RelayedWakerParts;
-  /** The kinds that are known to have `idleMs`, with their timeouts. */
-  readonly #kinds = new Map<string, number | undefined>();
+  /** The kinds that are known to have `idleMs`. */
+  readonly #kinds = new Map<string, KindFacts>();
   readonly #learning = new Map<string, Promise<void>>();
 
   constructor(parts: RelayedWakerParts) {
@@ -42,12 +43,20 @@ export class RelayedWaker implements Waker {
   }
 
   timeoutOf(id: AgentId): number | undefined {
-    return this.mayWake(id) ? this.#kinds.get(kindOfId(id)) : undefined;
+    return this.mayWake(id) ? this.#kinds.get(kindOfId(id))?.timeoutMs : undefined;
   }
 
   addressOf(id: AgentId): AgentAddress | undefined {
-    const record = this.#parts.registry.lookup(id);
+    const record = this.#parts.registry.forSenders.lookup(id);
     return record && { node: record.node, claim: isClaimOfWake(record.claimedAt) ? record.claimedAt : undefined };
+  }
+
+  forget(id: AgentId): void {
+    this.#parts.registry.unlisted?.told.delete(id);
+  }
+
+  waitsForHome(id: AgentId, method: string): boolean {
+    return mayBeDurableMethod(this.#kinds.get(kindOfId(id)) ?? {}, method);
   }
 
   learn(id: AgentId): Promise<void> | undefined {
@@ -62,24 +71,30 @@ export class RelayedWaker implements Waker {
   async #learn(kind: string): Promise<void> {
     // Without an answer, the id is looked up like any other, and that reports the failure.
     const answer = await this.#ask('kind', { kind }, 0).catch(ignoring(QuorateError));
-    if (v.is(kindAnswer, answer)) this.#kinds.set(kind, answer.timeoutMs);
+    if (v.is(kindAnswer, answer)) this.#kinds.set(kind, answer as KindFacts);
   }
 
   async find(id: AgentId, search: WakeAttempt): Promise<AgentAddress | undefined> {
     const { clock, registry, rules } = this.#parts;
     for (let turn = 0; search.isWanted(); turn++) {
       try {
-        const { spot, why } = v.parse(findAnswer, await this.#ask('find', { id, refused: search.refused }, turn));
+        const request = { id, refused: search.refused, keepsEntry: true };
+        const { spot, why, unlisted, cutOff: home } = v.parse(findAnswer, await this.#ask('find', request, turn));
         search.why = why;
+        if (home !== undefined) search.onCutOff?.(cutOff(id, home));
         // The node that answers may be any member. The next turn asks another.
         if (spot !== undefined && rules.allows(spot.node, kindOfId(id))) {
+          if (unlisted !== undefined) registry.unlisted?.told.add(spot.node, id, unlisted);
           // A reply waits for the registry of its node, and a stream needs the record.
-          if (registry.count({ node: spot.node }) === 0) await registry.find(id);
+          else if (registry.count({ node: spot.node }) === 0) await registry.find(id);
           return { node: spot.node, claim: spot.claim };
         }
       } catch (error) {
         if (isQuorateError(error, 'STOPPED') || !isOneOf(error, QuorateError, v.ValiError)) throw error;
-        if (isQuorateError(error, 'HANDLER_FAILED') && isOneOf(error.cause, 'AGENT_FAILED', 'ARCHIVE_UNAVAILABLE'))
+        if (
+          isQuorateError(error, 'HANDLER_FAILED') &&
+          isOneOf(error.cause, 'AGENT_FAILED', 'ARCHIVE_UNAVAILABLE', 'NO_VALIDATORS')
+        )
           throw error.cause;
         search.why = 'no node that knows the whole mesh answers';
       }
@@ -88,8 +103,8 @@ export class RelayedWaker implements Waker {
     return undefined;
   }
 
-  late(id: AgentId, { why = 'it has not woken yet' }: Pick<WakeAttempt, 'why'>, after: string): QuorateError {
-    return new QuorateError('TIMED_OUT', `Agent '${id}' was not ready within ${after}: ${printable(why)}.`, { id });
+  obstacle(_id: AgentId, { why = 'it has not woken yet' }: Pick<WakeAttempt, 'why'>): Obstacle {
+    return { why: printable(why), data: {} };
   }
 
   async #ask(method: string, request: object, turn: number): Promise<unknown> {

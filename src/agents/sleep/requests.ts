@@ -5,7 +5,6 @@ import { numberFrom } from '../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { agentIdProblem } from '../../crdt/registry/record.ts';
 import { maxTimeoutMs } from '../../protocols/messaging/limits.ts';
-import { maxEntryBytes } from '../../protocols/registry/late-entries.ts';
 
 export const hostId = 'quorate\thost';
 
@@ -19,6 +18,8 @@ export const findMs = 1_000;
 const claim = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const id = v.custom<string>((given) => agentIdProblem(given) === undefined);
 const node = v.custom<NodeId>(isNodeId);
+/** An encoded entry of the registry. The limit is above that of any valid one. */
+const entry = v.custom<Uint8Array>((given) => given instanceof Uint8Array && given.length <= 262_144);
 
 export const wakeRequest = v.object({
   id,
@@ -28,13 +29,17 @@ export const wakeRequest = v.object({
   isOrphan: v.optional(v.boolean()),
   /** The sender takes the registry's entry from the answer, so the host need not publish it at once. */
   takesEntry: v.optional(v.boolean()),
+  /** The sender can reach an agent that stays unlisted. */
+  keepsEntry: v.optional(v.boolean()),
 });
 
 export const wakeAnswer = v.variant('is', [
   v.object({
     is: v.literal('awake'),
     claim,
-    entry: v.optional(v.custom<Uint8Array>((given) => given instanceof Uint8Array && given.length <= maxEntryBytes)),
+    entry: v.optional(entry),
+    /** The entry of an agent that no feed has. */
+    unlisted: v.optional(entry),
   }),
   v.object({ is: v.literal('elsewhere'), node }),
   /** This host cannot wake it now. Another one may. With `isTooOld`, only one with newer code. */
@@ -53,14 +58,30 @@ export const wakeAnswer = v.variant('is', [
 export const sleepRequest = v.object({ id, next: v.optional(node), isDeleted: v.optional(v.boolean()) });
 export type SleepOptions = Omit<v.InferOutput<typeof sleepRequest>, 'id'>;
 
+/** The answer is `awakeAnswer`. */
+export const awakeRequest = v.object({ kind: v.string(), prefix: v.string(), withIds: v.boolean() });
+export const awakeAnswer = v.object({ count: claim, ids: v.array(id) });
+
 // For nodes that replicate only their zone.
 
 const spot = v.object({ node, claim: v.optional(claim) });
 export const kindRequest = v.object({ kind: v.string() });
 /** A kind without `idleMs` is answered with undefined. */
-export const kindAnswer = v.object({ timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)) });
-export const findRequest = v.object({ id, refused: v.optional(spot) });
-export const findAnswer = v.object({ spot: v.optional(spot), why: v.optional(v.string()) });
+export const kindAnswer = v.object({
+  timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
+  mayBeDurable: v.optional(v.boolean()),
+  actions: v.optional(v.array(v.string())),
+});
+export const findRequest = v.object({ id, refused: v.optional(spot), keepsEntry: v.optional(v.boolean()) });
+export const findAnswer = v.object({
+  spot: v.optional(spot),
+  unlisted: v.optional(entry),
+  why: v.optional(v.string()),
+  /** The agent's home, if that cannot be reached. */
+  cutOff: v.optional(v.string()),
+});
 
+export type FindRequest = v.InferOutput<typeof findRequest>;
+export type FindAnswer = v.InferOutput<typeof findAnswer>;
 export type WakeRequest = v.InferOutput<typeof wakeRequest>;
 export type WakeAnswer = v.InferOutput<typeof wakeAnswer>;

@@ -5,21 +5,23 @@
  */
 
 import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { every, pause } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { MailboxProgress } from '../../protocols/messaging/agent-queues.ts';
 import { senderOf } from '../../protocols/messaging/caller.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { CallContext } from '../../protocols/messaging/messaging.ts';
-import type { AgentAddress, WakeAttempt } from '../../protocols/messaging/send-queues.ts';
+import { type AgentAddress, notReady, type WakeAttempt } from '../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import { type Homes, servedBy } from '../../work/homes/homes.ts';
+import { type Home, type Homes, servedBy } from '../../work/homes/homes.ts';
 import { rootName } from '../../work/homes/names.ts';
 import type { AgentStatus } from '../agents.ts';
 import type { PlainContext } from '../context.ts';
@@ -29,14 +31,17 @@ import { StoredIds } from '../ownership/stored-ids.ts';
 import { refusalInWords } from '../placement/explain.ts';
 import { Indexer } from '../search/indexer.ts';
 import type { HomeRecords } from '../states/home-records.ts';
-import type { KindHosts } from '../supervision/kind-hosts.ts';
+import type { KindHost, KindHosts } from '../supervision/kind-hosts.ts';
 import type { Resumption } from '../supervision/resumption.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
-import { kindOfId, SleepingKinds } from './kinds.ts';
+import { formerKinds, type KindFacts, kindOfId, SleepingKinds } from './kinds.ts';
 import { LastErrors } from './last-errors.ts';
 import { Orphans } from './orphans.ts';
+import { Reach, type ReachParts } from './reach.ts';
 import {
+  awakeAnswer,
+  awakeRequest,
   findRequest,
   hostId,
   kindRequest,
@@ -47,13 +52,14 @@ import {
   wakeRequest,
 } from './requests.ts';
 import { WakeFailures } from './wake-failures.ts';
-import { isCrowded, WakePlacer, type WakePlacerParts } from './wake-placer.ts';
-import { homeNameOf, lacksQuorum, MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
+import { isCrowded, WakePlacer } from './wake-placer.ts';
+import { MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
 
 export interface SleepParts
   extends Pick<HostParts, 'clock' | 'durable' | 'suspects' | 'startChild' | 'onFailed' | 'onError' | 'onThrown'>,
     Pick<WakerParts, 'supervised'>,
-    Pick<WakePlacerParts, 'membership'> {
+    Pick<ReachParts, 'membership'> {
+  readonly former: () => readonly FormerFeed[];
   readonly homes: Homes;
   readonly records: HomeRecords;
   readonly entries: SharedEntries;
@@ -64,7 +70,13 @@ export interface SleepParts
   readonly resumption: Pick<Resumption, 'isCurrent' | 'obstacle'>;
 }
 
+interface Awake {
+  readonly id: AgentId;
+  readonly node: NodeId;
+}
+
 const defaultTimeoutMs = 60_000;
+const countMs = 1_000;
 /** The interval at which a host looks for awake agents that the supervisor wants to run. Milliseconds. */
 const checkMs = 500;
 const shortestLingerMs = 20;
@@ -81,12 +93,14 @@ export class Sleep {
   readonly #self: NodeId;
   readonly #hosted = new Map<string, SleepingKind>();
   /** For each hosted kind that is not leaving this node: what wakes its orphans and keeps its index, in each home. */
-  readonly #keepers = new Map<string, readonly (Orphans | Indexer)[]>();
+  readonly #keepers = new Map<string, Map<Home, readonly (Orphans | Indexer)[]>>();
+  readonly #reach: Reach;
   readonly #placer: WakePlacer;
   readonly #host: Host;
   readonly #waker: MeshWaker;
   readonly #failures: WakeFailures;
   readonly #storedIds: StoredIds;
+  readonly #stopFollowingHomes: () => void;
   #stopChecking: (() => void) | undefined;
   #isDraining = false;
 
@@ -96,7 +110,9 @@ export class Sleep {
     this.#self = self;
     const hosted = this.#hosted;
     const kinds = new SleepingKinds(parts, { onChange: () => this.#check(), onNew: () => parts.registry.review() });
-    const placer = new WakePlacer({ ...parts, self, ownRules: (kind) => hosted.get(kind)?.config.rules });
+    const reach = new Reach({ ...parts, kinds });
+    this.#reach = reach;
+    const placer = new WakePlacer({ ...parts, self, reach, ownRules: (kind) => hosted.get(kind)?.config.rules });
     this.kinds = kinds;
     this.#placer = placer;
     const failures = new WakeFailures(parts);
@@ -108,17 +124,23 @@ export class Sleep {
       parts.onFailed(failed);
     };
     this.#host = new Host({ ...parts, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
-    this.#waker = new MeshWaker({ ...parts, kinds, placer, failures, admits: this.admits });
+    this.#waker = new MeshWaker({ ...parts, kinds, reach, placer, failures, admits: this.admits });
     parts.messaging.sendQueues.waker = this.#waker;
     this.#storedIds = new StoredIds({
       ...parts,
       sleeps: (id) => kinds.mayWake(id),
       isHost: (node, kind) => parts.hosts.has(node, kind),
-      hasQuorum: (id) => !lacksQuorum(parts.homes, this.#homeOf(id)),
+      hasQuorum: (id) => !reach.lacksQuorum(this.#homeOf(id)),
     });
     parts.registry.gates.push(this.#storedIds);
     if ([...kinds.names()].length > 0) parts.registry.review();
     this.#serve();
+    this.#stopFollowingHomes = parts.homes.onChange(() => {
+      for (const kind of this.#keepers.keys()) this.#keep(kind);
+    });
+    parts.homes.whenUsed(() => {
+      for (const [kind, facts] of formerKinds(parts.former())) this.expect(kind, facts);
+    });
   }
 
   #serve(): void {
@@ -129,7 +151,7 @@ export class Sleep {
         const wanted = v.parse(wakeRequest, request);
         // Any member may wake an agent, but its input is part of what it stores.
         if (wanted.input !== undefined) rules.require(wanted.id, senderOf(callerNode));
-        const home = homeNameOf(homes, wanted.id);
+        const home = this.#reach.homeOf(wanted.id);
         if (home !== undefined) return this.#wakeIn(home, wanted);
         return homes.settle(wanted.id).then(({ name }) => this.#wakeIn(name, wanted));
       },
@@ -143,19 +165,26 @@ export class Sleep {
         return (await Promise.all([ending, dropping]))[0];
       },
       kind: (request: unknown) => {
-        const { kind } = v.parse(kindRequest, request);
-        return this.kinds.has(kind) ? { timeoutMs: this.kinds.timeoutOf(`${kind}/*`) } : undefined;
+        const facts = this.kinds.factsOf(v.parse(kindRequest, request).kind);
+        return facts && { timeoutMs: facts.timeoutMs, mayBeDurable: facts.mayBeDurable, actions: facts.actions };
       },
-      find: (request: unknown) => {
-        const { id, refused } = v.parse(findRequest, request);
-        return this.#waker.findForOther(id, refused && { node: refused.node, claim: refused.claim });
+      find: (request: unknown) => this.#waker.findForOther(v.parse(findRequest, request)),
+      awake: (request: unknown) => {
+        const { kind, prefix, withIds } = v.parse(awakeRequest, request);
+        const isMeant = ({ id }: { id: AgentId }): boolean =>
+          id.startsWith(prefix) && registry.unlisted?.has(id) === true;
+        const ids = registry
+          .query({ kind }, { scope: 'node' })
+          .filter(isMeant)
+          .map(({ id }) => id);
+        return { count: ids.length, ids: withIds ? ids : [] };
       },
     });
   }
 
   /** A sender of 0.2.0 asks any host of the kind. */
   #wakeIn(home: string, request: WakeRequest): Promise<WakeAnswer> | WakeAnswer {
-    if (servedBy(this.#parts.homes).some(({ name }) => name === home)) return this.#host.wake(request);
+    if (this.#reach.serves(home)) return this.#host.wake(request);
     const node = this.#placer.choose(request.id, kindOfId(request.id), home, []);
     return typeof node === 'string'
       ? { is: 'elsewhere', node }
@@ -164,7 +193,7 @@ export class Sleep {
 
   /** The root stands in for a home that only the root can tell. */
   #homeOf(id: AgentId): string {
-    return homeNameOf(this.#parts.homes, id) ?? rootName;
+    return this.#reach.homeOf(id) ?? rootName;
   }
 
   /** Whether an agent of this node takes a message that is meant for the registration with that claim, if for any. */
@@ -222,16 +251,27 @@ export class Sleep {
     this.#hosted.set(name, kind);
     this.#host.forgetFailures(name);
     if (!this.#isDraining) {
-      const { homes, records } = this.#parts;
-      const served = servedBy(homes).filter((home) => homes.all(name).includes(home));
-      const keepers = served.flatMap((home) => {
-        const parts = { ...this.#parts, home: home.name, client: home.store.client, records: records.at(home) };
-        const orphans = new Orphans({ ...parts, self: this.#self, kinds: this.kinds, waker: this.#waker }, name);
-        return [orphans, new Indexer(parts, kind.config)];
-      });
-      this.#keepers.set(name, keepers);
+      this.#keepers.set(name, new Map());
+      this.#keep(name);
     }
     this.#stopChecking ??= every(this.#parts.clock, checkMs, () => this.#check());
+  }
+
+  /** Looks after a kind in those of this node's homes that may have its agents. */
+  #keep(kind: string): void {
+    const { homes, records } = this.#parts;
+    const keepers = this.#keepers.get(kind) as Map<Home, readonly (Orphans | Indexer)[]>;
+    const wanted = homes.all(kind);
+    for (const home of servedBy(homes)) {
+      if (!wanted.includes(home)) {
+        for (const keeper of keepers.get(home) ?? []) keeper.stop();
+        keepers.delete(home);
+      } else if (!keepers.has(home)) {
+        const parts = { ...this.#parts, home: home.name, client: home.store.client, records: records.at(home) };
+        const orphans = new Orphans({ ...parts, self: this.#self, kinds: this.kinds, waker: this.#waker }, kind);
+        keepers.set(home, [orphans, new Indexer(parts, (this.#hosted.get(kind) as SleepingKind).config)]);
+      }
+    }
   }
 
   async undefine(kind: HostedKind): Promise<void> {
@@ -258,14 +298,15 @@ export class Sleep {
 
   close(): void {
     this.kinds.stop();
+    this.#stopFollowingHomes();
     this.#failures.stop();
     this.#storedIds.stop();
     this.#stopChecking?.();
   }
 
   async #leave(kind: string, mustEnd: boolean): Promise<void> {
-    const { clock, messaging, hosts, registry, homes } = this.#parts;
-    for (const keeper of this.#keepers.get(kind) ?? []) keeper.stop();
+    const { clock, messaging, hosts, registry } = this.#parts;
+    for (const keeper of [...(this.#keepers.get(kind)?.values() ?? [])].flat()) keeper.stop();
     this.#keepers.delete(kind);
     const hasOther = (id: AgentId): boolean =>
       hosts.staying(kind, this.#homeOf(id)).some((node) => node !== this.#self);
@@ -280,21 +321,22 @@ export class Sleep {
     const lastAt = clock.now() + Math.max(startTimeoutMs, answerMs) + 3 * stopTimeoutMs;
     // Without a quorum, nothing can be released or handed over.
     const isWaitedFor = (id: AgentId): boolean =>
-      registry.lookup(id)?.node === this.#self || !lacksQuorum(homes, this.#homeOf(id));
+      registry.lookup(id)?.node === this.#self || !this.#reach.lacksQuorum(this.#homeOf(id));
     while ((await within(clock, checkMs, left)) === undefined && clock.now() < lastAt) {
       if (!ids.some(isWaitedFor)) return;
     }
   }
 
   #obstacle(id: AgentId): string | undefined {
-    const { resumption, rules } = this.#parts;
+    const { resumption, rules, homes } = this.#parts;
     if (!this.#keepers.has(kindOfId(id))) return 'it is shutting down';
     if (!resumption.isCurrent) return resumption.obstacle ?? 'it has not heard from the other nodes yet';
-    return rules.obstacle(kindOfId(id)) ?? (this.#needsSpec(id) ? 'it leaves the agent to the supervisor' : undefined);
+    const ofKind = rules.obstacle(kindOfId(id)) ?? homes.obstacle(kindOfId(id), this.#homeOf(id));
+    return ofKind ?? (this.#needsSpec(id) ? 'it leaves the agent to the supervisor' : undefined);
   }
 
   #needsSpec(id: AgentId): boolean {
-    return !this.kinds.sleeps(kindOfId(id)) || this.#parts.supervised.has(id);
+    return this.#homeOf(id) === rootName && (!this.kinds.sleeps(kindOfId(id)) || this.#parts.supervised.has(id));
   }
 
   #check(): void {
@@ -302,7 +344,8 @@ export class Sleep {
     const awake = new Set([...this.#hosted.keys()].filter((kind) => !this.kinds.sleeps(kind)));
     for (const id of this.#host.ids()) {
       if (!this.#parts.rules.allows(this.#self, kindOfId(id))) void this.#host.end(id, { why: 'lost' });
-      else if (awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) void this.#host.end(id, { why: 'leaving' });
+      else if ((awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) && this.#needsSpec(id))
+        void this.#host.end(id, { why: 'leaving' });
     }
   }
 
@@ -313,15 +356,31 @@ export class Sleep {
     return this.kinds.mayWake(id) && !this.#parts.supervised.runs(id);
   }
 
-  /** Rejects with `AGENT_FAILED` and `TIMED_OUT`. */
+  /** Whether a message to an agent of the kind may have to reach another home. */
+  mayCrossHomes(kind: string): boolean {
+    return this.#parts.homes.ruleOf(kind) !== undefined || this.#reach.isOutsideRoot;
+  }
+
+  /** Lets messages to a kind without a live host wait or fail as across a cut, if they may have to cross one. */
+  expect(kind: string, defined: KindFacts | undefined): void {
+    // A name alone may be a mistake. It counts only while this node cannot have heard of the kind.
+    if (this.mayCrossHomes(kind) && (defined || this.#reach.lacksQuorum(rootName))) this.kinds.assume(kind, defined);
+  }
+
+  /** Rejects with `AGENT_FAILED`, `TIMED_OUT`, and `NOT_DELIVERED` across a cut. */
   async wake(
     id: AgentId,
     options: WakeOptions,
     { signal, timeoutMs = defaultTimeoutMs }: OrderingOptions,
   ): Promise<AgentAddress> {
-    using late = new Deadline(this.#parts.clock, timeoutMs, () => this.#waker.late(id, search, duration(timeoutMs)));
-    const over = firstOf(late.signal, signal);
-    const search: WakeAttempt = { refused: undefined, why: undefined, isWanted: () => !over.aborted };
+    const tooLate = (): QuorateError => notReady(id, this.#waker.obstacle(id, search), timeoutMs);
+    using late = new Deadline(this.#parts.clock, timeoutMs, tooLate);
+    const cut = new AbortController();
+    const over = firstOf(late.signal, cut.signal, signal);
+    const isWanted = (): boolean => !over.aborted;
+    const search: WakeAttempt = { refused: undefined, why: undefined, isWanted, onCutOff: (error) => cut.abort(error) };
+    // The caller wants the agent awake now, and what this node was told may be over.
+    this.#waker.forget(id);
     const spot = await untilAborted(this.#waker.find(id, search, options), over);
     over.throwIfAborted();
     return spot as AgentAddress;
@@ -333,16 +392,53 @@ export class Sleep {
     return node !== undefined && this.#stopAt(node, id, options, how);
   }
 
-  async stopIfRegistered(id: AgentId, options: OrderingOptions, how?: SleepOptions): Promise<boolean> {
-    const node = this.has(id) ? this.#parts.registry.lookup(id)?.node : undefined;
-    return node !== undefined && this.#stopAt(node, id, options, how);
+  /** Like `stop`, for an agent that `awake` has named. */
+  async stopAwake({ id, node }: Awake, options: OrderingOptions, how?: SleepOptions): Promise<boolean> {
+    return this.has(id) && this.#stopAt(this.#parts.registry.lookup(id)?.node ?? node, id, options, how);
+  }
+
+  /** Resolves with the awake agents of a kind whose ids have the prefix. It asks the live hosts for the unlisted ones. */
+  async awake(kind: string, prefix: string, options: OrderingOptions): Promise<Awake[]> {
+    const answers = await this.#askForUnlisted({ kind, prefix, withIds: true }, options);
+    const unlisted = answers.flatMap(({ node, ids }) => ids.map((id) => ({ id, node })));
+    return [...this.#parts.registry.query({ kind }), ...unlisted].filter(({ id }) => id.startsWith(prefix));
+  }
+
+  /** A host that is slow to answer is left out. */
+  async countAwake(kind: string, { signal }: OrderingOptions): Promise<number> {
+    const answers = await this.#askForUnlisted({ kind, prefix: '', withIds: false }, { signal, timeoutMs: countMs });
+    return answers.reduce((sum, { count }) => sum + count, this.#parts.registry.count({ kind }));
+  }
+
+  /** Returns the hosts that may have unlisted agents of a home. */
+  #unlisting(kind: string, home: string): readonly KindHost[] {
+    const { homes, hosts } = this.#parts;
+    return homes.ruleOf(kind) === undefined ? [] : hosts.serving(kind, home);
+  }
+
+  async #askForUnlisted(request: v.InferOutput<typeof awakeRequest>, options: OrderingOptions) {
+    const { messaging } = this.#parts;
+    const { signal, timeoutMs = defaultTimeoutMs } = options;
+    const asked = { method: 'awake', timeoutMs, ...(signal && { signal }) };
+    const others = this.#unlisting(request.kind, rootName).filter(({ node }) => node !== this.#self);
+    const answers = await Promise.all(
+      others.map(async ({ node }) => {
+        const answer = await messaging.callAt(node, hostId, request, asked).catch(ignoring(isQuorateError));
+        return v.is(awakeAnswer, answer) ? [{ node, ...answer }] : [];
+      }),
+    );
+    signal?.throwIfAborted();
+    return answers.flat();
   }
 
   /** Deletes an agent that was stopped. Resolves with false if it had no record. */
   async delete(id: AgentId, options: OrderingOptions): Promise<boolean> {
-    const hadRecord = await this.#parts.records.delete(id, options);
-    // The agent may have woken in between, with the state that is deleted now.
-    await this.stopIfRegistered(id, options);
+    const { records, registry } = this.#parts;
+    const hadRecord = await records.delete(id, options);
+    // The agent may have woken in between, with the state that is deleted now. Only its host knows an unlisted one.
+    const unlisting = this.#unlisting(kindOfId(id), this.#homeOf(id));
+    const nodes = new Set([registry.lookup(id) ?? [], unlisting].flat().map(({ node }) => node));
+    await Promise.all([...nodes].map((node) => this.stopAwake({ id, node }, options)));
     return hadRecord;
   }
 
@@ -388,7 +484,7 @@ export class Sleep {
     throw new QuorateError('CONFLICT', `Agent '${id}' was woken on another node at the same moment.`, { id, node });
   }
 
-  /** Returns the agents that are awake without a spec. */
+  /** Returns the agents that are awake without a spec, except for the unlisted ones of other nodes. */
   list(): AgentStatus[] {
     return [...this.kinds.names()].flatMap((kind) =>
       this.#parts.registry

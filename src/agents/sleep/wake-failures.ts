@@ -58,7 +58,7 @@ interface Parts {
   readonly clock: Clock;
   readonly entries: SharedEntries;
   readonly homes: Pick<Homes, 'ruleOf'>;
-  readonly registry: Pick<LocalRegistry, 'lookup'>;
+  readonly registry: Pick<LocalRegistry, 'forSenders'>;
 }
 
 interface Noted extends WakeFailure {
@@ -120,7 +120,7 @@ export class WakeFailures {
     for (const noted of this.#noted.values()) {
       const { sharedMs, keptMs } = terms[noted.cause];
       // The registry shows a lost node's agents for a while, and a failure is then still being repeated.
-      const hasWoken = now - noted.lastAt > lookMs && registry.lookup(noted.id) !== undefined;
+      const hasWoken = now - noted.lastAt > lookMs && registry.forSenders.lookup(noted.id) !== undefined;
       if (hasWoken || now - noted.lastAt > keptMs) this.#noted.delete(noted.id);
       noted.isShared ||= now - noted.firstAt >= sharedMs;
     }

@@ -1,23 +1,32 @@
-/** Chooses hosts for agents that wake. It counts what the registry shows, so a choice costs the same however many are awake. */
+/**
+ * Chooses hosts for agents that wake. It counts what the registry shows, so a choice costs the same however many are
+ * awake. Of the unlisted agents of other nodes, it counts those that this node has woken lately.
+ */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import { ownerOf } from '../../protocols/sharing/owner.ts';
+import type { Homes } from '../../work/homes/homes.ts';
+import { rootName } from '../../work/homes/names.ts';
 import { Candidate } from '../placement/candidate.ts';
 import { refusalInWords } from '../placement/explain.ts';
 import type { PlacementRules, Refusal, SupervisedAgent } from '../placement/placement.ts';
 import { byId } from '../placement/residents.ts';
-import { choose } from '../placement/strategies.ts';
+import { choose, lowest } from '../placement/strategies.ts';
 import { Tallies } from '../placement/tallies.ts';
 import type { KindHost, KindHosts } from '../supervision/kind-hosts.ts';
+import type { Reach } from './reach.ts';
 
 export interface WakePlacerParts {
   readonly self: NodeId;
-  readonly registry: Pick<LocalRegistry, 'query' | 'follow'>;
+  readonly registry: Pick<LocalRegistry, 'query' | 'follow' | 'unlisted'>;
   readonly membership: Pick<Membership, 'get'>;
   readonly hosts: KindHosts;
+  readonly reach: Pick<Reach, 'isEdge' | 'usesHomes'>;
+  readonly homes: Pick<Homes, 'ruleOf'>;
   /** Only a node that hosts a kind has rules with a function. */
   readonly ownRules: (kind: string) => PlacementRules | undefined;
 }
@@ -40,17 +49,49 @@ export class WakePlacer {
   /** Returns a host for the agent, or why there is none. */
   choose(id: AgentId, kind: string, home: string, avoid: readonly NodeId[]): NodeId | { readonly why: string } {
     const agent = { ...this.#request(id, kind), ...(avoid.length > 0 && { avoid }) };
-    const candidates = this.#parts.hosts.serving(kind, home).flatMap((host) => this.#candidateOf(host, kind) ?? []);
+    const { hosts, homes, registry } = this.#parts;
+    const serving = hosts.serving(kind, home);
+    const isUnlisted = homes.ruleOf(kind) !== undefined;
+    if (isUnlisted) registry.unlisted?.told.prune();
+    const candidates = serving.flatMap((host) => this.#candidateOf(host, kind) ?? []);
     candidates.sort((a, b) => byId(a.node, b.node));
-    const fitting = candidates.filter((candidate) => candidate.refusalOf(agent) === undefined);
-    const able = fitting.length > 0 ? fitting : candidates.filter((candidate) => isCrowded(candidate.refusalOf(agent)));
-    const chosen = able.length > 1 ? choose(agent, able, candidates) : able[0];
-    if (chosen !== undefined) return chosen.node.id;
+    const { strategy, near, spread } = this.rulesOf(kind);
+    const hasPreference = (strategy ?? near ?? spread) !== undefined;
+    const fits = (candidate: Candidate): boolean => candidate.refusalOf(agent) === undefined;
+    const possible = candidates.filter((candidate) => fits(candidate) || isCrowded(candidate.refusalOf(agent)));
+    const best = home === rootName && !hasPreference ? this.#nearestToRoot(kind, possible) : possible;
+    const able = best.some(fits) ? best.filter(fits) : best;
+    const byKey = (among: readonly Candidate[]): NodeId | undefined =>
+      ownerOf(
+        id,
+        lowest(among, ({ node }) => Number(avoid.includes(node.id))).map(({ node }) => node.id),
+      );
+    // Each sender has other counts of unlisted agents, and the key alone leads all of them to where one is awake.
+    const chosen =
+      isUnlisted && !hasPreference
+        ? byKey(able)
+        : (able.length > 1 ? choose(agent, able, candidates) : able[0])?.node.id;
+    // The last host keeps its agents while it is drained.
+    const asked = chosen ?? (isUnlisted ? byKey(candidates.filter(({ node }) => node.draining)) : undefined);
+    if (asked !== undefined) return asked;
     const reasons = candidates.map(
       (candidate) =>
         `${candidate.node.name} was refused: ${refusalInWords(candidate.refusalOf(agent) as Refusal, kind)}`,
     );
     return { why: ['it fits on no node', ...reasons].join('. ') };
+  }
+
+  /**
+   * An agent of the root stops when its host is cut off from the root, so edge devices come last. A host in a home
+   * comes after one without, so that the root takes only its share of a spread kind. A mesh that uses neither homes nor
+   * `defineAgent` has no such order.
+   */
+  #nearestToRoot(kind: string, candidates: readonly Candidate[]): readonly Candidate[] {
+    const { hosts, homes, reach } = this.#parts;
+    if (candidates.length < 2 || (!reach.usesHomes && hosts.definitionOf(kind) === undefined)) return candidates;
+    const spreading = homes.ruleOf(kind) === undefined ? [] : hosts.of(kind);
+    const inHomes = new Set(spreading.flatMap(({ node, servesHome }) => (servesHome ? [node] : [])));
+    return lowest(candidates, ({ node }) => (reach.isEdge(node.id) ? 2 : Number(inHomes.has(node.id))));
   }
 
   /** Returns why the agent may not run on a node that hosts its kind. */
@@ -103,6 +144,9 @@ export class WakePlacer {
     const count = ({ node, id, kind }: AgentRecord, by: 1 | -1): void => this.#count(node, id, kind ?? '', by);
     this.#tallies = new Tallies();
     for (const record of registry.query()) count(record, 1);
+    const told = registry.unlisted?.told;
+    for (const record of told?.records() ?? []) count(record, 1);
+    if (told !== undefined) told.onCount = count;
     registry.follow(
       (change) => {
         if (change.type === 'update') count(change.previous, -1);

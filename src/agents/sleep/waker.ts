@@ -1,7 +1,7 @@
 /** The side of the sender: finds an agent that may be asleep, and has a host wake it. */
 
 import * as v from 'valibot';
-import { isOneOf } from '../../base/catching.ts';
+import { ignoring } from '../../base/catching.ts';
 import { decodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -11,17 +11,28 @@ import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
+import type { AgentRecord } from '../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
-import type { AgentAddress, WakeAttempt, Waker } from '../../protocols/messaging/send-queues.ts';
+import type { AgentAddress, Obstacle, WakeAttempt, Waker } from '../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import { encodeEntry } from '../../protocols/registry/unlisted.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { OrderingStatus } from '../../protocols/store/status.ts';
+import { isRetryable } from '../../protocols/store/store.ts';
 import { recordLeaseMs } from '../../work/holds.ts';
-import { type Homes, servedBy } from '../../work/homes/homes.ts';
-import { rootName, zoneIn } from '../../work/homes/names.ts';
+import type { Homes } from '../../work/homes/homes.ts';
+import { rootName } from '../../work/homes/names.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
-import { kindOfId, type SleepingKinds } from './kinds.ts';
-import { findMs, hostId, type WakeAnswer, type WakeRequest, wakeAnswer } from './requests.ts';
+import { kindOfId, mayBeDurableMethod, type SleepingKinds } from './kinds.ts';
+import { cutOff, homeInWords, type Reach } from './reach.ts';
+import {
+  type FindAnswer,
+  type FindRequest,
+  findMs,
+  hostId,
+  type WakeAnswer,
+  type WakeRequest,
+  wakeAnswer,
+} from './requests.ts';
 import type { WakeFailures } from './wake-failures.ts';
 import type { WakePlacer } from './wake-placer.ts';
 
@@ -38,9 +49,10 @@ export interface Supervised {
 export interface WakerParts {
   readonly clock: Clock;
   readonly entries: Pick<SharedEntries, 'self' | 'livenessOf' | 'nameOf'>;
-  readonly registry: Pick<LocalRegistry, 'lookup' | 'late'>;
+  readonly registry: Pick<LocalRegistry, 'lookup' | 'late' | 'unlisted' | 'forSenders'>;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
   readonly homes: Homes;
+  readonly reach: Reach;
   readonly kinds: SleepingKinds;
   readonly rules: Pick<KnownRules, 'isBehind'>;
   readonly placer: WakePlacer;
@@ -59,6 +71,8 @@ const firstPauseMs = 20;
 const longestPauseMs = 500;
 /** A host that has not answered by then is asked again, or another one is. The wake itself goes on. Milliseconds. */
 const askMs = 10_000;
+/** The wait for the root, if a message is about to fail unless it answers. Milliseconds. */
+const briefMs = 1_000;
 /** The most nodes that are asked without a pause. */
 const maxHops = 4;
 
@@ -80,13 +94,28 @@ export class MeshWaker implements Waker {
   }
 
   addressOf(id: AgentId): AgentAddress | undefined {
-    const { registry, kinds, entries, admits, rules } = this.#parts;
-    const record = registry.lookup(id);
+    const { registry, kinds, entries, admits } = this.#parts;
+    const record = registry.lookup(id) ?? this.#told(id);
     // Until this node has read the rules, a registration may be that of a node which may not host the agent.
-    if (record === undefined || rules.isBehind) return undefined;
+    if (record === undefined || this.#lacksRules(kindOfId(id))) return undefined;
     const { node, claimedAt: claim } = record;
     if (node === entries.self) return admits(id, claim) ? { node, claim } : undefined;
     return { node, claim: kinds.wakesAt(node, kindOfId(id)) ? claim : undefined };
+  }
+
+  /** A host that leaves may close its connection at any time, and a call that this cuts has an unknown outcome. */
+  #told(id: AgentId): AgentRecord | undefined {
+    const { registry, kinds } = this.#parts;
+    const record = registry.unlisted?.told.get(id);
+    return record && kinds.hosts.stays(record.node, kindOfId(id)) ? record : undefined;
+  }
+
+  forget(id: AgentId): void {
+    this.#parts.registry.unlisted?.told.delete(id);
+  }
+
+  waitsForHome(id: AgentId, method: string): boolean {
+    return mayBeDurableMethod(this.#parts.kinds.factsOf(kindOfId(id)) ?? {}, method);
   }
 
   /** Also resolves with undefined if the agent is no longer an orphan. The default options are those of a message. */
@@ -95,17 +124,20 @@ export class MeshWaker implements Waker {
     search: WakeAttempt,
     { node: first, ...options }: WakeOptions = { takesEntry: true },
   ): Promise<AgentAddress | undefined> {
-    const { clock, failures } = this.#parts;
+    const { clock, failures, homes } = this.#parts;
     let { refused } = search;
     for (let retries = 0; search.isWanted(); retries++) {
       // The registry may still show an orphan on the lost node.
       const known = options.isOrphan ? undefined : this.addressOf(id);
       if (known !== undefined && !isSame(known, refused)) return known;
-      const found = await this.#try({ id, ...options }, first ?? refused?.node, search);
+      // An unlisted agent wakes where its key leads, because other senders look there.
+      const found = await (homes.ruleOf(kindOfId(id)) === undefined
+        ? this.#try({ id, ...options }, first ?? refused?.node, search)
+        : this.#try({ id, keepsEntry: true, ...options }, first, search));
       if (found !== undefined) failures.onAwake(id);
       if (found === 'absent') return undefined;
       if (found !== undefined && !isSame(found, refused)) return found;
-      await pause(clock, backoffDelay(retries, firstPauseMs, longestPauseMs));
+      if (search.isWanted()) await pause(clock, backoffDelay(retries, firstPauseMs, longestPauseMs));
       // Only the connection may have failed.
       refused = undefined;
     }
@@ -117,34 +149,48 @@ export class MeshWaker implements Waker {
     first: NodeId | undefined,
     search: WakeAttempt,
   ): Promise<AgentAddress | 'absent' | undefined> {
-    const { kinds, supervised, failures, homes } = this.#parts;
+    const { kinds, supervised, failures, reach } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
-    if (this.#parts.rules.isBehind) {
+    const home = reach.homeOf(id) ?? (await this.#settle(id, search));
+    if (home === undefined) return undefined;
+    if (reach.isCutOff(kind, home)) return this.#cutOff(id, home, search);
+    if (this.#lacksRules(kind)) {
       search.why = 'this node has not yet read which nodes may host it';
       return undefined;
     }
-    if (supervised.has(id) || !kinds.sleeps(kind)) return this.#supervise(request, search);
-    const home = homeNameOf(homes, id) ?? (await this.#settle(id, search));
-    if (home === undefined) return undefined;
+    if (home === rootName && (supervised.has(id) || !kinds.sleeps(kind))) return this.#supervise(request, search);
     const found = await this.#askHosts(request, home, first, search);
     // Health reports a lost quorum itself.
-    if (found === undefined && !lacksQuorum(homes, home)) {
+    if (found === undefined && !reach.lacksQuorum(home)) {
       const cause = kinds.hosts.serving(kind, home).length === 0 ? 'noHost' : 'refused';
-      failures.note(id, cause, this.#whyLate(id, search.why));
+      failures.note(id, cause, this.#whyLate(kind, home, search.why));
     }
     return found;
   }
 
+  /** A kind with a home has no list of hosts, so a site need not read the root's. */
+  #lacksRules(kind: string): boolean {
+    return this.#parts.rules.isBehind && this.#parts.homes.ruleOf(kind) === undefined;
+  }
+
   /** Resolves with undefined if the validators that know the home do not answer now. */
   async #settle(id: AgentId, search: WakeAttempt): Promise<string | undefined> {
-    try {
-      return (await this.#parts.homes.settle(id, { timeoutMs: askMs })).name;
-    } catch (error) {
-      if (!isOneOf(error, 'NO_QUORUM', 'TIMED_OUT', 'UNKNOWN_OUTCOME')) throw error;
-      search.why = `its home is not known yet. ${messageOf(error)}`;
-      return undefined;
-    }
+    const { homes, reach } = this.#parts;
+    const isCutOff = reach.isCutOffFromRoot;
+    const home = await homes.settle(id, { timeoutMs: isCutOff ? briefMs : askMs }).catch((error: unknown) => {
+      if (!isRetryable(error) && !isQuorateError(error, 'TIMED_OUT')) throw error;
+      search.why = messageOf(error);
+    });
+    if (home === undefined && isCutOff) search.onCutOff?.(cutOff(id, rootName));
+    return home?.name;
+  }
+
+  /** Rejects with `NO_VALIDATORS` if the root knows no such home. */
+  async #cutOff(id: AgentId, home: string, search: WakeAttempt): Promise<undefined> {
+    const found = await this.#parts.homes.find(id, { timeoutMs: briefMs }).catch(ignoring('NO_QUORUM', 'TIMED_OUT'));
+    if ((found?.name ?? home) === home) search.onCutOff?.(cutOff(id, home));
+    return undefined;
   }
 
   async #askHosts(
@@ -208,6 +254,8 @@ export class MeshWaker implements Waker {
       const answer = v.parse(wakeAnswer, reply);
       const entry = answer.is === 'awake' && answer.entry !== undefined ? decodeValue(answer.entry) : undefined;
       if (entry?.ok) registry.late?.expect(node, request.id, entry.value);
+      if (answer.is === 'awake' && answer.unlisted !== undefined && node !== entries.self)
+        registry.unlisted?.told.add(node, request.id, answer.unlisted);
       return answer;
     } catch (error) {
       if (isQuorateError(error, 'STOPPED')) throw error;
@@ -217,48 +265,52 @@ export class MeshWaker implements Waker {
   }
 
   /** Looks for an agent on behalf of a node that does not know its hosts. */
-  async findForOther(
-    id: AgentId,
-    refused: AgentAddress | undefined,
-  ): Promise<{ spot?: AgentAddress | undefined; why?: string }> {
-    const { clock } = this.#parts;
+  async findForOther({ id, refused, keepsEntry }: FindRequest): Promise<FindAnswer> {
+    const { clock, registry } = this.#parts;
     if (!this.mayWake(id)) return { spot: this.addressOf(id), why: 'its kind no longer has idleMs' };
     const lastAt = clock.now() + findMs;
-    const search: WakeAttempt = { refused, why: undefined, isWanted: () => clock.now() < lastAt };
-    const spot = await this.find(id, search, {});
-    return spot === undefined ? { why: this.#whyLate(id, search.why) } : { spot };
+    let home: string | undefined;
+    const search: WakeAttempt = {
+      refused: refused && { node: refused.node, claim: refused.claim },
+      why: undefined,
+      isWanted: () => clock.now() < lastAt && home === undefined,
+      onCutOff: ({ data }) => {
+        home = data['home'] as string;
+      },
+    };
+    if (refused !== undefined || !keepsEntry) this.forget(id);
+    const spot = await this.find(id, search, { keepsEntry: keepsEntry === true });
+    if (spot === undefined) return { why: this.obstacle(id, search).why, ...(home !== undefined && { cutOff: home }) };
+    const isUnlisted = registry.unlisted?.has(id) || registry.lookup(id) === undefined;
+    const unlisted = isUnlisted ? encodeEntry(registry.forSenders.lookup(id)) : undefined;
+    return { spot, ...(unlisted && { unlisted }) };
   }
 
-  late(id: AgentId, { why }: Pick<WakeAttempt, 'why'>, after: string): QuorateError {
+  obstacle(id: AgentId, { why }: Pick<WakeAttempt, 'why'>): Obstacle {
+    const { kinds, reach } = this.#parts;
     const kind = kindOfId(id);
-    const text = `Agent '${id}' was not ready within ${after}: ${this.#whyLate(id, why)}.`;
-    return new QuorateError('TIMED_OUT', text, { id, kind, hosts: this.#parts.kinds.hosts.of(kind).length });
+    const home = reach.homeOf(id) ?? rootName;
+    const hosts = kinds.hosts.serving(kind, home).length;
+    const isNamed = home !== rootName || reach.isOutsideRoot;
+    return { why: this.#whyLate(kind, home, why), data: { kind, hosts, ...(isNamed && { home }) } };
   }
 
-  #whyLate(id: AgentId, why = 'its host still waits for a quorum of validators, or for its factory'): string {
-    const kind = kindOfId(id);
-    const { kinds, homes } = this.#parts;
-    const home = homeNameOf(homes, id) ?? rootName;
-    const ofHome = home === rootName ? '' : ` of the home '${home}'`;
+  #whyLate(
+    kind: string,
+    home: string,
+    why = 'its host still waits for a quorum of validators, or for its factory',
+  ): string {
+    const { kinds, homes, reach } = this.#parts;
+    if (reach.isCutOff(kind, home)) return `this node cannot reach ${homeInWords(home)}, where it lives`;
+    const ofHome = home === rootName ? '' : ` of ${homeInWords(home)}`;
     if (kinds.hosts.serving(kind, home).length === 0)
       return `no live node${ofHome} hosts the kind '${kind}'. Start a process that calls agents.host or agents.define('${kind}', …)`;
-    if (!lacksQuorum(homes, home)) return withoutStop(printable(why));
+    if (!reach.lacksQuorum(home)) return withoutStop(printable(why));
     return homes.at(home).coordination.status().quorum === 0
       ? `the validators${ofHome} keep an agent that sleeps, and this node knows none. See 'quorate doctor'`
       : `an agent wakes only with a quorum of validators${ofHome}, and too few are reachable. See 'quorate doctor'`;
   }
 }
-
-export const hasQuorum = ({ present, quorum }: Pick<OrderingStatus, 'present' | 'quorum'>): boolean =>
-  present.length >= Math.max(1, quorum);
-
-/** A node can tell this only of its own homes, because a caller does not follow the group of another. */
-export const lacksQuorum = (homes: Homes, home: string): boolean =>
-  servedBy(homes).some(({ name, coordination }) => name === home && !hasQuorum(coordination.status()));
-
-/** Returns undefined if only the root can tell. A key names its zone also while this node has not heard of that. */
-export const homeNameOf = (homes: Homes, id: AgentId): string | undefined =>
-  homes.known(id)?.name ?? (homes.ruleOf(kindOfId(id)) === 'zone' ? zoneIn(id) : undefined);
 
 const withoutStop = (text: string): string => text.replace(/\.$/, '');
 

@@ -26,7 +26,7 @@ export interface KindHost {
   readonly sleeps?: boolean;
   /** The rule of its definition. */
   readonly home?: HomeRule;
-  /** The home to which the node belongs, if the kind has a rule. */
+  /** The home to which the node belongs, if the kind sleeps. */
   readonly servesHome?: string;
   /** Names the code of its `metadata`, if the kind sleeps. A host of 0.2.0 has none, and cannot keep the index. */
   readonly edition?: number;
@@ -38,6 +38,10 @@ export interface KindHost {
   readonly publishes?: number;
   /** The methods that any grant of an agent covers, if the kind comes from `defineAgent`. */
   readonly clients?: readonly string[];
+  /** Its definition has the options that durable methods need. */
+  readonly mayBeDurable?: boolean;
+  /** The durable methods, if the kind comes from `defineAgent`. */
+  readonly actions?: readonly string[];
   /** A mistake of a caller is an error. */
   readonly isStrict?: boolean;
 }
@@ -126,6 +130,10 @@ export class KindHosts {
     return this.serving(kind, home).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
   }
 
+  stays(node: NodeId, kind: string): boolean {
+    return this.#hosts(kind).get(node)?.isLeaving === false;
+  }
+
   has(node: NodeId, kind: string): boolean {
     return this.#hosts(kind).has(node);
   }
@@ -171,11 +179,13 @@ const kindSchema = v.object({
   offeredAt: v.optional(v.number()),
   publishes: v.optional(v.number()),
   clients: v.optional(v.array(v.string())),
+  mayBeDurable: v.optional(v.boolean()),
+  actions: v.optional(v.array(v.string())),
   isStrict: v.optional(v.boolean()),
   timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
 });
 
-function readKind(value: Value): Omit<KindHost, 'node'> | undefined {
+export function readKind(value: Value): Omit<KindHost, 'node'> | undefined {
   const parsed = v.safeParse(kindSchema, value);
   return parsed.success ? (parsed.output as Omit<KindHost, 'node'>) : undefined;
 }

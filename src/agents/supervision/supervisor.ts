@@ -185,11 +185,13 @@ export class Supervisor {
 
   #offer({ config: { name, rules, metadata, sleep, publishes } }: HostedKind, isLeaving: boolean): void {
     const { capabilities } = metadata;
+    const { own } = this.#parts.homes;
     this.specs.hosts.offer(name, {
       ...sleep,
       ...('mayBeDurable' in sleep && { namedKeys: true }),
       ...(publishes !== undefined && { publishes }),
-      ...('home' in sleep && { servesHome: this.#parts.homes.own?.name ?? rootName }),
+      // The kind keeps its rule when a rollback brings a definition without one.
+      ...(('home' in sleep || (own && 'sleeps' in sleep)) && { servesHome: own?.name ?? rootName }),
       rules,
       capabilities,
       isLeaving,

@@ -21,6 +21,7 @@ const longestPauseMs = 10_000;
 const idempotencyKey = '\t0000000000000000';
 
 const lacksMethod = (error: unknown): boolean => isQuorateError(error) && error.data['reason'] === 'no-such-method';
+const waitsForHome = (error: unknown): boolean => isQuorateError(error, 'NOT_DELIVERED') && 'home' in error.data;
 const isTooLate = (error: unknown): boolean =>
   isQuorateError(error, 'HANDLER_FAILED') && ['NOT_FOUND', 'NOT_PERMITTED'].includes(`${error.data['code']}`);
 
@@ -62,7 +63,8 @@ export function sleepersOver<Custom>(
               `Agents of the kind '${kind}' are invited to ${to}, but their definition has no ${to}. They answer once it has.`,
             );
             await whenSettled(untilAborted(deploy.promise, signal));
-          } else if (tries === 0) onError(error, `inviting agent '${agent}' to ${to} in '${id}'`);
+          } else if (tries === 0 && !waitsForHome(error))
+            onError(error, `inviting agent '${agent}' to ${to} in '${id}'`);
         }
         await delay(clock, backoffDelay(tries, firstPauseMs, longestPauseMs), signal);
       }

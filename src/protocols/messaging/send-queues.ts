@@ -9,7 +9,7 @@
  */
 
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
-import { isQuorateError, type QuorateError } from '../../base/errors.ts';
+import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
@@ -31,6 +31,8 @@ export interface WakeAttempt {
   isWanted(): boolean;
   /** The reason why the agent is not available yet. */
   why: string | undefined;
+  /** Fails the messages that do not wait for an agent beyond a cut. Without it, the search just goes on. */
+  onCutOff?(error: QuorateError): void;
 }
 
 export interface Waker {
@@ -41,11 +43,25 @@ export interface Waker {
   /** The default timeout of an agent that is asleep. */
   timeoutOf(agent: AgentId): number | undefined;
   addressOf(agent: AgentId): AgentAddress | undefined;
+  /** Drops what this node has been told of an agent, which is not there any more. */
+  forget(agent: AgentId): void;
+  /** Whether a message to this method waits while the agent's home cannot be reached. */
+  waitsForHome(agent: AgentId, method: string): boolean;
   /** Wakes the agent if necessary. Resolves with undefined once it is not wanted. Rejects with `AGENT_FAILED`. */
   find(agent: AgentId, search: WakeAttempt): Promise<AgentAddress | undefined>;
-  /** Returns the `TIMED_OUT` of a search. */
-  late(agent: AgentId, search: Pick<WakeAttempt, 'why'>, after: string): QuorateError;
+  /** Returns why a search has not ended yet. */
+  obstacle(agent: AgentId, search: Pick<WakeAttempt, 'why'>): Obstacle;
 }
+
+export interface Obstacle {
+  readonly why: string;
+  /** It has the agent's `home`, if that or this node is outside of the root. */
+  readonly data: ErrorData;
+}
+
+/** Returns the `TIMED_OUT` of a search. */
+export const notReady = (id: AgentId, { why, data }: Obstacle, afterMs: number): QuorateError =>
+  new QuorateError('TIMED_OUT', `Agent '${id}' was not ready within ${duration(afterMs)}: ${why}.`, { id, ...data });
 
 export interface QueuedMessage {
   readonly outgoing: Outgoing;
@@ -121,8 +137,20 @@ export class SendQueues {
       } catch (error) {
         if (!isQuorateError(error) || !isUndelivered(error) || clock.now() + resendMs >= lastAt) throw error;
       }
+      this.waker?.forget(outgoing.agent);
       await pause(clock, resendMs); // The registry is behind.
     }
+  }
+
+  /** Returns the node to which messages for the agent are on their way. */
+  nodeOf(agent: AgentId): NodeId | undefined {
+    return this.#queues.get(agent)?.address?.node;
+  }
+
+  /** Returns why messages wait for the agent, if any do. */
+  obstacleOf(agent: AgentId): Obstacle | undefined {
+    const queue = this.#queues.get(agent);
+    return queue?.isFinding ? this.waker?.obstacle(agent, queue) : undefined;
   }
 
   /** Resolves when no cast to the agent waits here for its acknowledgement. */
@@ -213,7 +241,7 @@ export class SendQueues {
     };
     const lastAt = Number.isFinite(deadlineAt) ? deadlineAt : beganAt + timeoutFor(agent);
     const timer = clock.after(lastAt - clock.now(), () =>
-      fail(notBack(agent, (this.waker as Waker).late(agent, queue, duration(lastAt - beganAt)))),
+      fail(notBack(agent, notReady(agent, (this.waker as Waker).obstacle(agent, queue), lastAt - beganAt))),
     );
     const unlink = linkCancellation(signal, kind === 'cast' ? undefined : scope, () =>
       fail(notDelivered(agent, 'cancelled')),
@@ -230,8 +258,8 @@ export class SendQueues {
     queue.waiting.delete(queued);
   }
 
-  #failAll(queue: SendQueue, error: QuorateError): void {
-    for (const queued of [...queue.waiting.keys()]) {
+  #failAll(queue: SendQueue, error: QuorateError, isSpared = (_: Outgoing): boolean => false): void {
+    for (const queued of [...queue.waiting.keys()].filter(({ outgoing }) => !isSpared(outgoing))) {
       this.#dequeue(queue, queued);
       queued.reject(error);
     }
@@ -239,10 +267,16 @@ export class SendQueues {
 
   async #find(agent: AgentId, queue: SendQueue, refused: AgentAddress | undefined): Promise<void> {
     queue.isFinding = true;
-    const search: WakeAttempt = Object.assign(queue, { refused, isWanted: () => queue.waiting.size > 0 });
+    const waker = this.waker as Waker;
+    const search: WakeAttempt = Object.assign(queue, {
+      refused,
+      isWanted: () => queue.waiting.size > 0,
+      onCutOff: (error: QuorateError) => this.#failAll(queue, error, ({ method }) => waker.waitsForHome(agent, method)),
+    });
+    if (refused !== undefined) waker.forget(agent);
     let address: AgentAddress | undefined;
     try {
-      while (address === undefined && search.isWanted()) address = await (this.waker as Waker).find(agent, search);
+      while (address === undefined && search.isWanted()) address = await waker.find(agent, search);
     } catch (error) {
       this.#failAll(queue, isQuorateError(error, 'AGENT_FAILED') ? givenUp(agent, error) : (error as QuorateError));
     }

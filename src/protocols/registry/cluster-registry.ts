@@ -24,6 +24,8 @@ import { LiveNodeFeeds } from '../sharing/live-node-feeds.ts';
 import { ExpectedEntries, GatheredEntries } from './late-entries.ts';
 import { LocalRegistry, type RegistryDependencies } from './local-registry.ts';
 import { PrematureClaims } from './premature-claims.ts';
+import { ToldRecords } from './unlisted.ts';
+import type { Listing } from './writes.ts';
 
 /** Rate limits per author. An entry takes about 5 µs, so one author can use up to 5 % of a core. */
 const rates: PaceRates = {
@@ -70,6 +72,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   readonly #living: LiveNodeFeeds;
   readonly #gathered: GatheredEntries;
   readonly #expected: ExpectedEntries;
+  readonly #unlisted = new Set<AgentId>();
   #malformed = 0;
   #last: RefusedEntries['last'];
   #stopping: Promise<void> | undefined;
@@ -93,6 +96,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     this.#gathered = new GatheredEntries(feeds, clock);
     this.#expected = new ExpectedEntries(clock, (author, id) => this.#living.read(author, [id]));
     this.late = { gathered: this.#gathered, expect: (...sent) => this.#expect(...sent) };
+    this.unlisted = { told: new ToldRecords(clock), has: (id) => this.#unlisted.has(id), list: (id) => this.#list(id) };
     this.#living.start();
   }
 
@@ -119,22 +123,36 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     await this.#on.flush();
   }
 
-  protected override write(record: AgentRecord, mayWait = false): void {
-    const entry = entryOfRecord(record);
-    if (!mayWait || !this.#gathered.add(record.id, entry)) {
-      this.#gathered.publish();
-      this.#on.feeds.set('registry', record.id, entry);
-    }
+  protected override write(record: AgentRecord, listing?: Listing): void {
+    if (listing === 'none') this.#unlisted.add(record.id);
+    if (!this.#unlisted.has(record.id)) this.#publish(record, listing);
     super.write(record);
   }
 
+  #publish(record: AgentRecord, listing?: Listing): void {
+    const entry = entryOfRecord(record);
+    if (listing === 'late' && this.#gathered.add(record.id, entry)) return;
+    this.#gathered.publish();
+    this.#on.feeds.set('registry', record.id, entry);
+  }
+
+  #list(id: AgentId): void {
+    if (!this.#unlisted.has(id)) return;
+    this.#publish(this.view.claimOf(this.#on.self, id) as AgentRecord);
+    this.#unlisted.delete(id);
+  }
+
   protected override erase(id: AgentId): void {
+    if (!this.#unlisted.delete(id)) this.#withdraw(id);
+    super.erase(id);
+  }
+
+  #withdraw(id: AgentId): void {
     const isGathered = this.#gathered.get(id) !== undefined;
     this.#gathered.publish();
     // In one envelope the two would cancel out, and a node that expects the record would keep it.
     if (isGathered) void this.#on.flush();
     this.#on.feeds.delete('registry', id);
-    super.erase(id);
   }
 
   protected override isSuspect(node: NodeId): boolean {

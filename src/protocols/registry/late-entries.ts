@@ -14,7 +14,7 @@ const gatherMs = 100;
 /** How long a record counts that its author's feed does not confirm. Milliseconds. */
 const trustMs = 2_000;
 // The feed must not refuse an entry later. So large ones, and those for a feed that is filling up, do not wait.
-export const maxEntryBytes = 16_384;
+const maxEntryBytes = 16_384;
 const roomFactor = 16;
 
 export interface LateEntries {

@@ -32,8 +32,9 @@ import type {
 import { select } from './select.ts';
 import { Strategies } from './strategies.ts';
 import { type AgentTool, type Replicas, toolsOf } from './tools.ts';
+import type { Unlisted } from './unlisted.ts';
 import { WatchCursor } from './watch.ts';
-import { type Applied, asCustom, type IdClaim, type IdGate, type RecordSink, Writes } from './writes.ts';
+import { type Applied, asCustom, type IdClaim, type IdGate, type Listing, type RecordSink, Writes } from './writes.ts';
 
 const registerNames: OptionNames<RegisterOptions> = { consistency: true, signal: true, timeoutMs: true };
 const queryNames: OptionNames<QueryOptions> = { limit: true, orderBy: true, scope: true };
@@ -58,7 +59,7 @@ export interface RegistryDependencies<Custom = Record<string, Value>> {
   readonly onListenerError: (error: unknown, type: string) => void;
 }
 
-export interface Hosting extends Pick<IdClaim, 'mayWait'> {
+export interface Hosting extends Pick<IdClaim, 'listing'> {
   /** Called once `make` has resolved. */
   readonly metadata: () => object;
   readonly at: number;
@@ -73,8 +74,17 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   readonly #maxAgents: number;
   /** The handlers of this process, for messaging. */
   readonly handlers: LocalHandlers;
-  /** Only the registry of a mesh has late entries. */
+  /** Only the registry of a mesh has late entries, and unlisted agents. */
   late: LateEntries | undefined;
+  unlisted: Unlisted | undefined;
+  /** Also finds by id the unlisted agents that this node has woken lately. They may have fallen asleep since. */
+  readonly forSenders: Pick<Registry<Custom>, 'lookup' | 'find' | 'query' | 'resolve'> = {
+    lookup: (id) => this.lookup(id) ?? this.#told(id),
+    find: async (target, options) =>
+      (typeof target === 'string' ? this.#told(target) : undefined) ?? this.find(target, options),
+    query: (criteria, options) => this.query(criteria, options),
+    resolve: (target, options) => this.resolve(target, options),
+  };
   /** The layer of agents adds these. */
   readonly gates: IdGate[] = [];
   readonly #own: OwnAgents<Custom>;
@@ -100,7 +110,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     this.#own = new OwnAgents(onListenerError);
     this.handlers = this.#own;
     const sink: RecordSink = {
-      write: (record, mayWait) => this.write(this.#asSeen(record), mayWait),
+      write: (record, listing) => this.write(this.#asSeen(record), listing),
       erase: (id) => this.erase(id),
     };
     this.#own.onHanging(({ record }) => sink.write(record as AgentRecord<unknown> as AgentRecord));
@@ -138,7 +148,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   }
 
   /** Publishes a record of this node. Atomic: if it throws, nothing has changed. */
-  protected write(record: AgentRecord, _mayWait?: boolean): void {
+  protected write(record: AgentRecord, _listing?: Listing): void {
     this.view.apply([{ record }]);
   }
 
@@ -226,10 +236,10 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
    */
   async host(id: AgentId, hosting: Hosting): Promise<Registration<Custom>> {
     this.#assertRunning();
-    const { at, isStrong, signal, metadata, make, mayWait } = hosting;
+    const { at, isStrong, signal, metadata, make, listing } = hosting;
     const apply = async (strong?: StrongClaim): Promise<Applied<Custom>> => {
       const handler = await make(strong?.token);
-      return (await this.#writes.register(id, handler, metadata(), () => ({ at, strong, mayWait })))();
+      return (await this.#writes.register(id, handler, metadata(), () => ({ at, strong, listing })))();
     };
     if (isStrong) return this.#underGrant(id, { signal }, apply);
     const applied = await apply();
@@ -273,6 +283,11 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   lookup(id: AgentId): AgentRecord<Custom> | undefined {
     if (this.#stopped) throw stopped();
     return this.view.get(id) as AgentRecord<Custom> | undefined;
+  }
+
+  #told(id: AgentId): AgentRecord<Custom> | undefined {
+    const record = this.view.get(id) === undefined ? this.unlisted?.told.get(id) : undefined;
+    return record && asCustom<Custom>(record);
   }
 
   query(criteria?: Criteria, options?: QueryOptions): AgentRecord<Custom>[] {

@@ -30,7 +30,7 @@ export type Step<Custom> = () => Applied<Custom>;
 
 /** Publishes the records of this node. Each method is atomic: if it throws, nothing has changed. */
 export interface RecordSink {
-  write(record: AgentRecord, mayWait?: boolean): void;
+  write(record: AgentRecord, listing?: Listing): void;
   erase(id: AgentId): void;
 }
 
@@ -68,9 +68,11 @@ export interface IdClaim {
   readonly strong?: StrongClaim | undefined;
   /** The timestamp of the claim. Of two claims without a grant, the earlier one wins. Default: now. */
   readonly at?: number;
-  /** Other nodes may hear of it a moment later (`late-entries.ts`). */
-  readonly mayWait?: boolean | undefined;
+  readonly listing?: Listing | undefined;
 }
+
+/** Other nodes hear of a record a moment later (`late-entries.ts`), or not at all (`unlisted.ts`). Default: at once. */
+export type Listing = 'late' | 'none';
 
 const nothingToDo = (): undefined => undefined;
 
@@ -128,7 +130,7 @@ export class Writes<Custom> {
     id: AgentId,
     handler: AgentHandler,
     { fields, schemas }: Accepted<RecordFields>,
-    { strong, at, mayWait }: IdClaim,
+    { strong, at, listing }: IdClaim,
   ): Applied<Custom> {
     const { own, sink, self, maxAgents, owner, onListenerError } = this.#options;
     this.#options.assertRunning();
@@ -155,7 +157,7 @@ export class Writes<Custom> {
     registration.schemas = schemas;
     own.attach(registration); // The handler must exist before the record becomes visible.
     try {
-      sink.write(record, mayWait);
+      sink.write(record, listing);
     } catch (error) {
       own.detach(registration);
       throw error;

@@ -81,6 +81,8 @@ export const abandoned = new Error('The job has no outcome on this node.');
 export const noteAfterMs = 1_000;
 
 const longestBackoffMs = 60_000;
+/** The most notes of what one attempt waits for, so that a link which comes and goes cannot fill the journal. */
+const maxHoldUps = 16;
 
 export class Attempts {
   readonly #parts: AttemptParts;
@@ -228,7 +230,7 @@ export class Attempts {
     unwanted: WideAbort,
     needless: WideAbort,
   ): Promise<Tried & { readonly isFinal: boolean; readonly left?: Promise<void> | undefined }> {
-    const { key, name, run } = job;
+    const { call, key, name, run } = job;
     const { timeoutMs, signal } = job.options;
     const { store, id, token, leaseMs, turns } = this.#parts;
     const { clock, telemetry } = store;
@@ -248,7 +250,16 @@ export class Attempts {
     );
     const work = async (): Promise<unknown> => run(context);
     const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
-    const step = { call: job.call, key, isRetried: (error: unknown) => isRetried(job, attempt, error) };
+    let notes: string[] | undefined;
+    const holdUp = (why: QuorateError): void => {
+      context.signal.throwIfAborted();
+      needless.throwIfAborted();
+      notes ??= [];
+      if (notes.at(-1) === why.message || notes.length === maxHoldUps) return;
+      notes.push(why.message);
+      void this.#journal.write({ kind: 'retrying', call, name, tries: attempt - 1, value: encodeFailure(why) });
+    };
+    const step = { call, key, holdUp, isRetried: (error: unknown) => isRetried(job, attempt, error) };
     let blocked: QuorateError | undefined;
     const running = underLease(
       () => inRun.run({ tenure: this.#tenure, step }, traced),

@@ -55,7 +55,15 @@ export function sleeping(until: unknown): Delay {
   });
 }
 
+/** The `reason` with which a step says that it waits for an agent of another home. */
+export const heldUp = 'held-up';
+
 export function retrying({ name, tries, at }: { name: string; tries: number; at: number }, error: Thrown): Delay {
+  if (error.data?.['reason'] === heldUp)
+    return delay(
+      'home',
+      `Its step '${name}' waits: ${sentence(error.message.slice(0, maxErrorLength).toWellFormed())}`,
+    );
   const why = sentence(explainThrown(error).slice(0, maxErrorLength).toWellFormed());
   const limitedMs = limitedForMs(reviveThrown(error));
   if (limitedMs === undefined)

@@ -2,6 +2,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { invalid } from '../../base/checks/arguments.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import type { HeldLock, Store } from '../../protocols/store/store.ts';
 import { zoneIn } from '../homes/names.ts';
 import { kindAbove } from '../host-rules.ts';
@@ -14,7 +15,13 @@ import { WideAbort } from './wide-abort.ts';
 /** Where the calling code runs. Each attempt of a step has its own object. */
 export interface PlaceInRun {
   readonly tenure: Tenure;
-  readonly step?: { readonly call: number; readonly key: string; isRetried(error: unknown): boolean };
+  readonly step?: {
+    readonly call: number;
+    readonly key: string;
+    isRetried(error: unknown): boolean;
+    /** Notes what the attempt waits for. Throws if it should wait no longer on this node. */
+    holdUp(why: QuorateError): void;
+  };
 }
 
 export const inRun = new AsyncLocalStorage<PlaceInRun>();

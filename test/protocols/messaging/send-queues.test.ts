@@ -21,7 +21,9 @@ it('a refusal by an earlier host does not make messages wait for the calls to a 
     timeoutOf: () => undefined,
     addressOf: () => ({ node: first!, claim: 1 }),
     find: async () => ({ node: later.shift()!, claim: 1 }),
-    late: () => expect.unreachable(),
+    forget() {},
+    waitsForHome: () => expect.unreachable(),
+    obstacle: () => expect.unreachable(),
   };
   const send = (text: string) => {
     const outgoing = new Outgoing(self!, 'chat/ada', text, 0, 1_000, undefined, undefined);

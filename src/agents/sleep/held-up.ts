@@ -1,0 +1,62 @@
+/**
+ * Lets a durable call in a step wait for its agent's home, however long that takes. The time until the agent is awake
+ * does not count towards the call's timeout, and the run's status says what the step waits for.
+ */
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { type Clock, every } from '../../base/runtime/clock.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { SendQueues } from '../../protocols/messaging/send-queues.ts';
+import { heldUp } from '../../work/workflows/delays.ts';
+import { inRun, type PlaceInRun } from '../../work/workflows/tenure.ts';
+
+const lookMs = 1_000;
+
+export class HeldUp implements Disposable {
+  /** When the call was last seen to wait (`clock.now`). */
+  lastAt: number | undefined;
+  readonly #stop: () => void;
+  readonly #clock: Clock;
+  readonly #over = new AbortController();
+  /** Aborts if the step is no longer wanted on this node while the call waits. */
+  readonly signal = this.#over.signal;
+
+  /** Returns undefined outside of a step. */
+  static inStep(clock: Clock, queues: SendQueues, agent: AgentId): HeldUp | undefined {
+    const step = inRun.getStore()?.step;
+    return step && new HeldUp(clock, queues, agent, step);
+  }
+
+  private constructor(clock: Clock, queues: SendQueues, agent: AgentId, step: NonNullable<PlaceInRun['step']>) {
+    this.#clock = clock;
+    let looks = 0;
+    this.#stop = every(clock, lookMs, () => {
+      const { why, data } = queues.obstacleOf(agent) ?? {};
+      looks = data?.['home'] === undefined ? 0 : looks + 1;
+      if (looks > 0) this.lastAt = clock.now();
+      // One look may just have hit an ordinary wake.
+      if (looks < 2) return;
+      try {
+        step.holdUp(
+          new QuorateError('NOT_DELIVERED', `Agent '${agent}' is not ready: ${why}.`, {
+            ...data,
+            agent,
+            reason: heldUp,
+          }),
+        );
+      } catch (error) {
+        this.#over.abort(error);
+      }
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.#stop();
+  }
+
+  /** Whether an attempt has only run out of time because it had to wait. */
+  excuses(error: unknown): boolean {
+    if (!isQuorateError(error) || error.data['reason'] !== 'deadline') return false;
+    if (error.data['home'] !== undefined) this.lastAt = this.#clock.now();
+    return this.lastAt !== undefined;
+  }
+}
