@@ -25,6 +25,8 @@ export interface Host {
   readonly journal?: FeedJournal | undefined;
   /** Undefined unless the options name an archive. */
   readonly makeArchive?: ((source: ArchiveSource, owner: ArchiveOwner) => ValidatorArchive) | undefined;
+  /** For the group of this node's home. Default: `makeArchive`. */
+  readonly makeHomeArchive?: Host['makeArchive'];
   /** Persists exclusions and network keys. Undefined if the node persists nothing. */
   readonly admission?: AdmissionFile | undefined;
   /** Opens the store for the states of agents that the feeds name by reference. Default: one in memory. */

@@ -108,6 +108,12 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
          */
         readonly url?: string;
         /**
+         * Where this node's `home`, or its zone in `hybrid` mode, is backed up, so that a region's data stays in its own
+         * bucket. Give the same to all nodes of that home. `url` is then only for the root, and may be left out.
+         * @defaultValue `url`
+         */
+        readonly homeUrl?: string;
+        /**
          * How far back a restore can go, in milliseconds. It must be at least a minute.
          * @defaultValue `604800000` (7 days)
          */
@@ -411,6 +417,8 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
         readonly takeOver?: boolean | undefined;
       }
     | undefined;
+  /** That of this node's home, if it has one. */
+  readonly homeArchive?: ResolvedOptions['archive'];
   /** Only the option. `readEncryptionKeys` adds the variables. */
   readonly encryptionKey: string | readonly string[] | undefined;
   readonly listen: readonly string[];

@@ -11,7 +11,7 @@ import { type Logger, logLevels, logParts } from '../base/reporting/log.ts';
 import { leastQuotaBytes, mostQuotaBytes } from '../protocols/store/machine/quota.ts';
 import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
 import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
-import { resolveArchive, storageProblems } from './storage-options.ts';
+import { resolveArchives, storageProblems } from './storage-options.ts';
 
 export const noMultiaddr = 'must be a host and port such as 127.0.0.1:4700, or a multiaddr';
 
@@ -281,7 +281,7 @@ export function resolveOptions<Custom>(
     home: isHybrid ? zone : home,
     membership: { ...members, joinTimeoutMs: joinTimeoutMs ?? (isHybrid ? 0 : 10_000) },
     dataDir,
-    archive: resolveArchive(options, env, log),
+    ...resolveArchives(options, env, log),
     encryptionKey: options.encryptionKey,
     networkKey: networkKey?.toLowerCase(),
     allow,

@@ -9,19 +9,22 @@ import type { MeshOptions, ResolvedOptions } from './options.ts';
 
 export type StorageOptions = Pick<
   MeshOptions,
-  'mode' | 'dataDir' | 'archive' | 'encryptionKey' | 'bootstrap' | 'allow' | 'coordination'
+  'mode' | 'home' | 'dataDir' | 'archive' | 'encryptionKey' | 'bootstrap' | 'allow' | 'coordination'
 >;
 
 const hourMs = 3_600_000;
 const atLeast = (ms: number, problem: string) => v.pipe(v.number(problem), v.minValue(ms, problem));
 const archiveSchema = v.object({
-  url: custom<string>(problemWithArchiveUrl),
+  url: v.optional(custom<string>(problemWithArchiveUrl)),
+  homeUrl: v.optional(custom<string>(problemWithArchiveUrl)),
   keepMs: v.optional(atLeast(60_000, 'must be at least a minute (60000 ms)'), 7 * 24 * hourMs),
   coldAfterMs: v.optional(atLeast(0, 'must be 0 or more milliseconds, or Infinity'), hourMs),
   takeOver: v.optional(v.boolean('must be true or false')),
 });
 
 const isLocal = ({ mode = 'local' }: StorageOptions): boolean => mode === 'local';
+
+const hasHome = ({ mode, home }: StorageOptions): boolean => mode === 'hybrid' || home !== undefined;
 
 /** Returns the option in its long form. */
 function archiveOf(options: StorageOptions, env: NodeJS.ProcessEnv): object | undefined {
@@ -44,8 +47,16 @@ export function storageProblems(options: StorageOptions, env: NodeJS.ProcessEnv)
   if (isLocal(options)) return { ...problems, archive: `has no effect ${inLocalMode}, or leave it out` };
   const parsed = v.safeParse(archiveSchema, archive, { message: problemOf });
   const found = problemsIn(parsed.issues);
-  if (parsed.success && isLostWithNode(parsed.output.url, options.dataDir, env)) {
-    found['url'] = 'must be outside the data directory, or it is lost with it. Choose a bucket, or a shared disk';
+  const { url, homeUrl, takeOver } = Object(archive);
+  if ((url ?? homeUrl) === undefined) found['url'] = `${problemWithArchiveUrl(url)}`;
+  for (const [name, location] of parsed.success ? Object.entries({ url, homeUrl }) : []) {
+    if (location !== undefined && isLostWithNode(location, options.dataDir, env))
+      found[name] = 'must be outside the data directory, or it is lost with it. Choose a bucket, or a shared disk';
+  }
+  if (homeUrl !== undefined && !hasHome(options)) found['homeUrl'] = "needs the option home, or mode: 'hybrid'";
+  if (takeOver === true && options.home !== undefined) {
+    found['takeOver'] =
+      'takes over only the root, so the home would be lost with the container. Leave out home, or give this node a lasting disk';
   }
   if (parsed.success && parsed.output.takeOver === true && !isReplaceable(options)) {
     found['takeOver'] =
@@ -71,16 +82,20 @@ function isLostWithNode(url: string, dataDir: unknown, env: NodeJS.ProcessEnv): 
 }
 
 /** Applies the defaults to options that have no problems. */
-export function resolveArchive(
+export function resolveArchives(
   options: StorageOptions,
   env: NodeJS.ProcessEnv,
   logger: Logger,
-): ResolvedOptions['archive'] {
+): Pick<ResolvedOptions, 'archive' | 'homeArchive'> {
   if (isLocal(options) && options.archive === undefined && env[archiveVariable]) {
     logger.warn(`Nothing is archived: ${archiveVariable} has no effect ${inLocalMode}, or archive: false.`);
   }
-  const archive = v.parse(v.optional(archiveSchema), archiveOf(options, env));
-  // The validator may start after the working directory has changed.
-  const folder = archive && archiveFolder(archive.url);
-  return archive && { ...archive, url: folder === undefined ? archive.url : resolve(folder) };
+  const { url, homeUrl = url, ...settings } = v.parse(archiveSchema, archiveOf(options, env) ?? {});
+  const at = (location: string | undefined): ResolvedOptions['archive'] => {
+    if (location === undefined) return undefined;
+    // The validator may start after the working directory has changed.
+    const folder = archiveFolder(location);
+    return { ...settings, url: folder === undefined ? location : resolve(folder) };
+  };
+  return { archive: at(url), ...(hasHome(options) && homeUrl !== undefined && { homeArchive: at(homeUrl) }) };
 }

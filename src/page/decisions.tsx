@@ -1,7 +1,9 @@
 /** The votes and auctions, and the details of one. */
+
 import { useRef } from 'preact/hooks';
 import { duration } from '../base/reporting/duration.ts';
 import type { DecisionRow } from '../control/overview/overview.ts';
+import { absenceInWords } from '../control/overview/words.ts';
 import { Ago, Dot, Facts, Few, linkTo, Section, Title, useMesh } from './pieces.tsx';
 
 const maxShown = 100;
@@ -10,7 +12,9 @@ export function Decisions() {
   const { mesh, now } = useMesh();
   const { rows, hasMore } = mesh.decisions;
   if (rows.length === 0) return null;
-  const note = hasMore ? "more are open; 'quorate proposals' and 'quorate auction' list them" : undefined;
+  const note = hasMore
+    ? "more are open; 'quorate proposals' and 'quorate auction' list them"
+    : absenceInWords(mesh.absent);
   return (
     <Section title="Votes and auctions" note={note}>
       <Few of={rows} most={6}>

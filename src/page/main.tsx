@@ -2,6 +2,7 @@
 import { render } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Decisions } from './decisions.tsx';
+import { Homes } from './homes.tsx';
 import type { LinkState } from './link.ts';
 import { Nodes } from './nodes.tsx';
 import { Now } from './now.tsx';
@@ -91,6 +92,7 @@ function App() {
             <div class="wide">
               <Now isLost={link === 'lost'} />
               <Nodes />
+              <Homes />
               <Held />
               <Decisions />
               <Work />

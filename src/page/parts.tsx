@@ -1,7 +1,7 @@
 /** The sections of the page. A section is shown only if the mesh uses its feature. */
 
 import type { AgentRow, Hold, Overview } from '../control/overview/overview.ts';
-import { censusOf, toneOf } from '../control/overview/words.ts';
+import { absenceInWords, censusOf, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Kind } from './keyed.tsx';
 import {
@@ -81,7 +81,7 @@ export function Agents() {
   const ordered = [...groups].sort(([a, all], [b, others]) => others.length - all.length || a.localeCompare(b));
   if (agents.length + kinds.length === 0) return null;
   return (
-    <Section title="Agents" note={plural(inAll, 'agent')}>
+    <Section title="Agents" note={[plural(inAll, 'agent'), absenceInWords(mesh.absent)].filter(Boolean).join(', ')}>
       <Few of={kinds} most={8}>
         {(some) => some.map((row) => <Kind key={row.kind} {...row} />)}
       </Few>

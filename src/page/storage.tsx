@@ -9,7 +9,7 @@ export function Storage() {
   return (
     <>
       {storage.map(({ scope, usedBytes, quotaBytes, level, largest }) => (
-        <Section key={scope} title={scope === 'zone' ? 'Storage of this zone' : 'Storage'}>
+        <Section key={scope} title={scope === 'cluster' ? 'Storage' : `Storage of this ${scope}`}>
           <p class={level === 'full' ? 'verdict bad' : 'verdict'}>
             {byteSize(usedBytes)} of {byteSize(quotaBytes)} are in use.{verdicts[level]}
           </p>
@@ -41,7 +41,7 @@ export function Storage() {
       {storage.map(
         ({ scope, archive }) =>
           archive !== undefined && (
-            <Section key={scope} title={scope === 'zone' ? 'Archive of this zone' : 'Archive'}>
+            <Section key={scope} title={scope === 'cluster' ? 'Archive' : `Archive of this ${scope}`}>
               <p class="verdict">{archive}.</p>
             </Section>
           ),

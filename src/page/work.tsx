@@ -1,6 +1,6 @@
 /** The queues and the runs, and the details of one queue. */
 import type { GroupLimits, RunRow } from '../control/overview/overview.ts';
-import { heldBackInWords, limitsInWords, notableFirst, toneOf } from '../control/overview/words.ts';
+import { absenceInWords, heldBackInWords, limitsInWords, notableFirst, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Unfolding, Values } from './excerpts.tsx';
 import { Ago, count, Dot, Facts, Few, linkTo, NodeName, plural, Section, Title, useMesh } from './pieces.tsx';
@@ -15,7 +15,7 @@ export function Work() {
   const { queues, runs } = mesh;
   if (queues.length + runs.length === 0) return null;
   return (
-    <Section title="Work">
+    <Section title="Work" note={absenceInWords(mesh.absent)}>
       {queues.map(({ queue, tasks, isPaused }) => {
         const all = taskStates.reduce((sum, state) => sum + (tasks[state] ?? 0), 0);
         const words = taskStates.flatMap((state) => (tasks[state] ? [`${count(tasks[state])} ${state}`] : []));

@@ -141,7 +141,7 @@ export function otherLayout(found: string): string {
 }
 
 /** The folders that a node creates for its logs. */
-const ownFolder = /^(mesh|(mesh\/)?validator(-[0-9a-f]{16})?)$/;
+const ownFolder = /^(mesh|home-[\w%-]+|((mesh|home-[\w%-]+)\/)?validator(-[0-9a-f]{16})?)$/;
 
 /**
  * Returns the names in a data directory and in the node's own folders, with `/` as the separator. Other folders are not

@@ -5,8 +5,10 @@ import type { AgentDefinition } from '../agents/agents.ts';
 import { isAgentDefinition } from '../agents/definition/hosting.ts';
 import type { Deploys } from '../agents/deploys/deploys.ts';
 import type { DeployCheckOptions, DeployReport } from '../agents/deploys/report.ts';
+import { homesInWords } from '../base/absent-homes.ts';
 import { checkCall, custom, functionOf, invalid } from '../base/checks/arguments.ts';
 import { decodePayload, encodePayload } from '../base/encoding/payload.ts';
+import { QuorateError } from '../base/errors.ts';
 import { type DeployControl, deploysOf } from '../base/forwarding.ts';
 import { machinesArgument, type RecoverOptions } from '../node/backup/recover.ts';
 import { createMesh, type Mesh } from '../node/mesh.ts';
@@ -19,7 +21,7 @@ import { encryptionKeyArgument } from '../storage/encryption/keys.ts';
 export type DeployedCode = AgentDefinition<unknown, unknown> | ((mesh: Mesh) => unknown);
 
 /** The file of `quorate backup`, with the options that `recoverDataDir` would need. */
-export interface BackupToCheck extends RecoverOptions {
+export interface BackupToCheck extends Omit<RecoverOptions, 'homes'> {
   readonly backup: string;
 }
 
@@ -79,7 +81,14 @@ export async function checkDeploy(
   if ('backup' in Object(of)) {
     const { backup, ...recovery } = checkCall('the backup', backupArguments, of as BackupToCheck);
     const { withBackedUpState } = await import('../node/backup/backed-up-state.ts');
-    return withBackedUpState(backup, recovery as RecoverOptions, (reader) => run([reader]));
+    return withBackedUpState(backup, recovery as RecoverOptions, (readers, lacks) => {
+      if (lacks.length > 0 && options.onAbsent === undefined) {
+        const text = `${backup} lacks ${homesInWords(lacks)}. Check a backup of each, or the live mesh. To check this part alone, pass onAbsent (--without '${lacks.join()}').`;
+        throw new QuorateError('INVALID_ARGUMENT', text, { absent: lacks });
+      }
+      for (const home of lacks) options.onAbsent?.(home);
+      return run(readers);
+    });
   }
   // The command line passes the node of another process in place of a mesh.
   if ('query' in Object(of)) return run(await readersOver(of as unknown as RemoteState));

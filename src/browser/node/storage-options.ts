@@ -8,4 +8,4 @@ export const storageProblems = ({ archive, encryptionKey }: StorageOptions): Pro
   ...(encryptionKey && { encryptionKey: problem }),
 });
 
-export const resolveArchive = (): undefined => undefined;
+export const resolveArchives = () => ({ archive: undefined });

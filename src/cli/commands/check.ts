@@ -46,7 +46,12 @@ export const check = command({
       ? withNode(context.node, (node) =>
           lacking(homes, (onAbsent) => checkDeploy(node, code, { ...options, onAbsent })),
         )
-      : asFile(backup, context, (file) => checkDeploy({ backup: file, machines, ...keyIn(keyFile) }, code, options)));
+      : asFile(backup, context, (file) => {
+          const of = { backup: file, machines, ...keyIn(keyFile) };
+          return homes === undefined
+            ? checkDeploy(of, code, options)
+            : lacking(homes, (onAbsent) => checkDeploy(of, code, { ...options, onAbsent }));
+        }));
     const { runs, states, broken, skipped } = report;
     terminal.out(`${json ? toJson({ runs, states, broken, skipped }) : summaryOf(report)}\n`);
     return broken === 0 && !missesAll(report) ? exitCodes.ok : exitCodes.failure;

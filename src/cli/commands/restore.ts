@@ -1,6 +1,6 @@
 /** `quorate restore` creates a data directory from a backup file, or from any point in an archive. */
 import { resolve } from 'node:path';
-import type { ArchivedGroup as Part } from '../../admin.ts';
+import type { ArchivedGroup as Part, VerifiedArchive } from '../../admin.ts';
 import { custom } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { printableLines } from '../../base/reporting/printable.ts';
@@ -13,7 +13,7 @@ import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { asFile } from '../input.ts';
 import { moment } from '../times.ts';
-import { describeRecovery, machineModules, machinesIn, startLine } from './backup.ts';
+import { describeRecovery, homeFlags, machineModules, machinesIn, namesOfHomes, startLine } from './backup.ts';
 
 const ofArchive = {
   list: option('--list', 'only show the meshes in the archive, and the times that can be restored', flag),
@@ -22,6 +22,7 @@ const ofArchive = {
   copy: option('--copy', 'make a copy, as for staging, which can never replace the mesh', flag),
   at: option('--at <time>', 'the point to restore, such as 2026-03-01T09:00Z (default: the latest)', moment),
   mesh: option('--mesh <name>', 'the mesh to restore, if the archive has several', text),
+  ...homeFlags('restore'),
   group: option('--group <id>', 'the group of validators to restore, as --list shows it', text),
   full: option('--full', 'also download all large values, so that the mesh does not need the archive', flag),
   quick: option('--quick', 'do not read the large values, so damaged ones are not reported', flag),
@@ -63,6 +64,7 @@ finds damage in a group's latest point.`,
     if (from === undefined) await fromFile(options, context);
     else if (file !== undefined) throw wrong('Choose one source: a backup file, or an archive with --from.');
     else if (validator !== undefined) throw wrong('--validator is for a backup file. Leave it out with --from.');
+    else if (options.root && options.home !== undefined) throw wrong('Restore --root first, and then each --home.');
     else if (options.promote) await promote(from, options, context);
     else if (options.verify) return verify(from, options, context);
     else if (list) return listParts(from, options, context);
@@ -81,13 +83,13 @@ async function fromFile(options: Options, { terminal, interrupted, json }: Comma
       "To bring back the whole mesh from a file, run 'quorate recover --backup FILE'. To restore a single node, add --data-dir DIR.",
     );
   const { restoreDataDir } = await import('../../admin.ts');
-  const { id, mesh, zone } = await asFile(file, { terminal, interrupted }, (path) =>
+  const { id, mesh, zone, home } = await asFile(file, { terminal, interrupted }, (path) =>
     restoreDataDir(path, dataDir, { ...given({ validator }), ...keyIn(keyFile) }),
   );
-  const start = startLine({ mesh, zone }, options);
+  const start = startLine({ mesh, zone, home }, options);
   const elsewhere = mesh === undefined ? ' Add --mesh if it was in a mesh other than the default one.' : '';
   const text = `${dataDir} is node ${id} now. Start it: ${start}${elsewhere}\nA program uses it with dataDir: ${JSON.stringify(resolve(dataDir))}.`;
-  terminal.out(json ? `${toJson({ node: id, dataDir, mesh, zone })}\n` : `${text}\n`);
+  terminal.out(json ? `${toJson({ node: id, dataDir, mesh, zone, home })}\n` : `${text}\n`);
 }
 
 async function fromArchive(url: string, options: Options, { terminal, json }: CommandContext): Promise<void> {
@@ -95,22 +97,51 @@ async function fromArchive(url: string, options: Options, { terminal, json }: Co
   const [key, machines] = [keyIn(options.encryptionKeyFile), await machinesIn(options.load)];
   let { dataDir, mesh: name } = options;
   if (dataDir === undefined) {
-    name = onlyMesh(url, chosen(url, await listArchive(url, key), options));
-    dataDir = await vacantDataDir(...name.split('/'));
+    const part = onlyMesh(url, chosen(url, await listArchive(url, key), options));
+    name = part.mesh;
+    dataDir = await vacantDataDir(...name.split('/', part.home === undefined ? 2 : 1));
   }
   warnOfFuture(options, terminal);
-  const choice = given({ at: options.at, mesh: name, group: options.group, full: options.full, copy: options.copy });
+  const choice = given({
+    at: options.at,
+    mesh: name,
+    home: homeOf(options),
+    group: options.group,
+    full: options.full,
+    copy: options.copy,
+  });
   const restored = await restoreFromArchive(url, dataDir, { ...choice, ...key, machines, checkValues: !options.quick });
-  const { id, mesh, zone, group, asOf, losses, isCopy } = restored;
+  const { id, mesh, zone, home, group, asOf, losses, isCopy, otherHomes, homesElsewhere } = restored;
   const lines = [
     ...(isCopy ? [copyNote] : []),
-    ...describeRecovery(dataDir, restored, { ...options, archive: url }),
+    ...describeRecovery(dataDir, restored, {
+      ...options,
+      ...(home === undefined ? { archive: url } : { homeArchive: url }),
+    }),
+    ...describeOtherHomes(restored),
     ...(options.quick && !options.full ? ['The large values were not checked. The running mesh does that.'] : []),
     `A program needs the same archive${options.dataDir === undefined ? '' : `, and dataDir: ${JSON.stringify(resolve(dataDir))}`}.`,
     'When it runs, start the other hosts with empty data directories. Do not restore them too.',
     "The archive holds no exclusions and no network key. Use the latest key, and repeat each 'quorate access exclude'.",
   ];
-  terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf, losses, isCopy }) : lines.join('\n')}\n`);
+  terminal.out(
+    `${json ? toJson({ node: id, dataDir, mesh, zone, home, group, asOf, losses, isCopy, otherHomes, homesElsewhere }) : lines.join('\n')}\n`,
+  );
+}
+
+const homeOf = ({ home, root }: Options): string | undefined => (root ? '' : home);
+
+function describeOtherHomes({
+  otherHomes = [],
+  homesElsewhere = [],
+}: Pick<VerifiedArchive, 'otherHomes' | 'homesElsewhere'>): string[] {
+  const here = otherHomes.filter((home) => !homesElsewhere.includes(home));
+  return [
+    ...(here.length === 0 ? [] : [`This archive also has ${namesOfHomes(here)}, each for a --home of its own.`]),
+    ...(homesElsewhere.length === 0
+      ? []
+      : [`This archive lacks ${namesOfHomes(homesElsewhere)}. 'quorate homes' shows the archive of each.`]),
+  ];
 }
 
 const copyNote =
@@ -138,7 +169,7 @@ async function verify(url: string, options: Options, { terminal, json }: Command
   const { verifyArchive } = await import('../../admin.ts');
   warnOfFuture(options, terminal);
   const verified = await verifyArchive(url, {
-    ...given({ at: options.at, mesh: options.mesh, group: options.group }),
+    ...given({ at: options.at, mesh: options.mesh, home: homeOf(options), group: options.group }),
     ...keyIn(options.encryptionKeyFile),
     machines: await machinesIn(options.load),
   });
@@ -149,7 +180,9 @@ async function verify(url: string, options: Options, { terminal, json }: Command
     losses.length === 0
       ? 'Nothing is lost.'
       : `But ${losses.join('; ')}. Put the objects back, or try another point with --at.`;
-  const text = printableLines(`mesh ${mesh}, group ${group.slice(0, 8)}: ${state}.\n${verdict}`);
+  const text = printableLines(
+    `mesh ${mesh}, group ${group.slice(0, 8)}: ${state}.\n${[verdict, ...describeOtherHomes(verified)].join('\n')}`,
+  );
   terminal.out(`${json ? toJson(verified) : text}\n`);
   return losses.length === 0 ? exitCodes.ok : exitCodes.failure;
 }
@@ -183,18 +216,26 @@ function describe({
 }
 
 /** Returns the parts that the flags select. Throws `NOT_FOUND` if there is none. */
-function chosen(url: string, all: readonly Part[], { mesh, group = '' }: Options): Part[] {
-  const parts = all.filter((part) => part.mesh === (mesh ?? part.mesh) && part.group.startsWith(group));
+function chosen(url: string, all: readonly Part[], options: Options): Part[] {
+  const { mesh, group = '' } = options;
+  const home = homeOf(options);
+  const parts = all.filter((part) => {
+    const [ofMesh, ofHome = ''] = part.mesh.split('/');
+    const names = home === undefined ? [part.mesh] : [part.mesh, ofMesh];
+    return (home ?? ofHome) === ofHome && names.includes(mesh ?? part.mesh) && part.group.startsWith(group);
+  });
   if (parts.length > 0) return parts;
   const message =
     all.length === 0
       ? `There is no archive in ${url}. Give exactly the URL that the mesh had.`
-      : `${url} has no such mesh or group. It has:\n${all.map(describe).join('\n')}`;
+      : `${url} has no such mesh${home === undefined ? '' : ', home'} or group. It has:\n${all.map(describe).join('\n')}`;
   throw new QuorateError('NOT_FOUND', message, { location: url });
 }
 
-function onlyMesh(url: string, parts: readonly Part[]): string {
-  const [name, other] = new Set(parts.map(({ mesh }) => mesh));
-  if (name !== undefined && other === undefined) return name;
-  throw wrong(`${url} has several meshes. Choose one with --mesh:\n${parts.map(describe).join('\n')}`);
+function onlyMesh(url: string, parts: readonly Part[]): Part {
+  const names = new Set(parts.map(({ mesh }) => mesh));
+  if (names.size === 1) return parts.at(-1) as Part;
+  const isOneMesh = new Set(names.values().map((name) => name.split('/')[0])).size === 1;
+  const choice = isOneMesh ? 'homes. Choose one with --root or --home' : 'meshes. Choose one with --mesh';
+  throw wrong(`${url} has several ${choice}:\n${parts.map(describe).join('\n')}`);
 }

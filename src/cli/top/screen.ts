@@ -4,8 +4,10 @@ import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
 import {
   censusOf,
+  homeInWords,
   kindInWords,
   notableFirst,
+  stateOfHome,
   ticksInWords,
   toneOf,
   toneOfSchedule,
@@ -185,7 +187,11 @@ function runRow(
   };
 }
 
-function aside({ events, agreement, members, storage = [] }: Overview, width: number, now: number): string[] {
+function aside(
+  { events, agreement, members, storage = [], homes = [] }: Overview,
+  width: number,
+  now: number,
+): string[] {
   const { validators, quorum } = agreement;
   const nameOf = (node: string): string => members.find(({ id }) => id === node)?.name ?? node.slice(-8);
   const answering = validators.filter(({ view }) => view !== undefined).length;
@@ -203,8 +209,22 @@ function aside({ events, agreement, members, storage = [] }: Overview, width: nu
         ),
       ),
     ),
+    ...few(
+      'Homes',
+      homes.toSorted((a, b) => b.findings.length - a.findings.length),
+      (home) =>
+        row(
+          {
+            tone: home.state === 'up' ? (home.findings.length === 0 ? 'good' : 'doubtful') : 'bad',
+            name: homeInWords(home.name),
+            about: stateOfHome(home),
+            end: home.storage === undefined ? '' : byteSize(home.storage.usedBytes),
+          },
+          width,
+        ),
+    ),
     ...storage.flatMap((usage) =>
-      section(`Storage${usage.scope === 'zone' ? ' of this zone' : ''}: ${inUse(usage)}`, [
+      section(`Storage${usage.scope === 'cluster' ? '' : ` of this ${usage.scope}`}: ${inUse(usage)}`, [
         ...(usage.archive === undefined ? [] : [row({ name: 'archive', about: usage.archive }, width)]),
         ...usage.largest
           .slice(0, 3)

@@ -7,8 +7,9 @@ import { diagnose } from '../diagnosis/diagnosis.ts';
 import { checkHomes } from '../diagnosis/homes.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { operation } from '../operation.ts';
+import { Absence } from '../overview/absence.ts';
 import { nothingHeld, readHeld } from '../overview/agreed-state.ts';
-import { concernsOfWork, workUnread } from '../overview/concerns.ts';
+import { absenceOfWork, concernsOfWork, workUnread } from '../overview/concerns.ts';
 import { agentsOf } from '../overview/local-state.ts';
 import { plural } from '../text.ts';
 
@@ -59,7 +60,8 @@ async function checkDeployedCode(mesh: Mesh, signal: AbortSignal): Promise<Findi
 
 /** Reports failed and stuck work, like the dashboard. These are warnings, because the node itself is healthy. */
 async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
-  const held = await readWork(mesh, signal).catch(messageOf);
+  const absence = new Absence(mesh);
+  const held = await readWork(mesh, signal, absence).catch(messageOf);
   const work = typeof held === 'string' ? nothingHeld : held;
   const findings = concernsOfWork({ ...work, agents: agentsOf(mesh) }, Date.now()).map(
     ({ what, why, advice, acts = [] }) =>
@@ -69,12 +71,14 @@ async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
         [advice, ...acts.map(({ command }) => command)].join(' ').trim(),
       ),
   );
-  return typeof held === 'string' ? [...findings, workUnread(held)] : findings;
+  const unread = typeof held === 'string' ? held : absenceOfWork(absence.names);
+  return unread === undefined ? findings : [...findings, workUnread(unread)];
 }
 
 /** Reads the tasks and workflow runs. Rejects at once if there is not a quorum, instead of waiting for a timeout. */
-async function readWork(mesh: Mesh, signal: AbortSignal): ReturnType<typeof readHeld> {
+async function readWork(mesh: Mesh, signal: AbortSignal, absence: Absence): ReturnType<typeof readHeld> {
   const { present, quorum } = mesh.coordination.status();
-  if (present.length < Math.max(1, quorum)) throw new Error('too few validators are reachable');
-  return readHeld(mesh, signal);
+  if (present.length < Math.max(1, quorum) && absence.homes.length === 0)
+    throw new Error('too few validators are reachable');
+  return readHeld(mesh, signal, absence);
 }

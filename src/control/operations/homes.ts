@@ -2,7 +2,7 @@
 import { isOneOf } from '../../base/catching.ts';
 import { Semaphore } from '../../base/runtime/semaphore.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { option, text, timeout } from '../field.ts';
+import { argument, option, text, timeout } from '../field.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { homeInWords, stateOfHome } from '../overview/words.ts';
 import { few, inUse, paint, table } from '../text.ts';
@@ -49,6 +49,18 @@ export const homes: readonly Operation[] = [
       return Promise.all(mesh.homes.list().map(inTurn));
     },
     text: describeHomes,
+  }),
+  operation({
+    name: 'homes forget',
+    access: 'administration',
+    summary: 'give up a home that is gone for good, with all its agents',
+    help: "\nIf its archive is left, 'quorate restore --from URL --home NAME' brings it back instead.",
+    input: { name: argument('<name>', 'the name of the home', text), timeoutMs: timeout() },
+    async run(mesh, { name, ...options }, { signal }) {
+      await mesh.homes.forget(name, { ...options, signal });
+      return { forgotten: name };
+    },
+    text: ({ forgotten }) => `The home ${forgotten} is forgotten.\n`,
   }),
 ];
 

@@ -5,6 +5,7 @@ import { messageOf } from '../../base/errors.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { plainValue } from '../json.ts';
+import { Absence } from './absence.ts';
 import { act } from './actions.ts';
 import { short } from './local-state.ts';
 import type { Agreement, Hold, Overview, QueueRow, TaskRow } from './overview.ts';
@@ -43,18 +44,26 @@ type Held = Pick<Overview, 'holds' | 'queues' | 'runs' | 'schedules' | 'kinds'>;
 export const nothingHeld: Held = { holds: [], queues: [], runs: [], schedules: [], kinds: [] };
 
 /** Reads the locks, claims, queues, runs, schedules and kinds. Rejects if the validators do not answer. */
-export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Held> {
+export async function readHeld(mesh: Mesh, signal: AbortSignal, absence = new Absence(mesh)): Promise<Held> {
+  const acrossHomes = { timeoutMs, signal, onAbsent: absence.onAbsent };
+  const [ofRoot, runs, kinds] = await Promise.all([
+    absence.or('', readRoot(mesh, signal), nothingHeld),
+    absence.or('', readRuns(mesh, acrossHomes), []),
+    absence.or('', mesh.agents.kinds(acrossHomes), []),
+  ]);
+  return { ...ofRoot, runs, kinds };
+}
+
+async function readRoot(mesh: Mesh, signal: AbortSignal): Promise<Omit<Held, 'runs' | 'kinds'>> {
   const { coordination } = mesh;
   const waitOptions = { timeoutMs, signal };
   // A slightly stale state is good enough here, and needs only one validator.
   const cheaply = { ...waitOptions, consistency: 'local' } as const;
-  const [claims, grants, found, runs, schedules, kinds] = await Promise.all([
+  const [claims, grants, found, schedules] = await Promise.all([
     coordination.claims(cheaply),
     coordination.held({ limit: maxHolds, ...cheaply }),
     coordination.queues(cheaply),
-    readRuns(mesh, waitOptions),
     readSchedules(mesh, waitOptions),
-    mesh.agents.kinds(waitOptions),
   ]);
   const queues: QueueRow[] = [];
   // Queues that are well must not hide one that needs a person.
@@ -78,9 +87,7 @@ export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Held> {
       ...queues.flatMap(holdsOfTasks),
     ],
     queues,
-    runs,
     schedules,
-    kinds,
   };
 }
 

@@ -13,7 +13,7 @@ type Parts = Pick<Overview, 'members' | 'agents' | 'queues' | 'runs' | 'schedule
 type Work = Pick<Parts, 'agents' | 'queues' | 'runs' | 'schedules'>;
 
 /** Checks that are not shown: members and runs have their own concerns, feeds repair themselves, and limits should reject. */
-const leftOut = ['members', 'runs', 'feeds', 'limits'];
+const leftOut = ['members', 'runs', 'zone runs', 'home runs', 'feeds', 'limits'];
 /** The lag in batches at which a validator is reported. Two healthy validators may differ by 16. */
 const manyBatches = 64;
 /** How long a wait must last to count as stuck. The value is an estimate. */
@@ -54,6 +54,14 @@ export function workUnread(why: string): Finding {
   const advice = "Check the validators with 'quorate validators', then run this again.";
   return warn('work', `tasks and workflow runs were not checked: ${why}`, advice);
 }
+
+export const absenceOfWork = (homes: readonly string[]): string | undefined =>
+  homes.length === 0
+    ? undefined
+    : `no answer came from ${few(
+        homes.map((name) => name || 'the root'),
+        maxNamed,
+      )}`;
 
 function isConcern({ check, level, found }: Finding): boolean {
   if (level === 'ok' || leftOut.includes(check)) return false;
@@ -107,6 +115,7 @@ const reasons = new Map<string, string>([
   ['disk', 'its disk is full or failing'],
   ['event loop', 'its process is too busy'],
   ['validator', 'its validator is behind the others'],
+  ['home validator', "its home's validator is behind the others"],
 ]);
 
 /** Reports other members that declare themselves not ready. */

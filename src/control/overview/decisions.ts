@@ -4,6 +4,7 @@ import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { preview, toJson } from '../json.ts';
 import { plural } from '../text.ts';
+import { Absence } from './absence.ts';
 import type { DecisionRow, Decisions, PartyRow } from './overview.ts';
 
 type Read = NonNullable<Mesh['coordination'][typeof latest]>;
@@ -25,8 +26,12 @@ const mechanisms: Readonly<Record<Auction['terms']['mechanism'], string>> = {
 export const noDecisions: Decisions = { rows: [], hasMore: false };
 
 /** Returns those that are open, the most urgent first, and then those that have ended, the latest first. */
-export async function readDecisions({ coordination }: Mesh, signal: AbortSignal): Promise<Decisions> {
-  const groups = (await coordination[latest]?.({ timeoutMs, signal, consistency: 'local' })) ?? [];
+export async function readDecisions(mesh: Mesh, signal: AbortSignal, absence = new Absence(mesh)): Promise<Decisions> {
+  const read = async (home: string): Promise<Latest[]> =>
+    (await mesh.homes.at(home)[latest]?.({ timeoutMs, signal, consistency: 'local' })) ?? [];
+  const own = mesh.homes.list().filter(({ isOwn }) => isOwn);
+  const homes = new Set(['', ...[...own, ...absence.homes].map(({ name }) => name)]);
+  const groups = (await Promise.all([...homes].map((home) => absence.or(home, read(home), [])))).flat();
   const rows = groups.flatMap(({ votes, auctions }) => [...votes.map(voteRow), ...auctions.map(auctionRow)]);
   rows.sort((a, b) => Number(b.isOpen) - Number(a.isOpen) || (a.endsAt - b.endsAt) * (a.isOpen ? 1 : -1));
   return { rows, hasMore: groups.some(({ hasMore }) => hasMore) };

@@ -86,8 +86,14 @@ export function agentsOf({ registry, agents }: Mesh): AgentRow[] {
   ];
 }
 
-export function storageOf({ coordination }: Status): Overview['storage'] {
-  return Object.entries({ cluster: coordination, zone: coordination.zone }).flatMap(([scope, group]) => {
+export function homesOf({ homes }: Mesh): Overview['homes'] {
+  const all = homes.list();
+  return all.length > 1 ? all : [];
+}
+
+export function storageOf({ coordination, mode }: Status): Overview['storage'] {
+  const own = mode === 'hybrid' ? 'zone' : 'home';
+  return Object.entries({ cluster: coordination, [own]: coordination.zone }).flatMap(([scope, group]) => {
     if (group?.storage === undefined) return [];
     const { usedBytes, quotaBytes, level, largest } = group.storage;
     return [{ scope, usedBytes, quotaBytes, level, largest, archive: describeArchive(group) }];

@@ -15,12 +15,16 @@ export interface Overview {
   /** The holders of locks, claims and tasks, and their waiters. */
   readonly holds: readonly Hold[];
   readonly members: readonly MemberRow[];
+  /** The root first. Empty if there is no other. */
+  readonly homes: readonly HomeRow[];
+  /** The homes that did not answer, and so are missing from `kinds`, `runs` and `decisions`. */
+  readonly absent: readonly string[];
   readonly agents: readonly AgentRow[];
   /** The kinds whose agents may sleep. Those that are awake are also in `agents`. */
   readonly kinds: readonly KindRow[];
   readonly calls: Calls;
   readonly agreement: Agreement;
-  /** Empty until the usage is known. A hybrid node has that of its zone too. */
+  /** Empty until the usage is known. A node with a home has that of its home too. */
   readonly storage: readonly StorageRow[];
   readonly queues: readonly QueueRow[];
   readonly runs: readonly RunRow[];
@@ -103,6 +107,21 @@ export interface MemberRow {
   readonly rttMs: number | undefined;
   /** As in `MemberInfo`. Empty for the queried node, whose problems are listed in `concerns`. */
   readonly unready: readonly string[];
+}
+
+/** As `HomeStatus`. */
+export interface HomeRow {
+  readonly name: string;
+  readonly isOwn: boolean;
+  readonly isEdge: boolean;
+  readonly state: string;
+  readonly validators: readonly string[];
+  readonly present: readonly string[];
+  readonly quorum: number;
+  readonly storage: Pick<StorageRow, 'usedBytes' | 'quotaBytes' | 'level'> | undefined;
+  readonly archive: string | undefined;
+  readonly kinds: readonly { readonly kind: string; readonly hosts: readonly string[] }[];
+  readonly findings: readonly { readonly level: string; readonly found: string; readonly advice?: string }[];
 }
 
 export interface AgentRow {

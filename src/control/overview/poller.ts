@@ -12,14 +12,16 @@ import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import type { Facts } from '../facts.ts';
 import { toJson } from '../json.ts';
+import { Absence } from './absence.ts';
 import { nothingHeld, readAgreement, readHeld } from './agreed-state.ts';
 import { CallLog } from './call-log.ts';
-import { concernOf, concernsOf, workUnread } from './concerns.ts';
+import { absenceOfWork, concernOf, concernsOf, workUnread } from './concerns.ts';
 import { noDecisions, readDecisions } from './decisions.ts';
 import {
   agentsOf,
   breakersOf,
   callsOf,
+  homesOf,
   limitsOf,
   membersOf,
   monitorsOf,
@@ -31,6 +33,8 @@ import type { Concern, Hold, Overview, Part } from './overview.ts';
 
 const lookMs = 1_000;
 const askMs = 2_000;
+/** With more homes than this, the pause grows, so that watching costs the node no more. */
+const homesPerAsk = 10;
 const diagnoseMs = 5_000;
 /** The time used for concerns is rounded down to a multiple of this, so that they change rarely. */
 const stepMs = 10_000;
@@ -107,10 +111,10 @@ class OverviewPoller {
     const looking = new AbortController();
     this.#looking = looking;
     const { signal } = looking;
-    const repeat = async (what: string, poll: () => unknown, ms: number): Promise<void> => {
+    const repeat = async (what: string, poll: () => unknown, ms: () => number): Promise<void> => {
       while (!signal.aborted) {
         await this.#reporting(what, poll, signal);
-        await delay(realClock, ms, signal);
+        await delay(realClock, ms(), signal);
       }
     };
     const variables = new VariableReader();
@@ -124,11 +128,20 @@ class OverviewPoller {
     this.#agentsChanged = true;
     void this.#reporting('the agents', () => this.#followAgents(signal), signal);
     this.#look(variables, calls);
+    const pauseMs = (): number => askMs * Math.max(1, (this.#value('homes')?.length ?? 0) / homesPerAsk);
     const asking = this.#ask(signal);
     this.#first = asking;
-    void repeat('this node', () => this.#look(variables, calls), lookMs);
-    void whenSettled(asking).then(() => repeat('the agreed state', () => this.#ask(signal), askMs));
-    void repeat('the diagnosis', () => this.#diagnose(signal), diagnoseMs);
+    void repeat(
+      'this node',
+      () => this.#look(variables, calls),
+      () => lookMs,
+    );
+    void whenSettled(asking).then(() => repeat('the agreed state', () => this.#ask(signal), pauseMs));
+    void repeat(
+      'the diagnosis',
+      () => this.#diagnose(signal),
+      () => diagnoseMs,
+    );
   }
 
   #stop(): void {
@@ -162,6 +175,7 @@ class OverviewPoller {
     const status = this.#mesh.status();
     this.#set('node', nodeOf(status));
     this.#set('members', membersOf(this.#mesh, this.#value('members') ?? [], this.#value('agreement')));
+    this.#set('homes', homesOf(this.#mesh));
     // Agent records are slow to read in large meshes and rarely change, so they are read only after a change.
     if (this.#agentsChanged) this.#set('agents', agentsOf(this.#mesh));
     this.#agentsChanged = this.#mesh.agents.list().some(({ state }) => state !== 'running' && state !== 'ended');
@@ -176,14 +190,16 @@ class OverviewPoller {
   }
 
   async #ask(signal: AbortSignal): Promise<void> {
+    const absence = new Absence(this.#mesh);
     const [agreement, held, decisions] = await Promise.all([
       readAgreement(this.#mesh, signal),
-      readHeld(this.#mesh, signal).catch((error: unknown) => messageOf(error)),
-      readDecisions(this.#mesh, signal).catch((error: unknown) => messageOf(error)),
+      readHeld(this.#mesh, signal, absence).catch((error: unknown) => messageOf(error)),
+      readDecisions(this.#mesh, signal, absence).catch((error: unknown) => messageOf(error)),
     ]);
     if (signal.aborted) return;
     const problem = [held, decisions].find((read) => typeof read === 'string');
-    this.#unread = problem;
+    this.#unread = problem ?? absenceOfWork(absence.names);
+    this.#set('absent', absence.names);
     if (typeof held !== 'string') this.#held = { ...held, holds: this.#dated(held.holds) };
     this.#set('agreement', { ...agreement, problem: agreement.problem ?? problem });
     this.#set('queues', this.#held.queues);

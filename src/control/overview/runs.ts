@@ -12,6 +12,8 @@ export type Run = ReturnType<Mesh['workflows']['get']>;
 export type WaitOptions = NonNullable<Parameters<Run['pause']>[0]>;
 
 const maxRuns = 100;
+/** The most runs that are read to find that many which are shown. */
+const maxRead = 1_000;
 /** The most errors, and the most runs ahead of queued ones, that are read for one list. */
 const maxLookups = 20;
 /** As long as the question of a task may be. */
@@ -21,11 +23,22 @@ const maxQuestion = 1_000;
 export async function readRuns(mesh: Mesh, waitOptions: Options): Promise<RunRow[]> {
   const list = (options: Options): Promise<readonly Status[]> =>
     mesh.workflows.list({ limit: maxRuns, ...waitOptions, ...options });
-  const newest = await list({});
-  const open = newest.length < maxRuns ? [] : await list({ open: true });
+  const first = await list({});
+  // One vote may start a run for each of a hundred agents.
+  const isCrowded = first.length === maxRuns && !first.every(isShown);
+  const newest = isCrowded ? (await list({ limit: maxRead })).filter(isShown).slice(0, maxRuns) : first;
+  const open = first.length < maxRuns ? [] : await list({ open: true });
   const halted = open.length < maxRuns ? [] : await Promise.all([list({ state: 'stuck' }), list({ state: 'waiting' })]);
-  return rowsOf(mesh, [...newest, ...open, ...halted.flat()], waitOptions);
+  const { onAbsent: _, ...ofOneRun } = waitOptions;
+  return rowsOf(mesh, [...newest, ...open, ...halted.flat()].filter(isShown), ofOneRun);
 }
+
+/** The runs that answer invitations, or stand in for a run of another home, matter only when they go wrong. */
+const isShown = ({ workflow, state, delay }: Status): boolean =>
+  !/\$(vote|bid)$|^quorate\.standIn$/.test(workflow) ||
+  state === 'stuck' ||
+  state === 'failed' ||
+  delay?.needsRepair === true;
 
 /** Returns the id of the run whose end this durable call waits for. */
 export const queuedBehind = ({ delay }: Status): string | undefined =>

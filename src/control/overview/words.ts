@@ -38,6 +38,13 @@ export const kindInWords = ({ agents, awake }: KindRow): string =>
 
 export const homeInWords = (name: string): string => (name === '' ? '(root)' : name);
 
+/** Says which homes a list lacks. Returns undefined if it is whole. */
+export function absenceInWords(absent: readonly string[] = []): string | undefined {
+  if (absent.length === 0) return undefined;
+  const named = absent.slice(0, 3).map((name) => name || 'the root');
+  return `without ${named.join(', ')}${absent.length > 3 ? ` and ${absent.length - 3} more` : ''}, which did not answer`;
+}
+
 export const stateOfHome = ({ state, isEdge }: { readonly state: string; readonly isEdge: boolean }): string =>
   state === 'noQuorum' ? 'no quorum' : state === 'absent' && isEdge ? 'offline' : state;
 

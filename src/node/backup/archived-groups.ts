@@ -1,11 +1,12 @@
 /** Finds the groups in an archive, and chooses the one to restore. */
+import { homesInWords } from '../../base/absent-homes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ArchiveStores } from '../../protocols/store/archive/archive.ts';
 import { inParallel } from '../../protocols/store/archive/blocks.ts';
 import { damagedArchive, groupKey } from '../../protocols/store/archive/format.ts';
 import { type Head, HeadObject, type Term } from '../../protocols/store/archive/head.ts';
 import { type Lineage, listGroups, rolesIn } from '../../protocols/store/archive/lineage.ts';
-import type { ArchivePart } from '../../protocols/store/archive/part.ts';
+import type { ArchivePart, Base } from '../../protocols/store/archive/part.ts';
 import type { ArchiveRole } from '../../protocols/store/archive/role.ts';
 import { decodeDefinition, type GroupDefinition, idOf } from '../../protocols/store/group/definition.ts';
 
@@ -18,6 +19,7 @@ export interface FoundGroup extends Lineage {
 export interface Wanted {
   readonly at: number;
   readonly mesh?: string | undefined;
+  readonly home?: string | undefined;
   readonly group?: string | undefined;
 }
 
@@ -38,13 +40,24 @@ export async function groupsIn(stores: ArchiveStores, idPrefix = ''): Promise<Fo
   return found.sort((a, b) => a.earliest - b.earliest);
 }
 
+/** Returns the option `home` of the nodes that wrote a part. Those of an edge site have a zone, and archive feeds. */
+export const homeOfPart = ({ name }: GroupDefinition, { entry }: Base): string | undefined =>
+  entry.feeds.areWhole ? undefined : name.split('/')[1];
+
 export const iso = (time: number): string => new Date(time).toISOString();
 
+function isWanted(name: string, { mesh, home }: Wanted): boolean {
+  if (home === undefined) return (mesh ?? name) === name;
+  const [ofMesh, ofHome = ''] = name.split('/');
+  return ofHome === home && [undefined, ofMesh, name].includes(mesh);
+}
+
 /** Throws `NOT_FOUND`, or `INVALID_ARGUMENT` if several meshes fit. */
-export async function chooseGroup(stores: ArchiveStores, { at, mesh, group }: Wanted): Promise<FoundGroup> {
+export async function chooseGroup(stores: ArchiveStores, wanted: Wanted): Promise<FoundGroup> {
+  const { at, mesh, home, group } = wanted;
   const { location } = stores.root;
   const all = await groupsIn(stores, group);
-  const named = all.filter(({ definition }) => (mesh ?? definition.name) === definition.name);
+  const named = all.filter(({ definition }) => isWanted(definition.name, wanted));
   const latest = group ? named.filter(({ earliest }) => earliest <= at) : [];
   for (const [name, groups] of Map.groupBy(group ? [] : named, ({ definition }) => definition.name)) {
     const { head } = await new HeadObject(stores.root, name).read();
@@ -58,13 +71,15 @@ export async function chooseGroup(stores: ArchiveStores, { at, mesh, group }: Wa
     )
     .join('; ');
   if (latest.length > 1) {
+    const names = new Set(latest.map(({ definition }) => definition.name));
     throw new QuorateError(
       'INVALID_ARGUMENT',
-      `Several groups of validators have written to ${location}: ${listed}. Choose one with --group.`,
+      `Several groups of validators have written to ${location}: ${listed}. Choose one with ${names.size > 1 ? '--root, --home, --mesh or ' : ''}--group.`,
       { location },
     );
   }
   const what = [
+    home !== undefined ? ` of ${homesInWords([home])}` : '',
     mesh && ` of the mesh '${mesh}'`,
     group && ` of the group ${group}`,
     Number.isFinite(at) ? ` from ${iso(at)} or earlier` : '',

@@ -25,6 +25,7 @@ import type { DefinedStateMachine } from '../options.ts';
 import { type FoundGroup, iso } from './archived-groups.ts';
 import { restoreNamedStates, valuesAtOnce } from './named-states.ts';
 import { explainReplay, reducersWith, requireClock } from './recover.ts';
+import { otherHomesIn } from './stored-queries.ts';
 
 /** Values up to this size mostly wait for the store, so more of them are read at once. */
 const small = { bytes: 4 << 20, atOnce: 32 };
@@ -104,7 +105,7 @@ export async function rehearse(
   archive: ArchiveStores,
   point: Point,
   machines: readonly DefinedStateMachine[],
-): Promise<{ asOf: number; losses: string[] }> {
+): Promise<{ asOf: number; losses: string[]; otherHomes?: string[] }> {
   const replayed = await replayPoint(point, new MemoryChunkStore(), machines);
   const { machine, state } = replayed;
   const wallMs = realClock.wallNow();
@@ -112,7 +113,7 @@ export async function rehearse(
   const next = requireClock(continueGroup(parts, state), wallMs).definition;
   const disks = { values: new MemoryChunkStore(), states: new MemoryChunkStore() };
   const { losses } = await readContents({ archive, point, replayed, next, disks, values: 'checked' });
-  return { asOf: state.time, losses };
+  return { asOf: state.time, losses, ...otherHomesIn(machine) };
 }
 
 function* usedOf(known: MachineValues): Generator<KnownValue> {

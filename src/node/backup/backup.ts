@@ -5,9 +5,11 @@
  * one. So it keeps its identity only if it is the sole validator. Otherwise it gets a new identity, and may be promoted
  * like any new member.
  */
+
 import { mkdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
+import { homesInWords } from '../../base/absent-homes.ts';
 import { checkCall, oneOf } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -28,9 +30,21 @@ import { recode } from '../files/recode.ts';
 import { memoryFile } from '../files/validator-files.ts';
 import { encodeBackup, openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';
-import { groupInFiles, isKept, isOfValidator, keyName, type NodeData, type NodeFiles, ownStores } from './node-data.ts';
+import {
+  folderOf,
+  groupInFiles,
+  groupsInFiles,
+  isKept,
+  isOfValidator,
+  keyName,
+  type NodeData,
+  type NodeFiles,
+  type NodeNames,
+  namesOf,
+  ownStores,
+} from './node-data.ts';
 import { openDirectory } from './read-directory.ts';
-import { checkCopiedRows, logsIn } from './stored-rows.ts';
+import { checkCopiedRows, logsIn, validatedIn } from './stored-rows.ts';
 
 export interface BackupOptions extends EncryptionOptions {
   /**
@@ -40,6 +54,8 @@ export interface BackupOptions extends EncryptionOptions {
   readonly onLoss?: (what: string) => void;
   /** Told how many large values are only in the archive, and so not in the backup, if there are any. */
   readonly onCold?: (count: number) => void;
+  /** Told the homes whose agreed state the backup has: those that the node validates. The root is `''`. */
+  readonly onHomes?: (homes: readonly string[]) => void;
 }
 
 export interface RestoreOptions extends EncryptionOptions {
@@ -55,12 +71,8 @@ export interface RestoreOptions extends EncryptionOptions {
   readonly validator?: 'alone' | 'new';
 }
 
-export interface RestoredNode {
+export interface RestoredNode extends NodeNames {
   readonly id: NodeId;
-  /** The name of the node's mesh. Undefined if the node knew no validators. */
-  readonly mesh: string | undefined;
-  /** The zone, for a node with `mode: 'hybrid'`. */
-  readonly zone: string | undefined;
 }
 
 const restoreArguments = v.object({
@@ -69,6 +81,7 @@ const restoreArguments = v.object({
 });
 const backupArguments = v.object({
   onCold: v.optional(v.function('must be a function')),
+  onHomes: v.optional(v.function('must be a function')),
   onLoss: v.optional(v.function('must be a function')),
   encryptionKey: encryptionKeyArgument,
 });
@@ -80,7 +93,8 @@ const backupArguments = v.object({
  *
  * @remarks
  * The file holds the node's shared documents and its copy of the supervised agents. Only a validator's backup also
- * holds the agreed state, with all large values except cold ones. Exclusions and the network key are left out.
+ * holds the agreed state, with all large values except cold ones. Exclusions and the network key are left out. Each
+ * home has its own validators, so a mesh needs one backup for each.
  *
  * Rows are checked against the digest that the validators signed, and values against their hashes, here and at a
  * restore. Both stream the data, and hold at most one whole document in memory. While a backup runs, the node's files
@@ -93,6 +107,7 @@ export async function backupDataDir(dataDir: string, file: string, options: Back
   const { onLoss = refuseLoss } = checkCall('backupDataDir', backupArguments, options);
   const keys = readEncryptionKeys(options.encryptionKey);
   const cold = new Map<string, number>();
+  let homes: string[] = [];
   const write = async (): Promise<boolean> => {
     await using data = await openDirectory(dataDir, {
       purpose: 'backup',
@@ -100,6 +115,7 @@ export async function backupDataDir(dataDir: string, file: string, options: Back
       onCold: (log, count) => cold.set(log, count),
       cipher: await cipherOfDirectory(dataDir, keys),
     });
+    homes = validatedIn(data.files).map(({ home }) => home);
     // Before gigabytes are copied in vain.
     if ((await ifThere(stat(file))) !== undefined) return false;
     return await createWhole(file, encodeBackup(data, keys));
@@ -112,13 +128,13 @@ export async function backupDataDir(dataDir: string, file: string, options: Back
     throw new QuorateError('INVALID_ARGUMENT', `The file ${file} already exists. Choose another name.`, { file });
   const count = cold.values().reduce((sum, one) => sum + one, 0);
   if (count > 0) options.onCold?.(count);
+  options.onHomes?.(homes);
 }
 
 /** Returns the mesh and zone of the node in a backup file, for `vacantDataDir`. */
 export async function meshOfBackup(file: string, options: EncryptionOptions = {}): Promise<Omit<RestoredNode, 'id'>> {
   await using backup = await openBackup(file, readEncryptionKeys(options.encryptionKey));
-  const [mesh, zone] = groupInFiles(backup.files, memoryFile)?.name.split('/') ?? [];
-  return { mesh, zone };
+  return namesOf(groupsInFiles(backup.files));
 }
 
 function refuseLoss(what: string): never {
@@ -160,6 +176,7 @@ export async function restoreDataDir(
   const { files } = data;
   const isValidator = Object.keys(files).some(isOfValidator);
   const alone = isValidator ? decidedAlone(files) : new Map<string, boolean>();
+  refuseMixedSeats(files, alone);
   if (isValidator) checkValidator([...alone.values()], validator);
   const isNew = isValidator && validator === 'new';
   const lock = await lockDataDir(dataDir);
@@ -183,8 +200,7 @@ export async function restoreDataDir(
   } finally {
     await lock.release();
   }
-  const [mesh, zone] = groupInFiles(files, memoryFile)?.name.split('/') ?? [];
-  return { id: await ensureNodeKey(dataDir, options), mesh, zone };
+  return { id: await ensureNodeKey(dataDir, options), ...namesOf(groupsInFiles(files)) };
 }
 
 /** Comes before all other files, so that a damaged backup leaves nothing behind. */
@@ -211,7 +227,7 @@ function decidedAlone(files: NodeFiles): ReadonlyMap<string, boolean> {
   const alone = new Map<string, boolean>();
   for (const [name, log] of Object.entries(files)) {
     if (!name.endsWith(logName)) continue;
-    const group = name.startsWith('mesh/') ? `mesh/${memoryFile}` : memoryFile;
+    const group = folderOf(name) + memoryFile;
     const founded = defineGroup(groupInFiles(files, group)?.name ?? '', [id], 0);
     alone.set(group, isOnlyValidator(log, founded) && alone.get(group) !== false);
   }
@@ -228,6 +244,15 @@ function isOnlyValidator(log: Uint8Array, { id, founders }: GroupDefinition): bo
   if (checkpoint === undefined) return Buffer.compare(group, id) === 0;
   const present = decodeStable(checkpoint.bytes)?.proof.head.group.validators;
   return present?.every((validator) => founders.validators.includes(validator)) ?? false;
+}
+
+/** No identity suits a cluster node that was alone in one group and not in the other, and dropping one would lose a home. */
+function refuseMixedSeats(files: NodeFiles, alone: ReadonlyMap<string, boolean>): void {
+  const groups = groupsInFiles(files);
+  const [only, shared] = [true, false].map((is) => groups.find(({ folder }) => alone.get(folder + memoryFile) === is));
+  if (only === undefined || shared === undefined || namesOf(groups).home === undefined) return;
+  const message = `This node was the only validator of ${homesInWords([only.home])}, and one of several of ${homesInWords([shared.home])}, where it has lost the votes that it cast since the backup. Use 'quorate recover --backup FILE ${only.home === '' ? '--root' : `--home ${only.home}`}' (recoverDataDir).`;
+  throw new QuorateError('INVALID_ARGUMENT', message);
 }
 
 function checkValidator(alone: readonly boolean[], validator: RestoreOptions['validator']): void {

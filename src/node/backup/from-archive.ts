@@ -5,18 +5,21 @@ import { checkCall } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import type { ArchiveStores } from '../../protocols/store/archive/archive.ts';
+import { listGroups } from '../../protocols/store/archive/lineage.ts';
 import type { ArchiveRole } from '../../protocols/store/archive/role.ts';
+import { nameOfGroup } from '../../protocols/store/group/definition.ts';
 import { lockDataDir } from '../../storage/data-dir.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { openArchiveStores } from '../../storage/objects/open.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { openNewDataDir } from '../files/open-data-dir.ts';
 import type { DefinedStateMachine } from '../options.ts';
-import { chooseGroup, groupsIn, standingsIn } from './archived-groups.ts';
+import { hasIdentity } from '../site/site-root.ts';
+import { chooseGroup, groupsIn, homeOfPart, standingsIn } from './archived-groups.ts';
 import { pointOf, rehearse } from './archived-point.ts';
 import { claimAfter, promote } from './claims.ts';
 import { machinesArgument, type RecoveredNode, requireNoNode } from './recover.ts';
-import { writeRestoredNode } from './restored-node.ts';
+import { nodeFor, writeRestoredNode } from './restored-node.ts';
 import { survey } from './survey.ts';
 
 export interface ArchiveRestoreOptions {
@@ -24,6 +27,11 @@ export interface ArchiveRestoreOptions {
   readonly at?: Date | number | undefined;
   /** Chooses among several meshes in the archive. A zone of a hybrid mesh is `MESH/ZONE`. */
   readonly mesh?: string | undefined;
+  /**
+   * Chooses a home, which is restored alone: the rest of the mesh may go on. `''` is the root. The home of cluster nodes
+   * can also be added to the directory of a stopped node, such as that of the restored root.
+   */
+  readonly home?: string | undefined;
   /** Chooses by the start of a group's id. */
   readonly group?: string | undefined;
   /** Also copies the large values, so that the node needs no archive. Default false: they come when they are read. */
@@ -42,11 +50,16 @@ export interface ArchiveRestoreOptions {
 export interface RestoredFromArchive extends RecoveredNode {
   /** True if the node is a copy, which can neither replace the mesh in the archive nor delete its data. */
   readonly isCopy: boolean;
+  /** Those of `otherHomes` that this archive lacks. They may have an archive of their own. */
+  readonly homesElsewhere?: readonly string[];
 }
 
 /** A group of validators in an archive. Each restore begins a new one. */
 export interface ArchivedGroup {
+  /** `MESH` for the root, and `MESH/NAME` for another home. */
   readonly mesh: string;
+  /** That name, if the home is one of cluster nodes and not an edge site. */
+  readonly home?: string;
   readonly group: string;
   /** What the group is to its mesh. A restore gives the `current` one. */
   readonly role?: ArchiveRole;
@@ -66,7 +79,7 @@ export interface ArchivedGroup {
 }
 
 /** What a restore of one point would give. */
-export interface VerifiedArchive {
+export interface VerifiedArchive extends Pick<RestoredFromArchive, 'otherHomes' | 'homesElsewhere'> {
   /** As in `ArchivedGroup`. */
   readonly mesh: string;
   readonly group: string;
@@ -88,6 +101,7 @@ const restoreArguments = v.object({
     ),
   ),
   mesh: v.optional(v.string('must be the name of a mesh')),
+  home: v.optional(v.string('must be the name of a home')),
   group: v.optional(v.string('must be the start of the id of a group')),
   full: v.optional(v.boolean('must be true or false'), false),
   checkValues: v.optional(v.boolean('must be true or false')),
@@ -171,14 +185,17 @@ async function restore(
   const { at = Number.POSITIVE_INFINITY, machines, full, checkValues = true } = options;
   const found = await chooseGroup(archive, { ...options, at });
   // A wrong key is refused before the wait for the head.
-  await pointOf(found, at);
+  const home = homeOfPart(found.definition, (await pointOf(found, at)).base);
   const lock = await lockDataDir(dataDir);
   try {
-    await requireNoNode(dataDir);
+    const keys = readEncryptionKeys(options.encryptionKey);
+    const host =
+      home !== undefined && (await hasIdentity(dataDir)) ? await nodeFor(home, dataDir, found, keys) : undefined;
+    if (host === undefined) await requireNoNode(dataDir);
     const claim = options.copy ? 'copy' : await claimAfter(archive, found);
     // The mesh may have written more, or changed hands, during that wait.
     const point = await pointOf(await chooseGroup(archive, { ...options, at }), at);
-    const cipher = await openNewDataDir(dataDir, readEncryptionKeys(options.encryptionKey));
+    const cipher = host === undefined ? await openNewDataDir(dataDir, keys) : host.cipher;
     const whenCold = checkValues ? 'checked' : 'unread';
     const values = full ? 'copied' : whenCold;
     const node = await writeRestoredNode(dataDir, {
@@ -186,16 +203,27 @@ async function restore(
       point,
       values,
       cipher,
-      founder: createIdentity(),
+      founder: host?.identity ?? createIdentity(),
+      isAdded: host !== undefined,
       machines,
       claim,
     });
-    return { ...node, isCopy: claim === 'copy' };
+    return { ...node, ...(await homesElsewhere(archive, found.definition.name, node)), isCopy: claim === 'copy' };
   } catch (error) {
     throw error instanceof QuorateError ? error : unusable(dataDir, error);
   } finally {
     await lock.release();
   }
+}
+
+async function homesElsewhere(
+  archive: ArchiveStores,
+  mesh: string,
+  { otherHomes }: Pick<RecoveredNode, 'otherHomes'>,
+): Promise<Pick<RestoredFromArchive, 'homesElsewhere'>> {
+  if (otherHomes === undefined) return {};
+  const archived = new Set((await listGroups(archive)).flatMap((group) => (group.newest ? [group.mesh] : [])));
+  return { homesElsewhere: otherHomes.filter((home) => !archived.has(nameOfGroup(mesh, home))) };
 }
 
 /**
@@ -214,7 +242,8 @@ export async function verifyArchive(
   const archive = await openArchiveStores(url, readEncryptionKeys(checked.encryptionKey), { readOnly: true });
   try {
     const point = await pointOf(await chooseGroup(archive, { ...checked, at }), at);
-    return { mesh: point.definition.name, group: point.part.group, ...(await rehearse(archive, point, machines)) };
+    const [mesh, rehearsed] = [point.definition.name, await rehearse(archive, point, machines)];
+    return { mesh, group: point.part.group, ...rehearsed, ...(await homesElsewhere(archive, mesh, rehearsed)) };
   } finally {
     archive.root.close();
   }

@@ -1,9 +1,10 @@
 /** Recovers a mesh that has lost too many validators, from one validator's data directory or backup. */
 
-import { mkdir } from 'node:fs/promises';
+import { mkdir, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import { createReducers } from '../../agents/reducers.ts';
+import { homesInWords } from '../../base/absent-homes.ts';
 import { ignoring } from '../../base/catching.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
@@ -14,7 +15,7 @@ import { withMachineForLog } from '../../migrate/load.ts';
 import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
-import { defineGroup, encodeDefinition, type GroupDefinition, idOf } from '../../protocols/store/group/definition.ts';
+import { defineGroup, encodeDefinition, idOf } from '../../protocols/store/group/definition.ts';
 import { type Recovery, recoverGroup } from '../../protocols/store/group/recovery.ts';
 import type { Reducers } from '../../protocols/store/machine/machine.ts';
 import { removeChunkFile } from '../../storage/chunk-file.ts';
@@ -34,20 +35,39 @@ import { verifyWith } from '../wiring/store.ts';
 import type { RestoredNode } from './backup.ts';
 import { openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';
-import { groupInFiles, type NodeData, type NodeFiles, ownStores } from './node-data.ts';
+import { groupInFiles, groupsInFiles, type NodeData, type NodeFiles, namesOf, ownStores } from './node-data.ts';
 import { openDirectory } from './read-directory.ts';
-import { checkCopiedRows, countColdValues, countMissingValues, logsIn, type StoredLog } from './stored-rows.ts';
+import { otherHomesIn } from './stored-queries.ts';
+import {
+  checkCopiedRows,
+  countColdValues,
+  countMissingValues,
+  type ValidatedGroup,
+  validatedIn,
+  validatorsOf,
+} from './stored-rows.ts';
 
 export interface RecoverOptions extends EncryptionOptions {
   /** A file from `backupDataDir`. The directory must then hold no node. Default: the directory's own data. */
   readonly backup?: string;
+  /**
+   * The homes that have lost their quorum; the root is `''`. Default: all that the node validated. A cluster node that
+   * validated two must be told, unless it was alone in both: recovering a group that still works would split it.
+   *
+   * The node gives up its seat in any other group. That log is kept in a folder that ends with `.former`.
+   */
+  readonly homes?: readonly string[];
   /** The state machines that the mesh runs, as in `coordination.machines`. Default none. */
   readonly machines?: readonly DefinedStateMachine[];
 }
 
 export interface RecoveredNode extends RestoredNode {
-  /** The id of the new group of validators. For a hybrid node that validated two groups, that of its zone. */
+  /** The id of the new group of validators. Of two, that of a hybrid node's zone, or else that of the root. */
   readonly group: string;
+  /** The homes that this node now validates; the root is `''`. */
+  readonly homes: readonly string[];
+  /** The other homes that the root lists, if this is the root of a mesh that has some. Each is restored by itself. */
+  readonly otherHomes?: readonly string[];
   /** When the last command that was carried over was agreed, in milliseconds since 1970. 0 if there was none. */
   readonly asOf: number;
   /** Says which large values the node lacked or could not read. Reading one fails with `NOT_FOUND`. Usually empty. */
@@ -61,6 +81,7 @@ export const machinesArgument = v.optional(
 );
 const recoverArguments = v.object({
   backup: v.optional(v.string('must be a path')),
+  homes: v.optional(v.pipe(v.array(v.string(), 'must be a list of names'), v.minLength(1, 'must name a home'))),
   machines: machinesArgument,
   encryptionKey: encryptionKeyArgument,
 });
@@ -85,7 +106,7 @@ const maxAheadMs = 3_600_000;
  * await recoverDataDir('./node-1', { backup: '/mnt/backup/node-1' });
  */
 export async function recoverDataDir(dataDir: string, options: RecoverOptions = {}): Promise<RecoveredNode> {
-  const { backup, machines } = checkCall('recoverDataDir', recoverArguments, options);
+  const { backup, homes, machines } = checkCall('recoverDataDir', recoverArguments, options);
   const keys = readEncryptionKeys(options.encryptionKey);
   await using backedUp = backup === undefined ? undefined : await openBackup(backup, keys);
   if (backedUp === undefined && !(await hasIdentity(dataDir))) throw await noNode(dataDir);
@@ -99,8 +120,10 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
     const data = backedUp ?? (own as NodeData);
     const { files } = data;
     const founder = createIdentity();
-    const groups = await recoverGroups(data, { dataDir, backup, founder, machines, onLoss, cipher });
-    for (const folder of folders) {
+    const validated = validatedIn(files);
+    const chosen = chooseGroups(validated, homes, { dataDir, backup });
+    const groups = await recoverGroups(data, chosen, { dataDir, backup, founder, machines, onLoss, cipher });
+    for (const { folder } of groupsInFiles(files)) {
       await writeGroup(dataDir, folder, groups.find((group) => group.folder === folder)?.recovery, files, cipher);
     }
     const feeds = backedUp?.files[feedsName];
@@ -111,9 +134,17 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
     for (const { log } of own === undefined ? [] : groups) {
       for (const copied of [log.rows, log.values]) await removeChunkFile(join(dataDir, copied));
     }
+    // Its records were signed by the former identity.
+    for (const { log } of own === undefined ? [] : validated.filter((group) => !chosen.includes(group))) {
+      const folder = join(dataDir, dirname(log.rows));
+      await rename(folder, `${folder}.${founder.id.slice(-8)}.former`);
+    }
     const { definition, time } = (groups[0] as RecoveredGroup).recovery;
-    const [mesh, zone] = (groupInFiles(files, memoryFile) ?? definition).name.split('/');
-    return { id: founder.id, mesh, zone, group: idOf(definition), asOf: time, losses };
+    const names = namesOf([...groups, ...groupsInFiles(files)]);
+    const recovered = groups.map(({ home }) => home);
+    const otherHomes = groups.flatMap((group) => group.otherHomes ?? []).filter((home) => !recovered.includes(home));
+    const all = { homes: recovered, ...(otherHomes.length > 0 && { otherHomes }) };
+    return { id: founder.id, ...names, ...all, group: idOf(definition), asOf: time, losses };
   } catch (error) {
     throw unusable(dataDir, error);
   } finally {
@@ -121,8 +152,33 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
   }
 }
 
-/** A hybrid node has its second group in `mesh`. */
-const folders = ['', 'mesh/'];
+function chooseGroups(
+  all: readonly ValidatedGroup[],
+  homes: readonly string[] | undefined,
+  { dataDir, backup }: Pick<Plan, 'dataDir' | 'backup'>,
+): readonly ValidatedGroup[] {
+  const source = backup ?? dataDir;
+  if (all.length === 0) throw noValidator(source);
+  const isAlone = ({ log, definition }: ValidatedGroup): boolean => validatorsOf(log.records, definition).length === 1;
+  const has = `${source} has the agreed state of ${homesInWords(all.map(({ home }) => home))}`;
+  const flagOf = ({ home }: ValidatedGroup): string => (home === '' ? '--root' : `--home ${home}`);
+  const refuse = (why: string): never => {
+    throw new QuorateError('INVALID_ARGUMENT', `${has}${why}`, { homes: all.map(({ home }) => home) });
+  };
+  if (homes === undefined) {
+    if (all.length === 1 || namesOf(all).home === undefined || all.every(isAlone)) return all;
+    return refuse(`. Say which has lost its quorum: ${all.map(flagOf).join(', ')}, or both (homes).`);
+  }
+  const lacking = homes.find((home) => !all.some((group) => group.home === home));
+  if (lacking !== undefined) refuse(`, but not of ${homesInWords([lacking])}. Use a validator of that one.`);
+  const orphan = backup === undefined ? all.find((group) => !homes.includes(group.home) && isAlone(group)) : undefined;
+  if (orphan !== undefined) {
+    refuse(
+      `. The node gets a new id, so ${homesInWords([orphan.home])} would lose its only validator. Add ${flagOf(orphan)}.`,
+    );
+  }
+  return all.filter(({ home }) => homes.includes(home));
+}
 
 interface Plan {
   readonly cipher: Cipher | undefined;
@@ -133,28 +189,15 @@ interface Plan {
   readonly onLoss: (what: string) => void;
 }
 
-interface FormerGroup {
-  readonly folder: string;
-  readonly former: GroupDefinition;
-  readonly log: StoredLog;
-}
-
-interface RecoveredGroup extends FormerGroup {
+interface RecoveredGroup extends ValidatedGroup, Pick<RecoveredNode, 'otherHomes'> {
   readonly recovery: Recovery;
 }
 
 /** Writes the stores of the new groups. They are copies, so the former state stays whole until the recovery is done. */
-async function recoverGroups(data: NodeData, plan: Plan): Promise<RecoveredGroup[]> {
+async function recoverGroups(data: NodeData, groups: readonly ValidatedGroup[], plan: Plan): Promise<RecoveredGroup[]> {
   const { dataDir, backup, founder } = plan;
-  const logs = logsIn(data.files);
-  const groups = folders.flatMap((folder): FormerGroup[] => {
-    const former = groupInFiles(data.files, folder + memoryFile);
-    const log = logs.find(({ groupFile, isCurrent }) => isCurrent && groupFile === folder + memoryFile);
-    return former === undefined || log === undefined ? [] : [{ folder, former, log }];
-  });
-  if (groups.length === 0) throw noValidator(backup ?? dataDir);
   const paths = new Map(backup === undefined ? [] : ownStores.map((name) => [name, join(dataDir, name)]));
-  for (const { folder, former, log } of groups) {
+  for (const { folder, definition: former, log } of groups) {
     const next = defineGroup(former.name, [founder.id], 0);
     for (const name of ['rows', 'values'] as const)
       paths.set(log[name], await storeFile(join(dataDir, folder), next, name));
@@ -162,21 +205,23 @@ async function recoverGroups(data: NodeData, plan: Plan): Promise<RecoveredGroup
   await using stores = new NewStores();
   await stores.fill(data, paths, plan.cipher);
   const recovered: RecoveredGroup[] = [];
-  for (const group of groups) recovered.push({ ...group, recovery: await recoverFrom(group, stores, plan) });
+  for (const group of groups) recovered.push(await recoverFrom(group, stores, plan));
   await stores.keep();
   return recovered;
 }
 
-async function recoverFrom({ former, log }: FormerGroup, stores: NewStores, plan: Plan): Promise<Recovery> {
+async function recoverFrom(group: ValidatedGroup, stores: NewStores, plan: Plan): Promise<RecoveredGroup> {
+  const { definition: former, log } = group;
   const { founder, machines, onLoss } = plan;
   const tree = new RowTree(stores.get(log.rows));
   await checkCopiedRows(tree.store, log.root, plan.backup ?? plan.dataDir);
   const wallMs = realClock.wallNow();
-  const { recovery, values } = await withMachineForLog(
+  const { recovery, values, listed } = await withMachineForLog(
     reducersWith(machines),
     (machine) => ({
       recovery: recoverGroup({ former, records: log.records, machine, founder, wallMs }),
       values: machine.values,
+      listed: otherHomesIn(machine),
     }),
     { tree },
   ).catch(explainReplay);
@@ -184,7 +229,7 @@ async function recoverFrom({ former, log }: FormerGroup, stores: NewStores, plan
   const cold = Math.min(missing, countColdValues(stores.get(log.values)));
   const advice = cold > 0 ? `, and has left ${cold} of those to the archive: start the node with it` : '';
   if (missing > 0) onLoss(`${log.values} lacks ${missing} of the large values in use${advice}`);
-  return requireClock(recovery, wallMs);
+  return { ...group, ...listed, recovery: requireClock(recovery, wallMs) };
 }
 
 /** @internal */

@@ -11,7 +11,6 @@ import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../protocols/pbft/effects.ts';
-import { decodeStable } from '../../protocols/pbft/encoding.ts';
 import { restore } from '../../protocols/pbft/recovery.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/store/group/definition.ts';
@@ -27,7 +26,16 @@ import { RowTree } from '../../storage/tree/row-tree.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { groupMemory, memoryFile } from '../files/validator-files.ts';
 import { verifyWith } from '../wiring/store.ts';
-import { checkRows, countColdValues, countDamagedChunks, rootIn, ScratchStore, storesOf } from './stored-rows.ts';
+import { folderOf } from './node-data.ts';
+import {
+  checkRows,
+  countColdValues,
+  countDamagedChunks,
+  rootIn,
+  ScratchStore,
+  storesOf,
+  validatorsOf,
+} from './stored-rows.ts';
 
 const check = 'files';
 const prevents = 'The node cannot start until this is mended.';
@@ -75,8 +83,7 @@ export async function checkStoredFiles(dataDir: string, options: EncryptionOptio
   await ifPresent('node.epoch', readEpoch);
   // A node starts with the readable part of a damaged file.
   await ifPresent(feedsName, () => readIn(dataDir, feedsName));
-  // A hybrid node has its second group in `mesh`.
-  for (const prefix of ['', 'mesh/']) {
+  for (const prefix of new Set(names.map(folderOf).sort())) {
     const stored = await ifPresent(prefix + memoryFile, (path) => groupMemory(dirname(path)).load());
     const group = stored && decodeDefinition(stored);
     if (stored !== undefined && group === undefined) {
@@ -172,10 +179,8 @@ async function checkValues(file: string, canCopy: boolean, cipher: Cipher | unde
   }
 }
 
-function hasPeers(records: readonly LogRecord[], group: GroupDefinition): boolean {
-  const checkpoint = records.findLast(({ kind }) => kind === 'checkpoint');
-  return ((checkpoint && decodeStable(checkpoint.bytes))?.proof.head.group ?? group.founders).validators.length > 1;
-}
+const hasPeers = (records: readonly LogRecord[], group: GroupDefinition): boolean =>
+  validatorsOf(records, group).length > 1;
 
 function damagedState(folder: string, error: unknown, records: readonly LogRecord[], group: GroupDefinition): Finding {
   const file = (isQuorateError(error) && error.data['path']) || join(folder, 'rows.db');

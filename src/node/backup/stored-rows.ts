@@ -1,11 +1,13 @@
 /** The rows and large values that belong to a validator's log, read without running the validator. */
 import { encodeReference } from '../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../protocols/pbft/effects.ts';
 import { decodeStable } from '../../protocols/pbft/encoding.ts';
 import { applicationStateOf } from '../../protocols/pbft/replicated.ts';
+import type { GroupDefinition } from '../../protocols/store/group/definition.ts';
 import { coordinationParameters } from '../../protocols/store/machine/limits.ts';
 import { CoordinationMachine, rowsRootOf } from '../../protocols/store/machine/machine.ts';
 import type { KnownValue, MachineValues } from '../../protocols/store/machine/row-store.ts';
@@ -18,7 +20,7 @@ import { RowTree } from '../../storage/tree/row-tree.ts';
 import { type PageSource, pagesOf } from '../../storage/tree/stored-pages.ts';
 import { memoryFile } from '../files/validator-files.ts';
 import { unrestorable } from './backup-file.ts';
-import { groupInFiles, type NodeFiles, wait } from './node-data.ts';
+import { folderOf, groupInFiles, groupsInFiles, type NodeFiles, type StoredGroup, wait } from './node-data.ts';
 
 export interface StoredLog {
   /** The names of its stores in the data directory. */
@@ -44,7 +46,7 @@ export function storedLog(files: NodeFiles, name: string): StoredLog {
   const id = groupOfLog(content) ?? new Uint8Array(0);
   const found = readLog(content, id);
   if (!found.ok) throw new Error(`${name} is damaged: at byte ${found.offset} ${found.why}`);
-  const groupFile = name.startsWith('mesh/') ? `mesh/${memoryFile}` : memoryFile;
+  const groupFile = folderOf(name) + memoryFile;
   const isCurrent = Buffer.compare(groupInFiles(files, groupFile)?.id ?? id, id) === 0;
   return { ...storesOf(name), groupFile, isCurrent, records: found.records, root: rootIn(name, found.records) };
 }
@@ -53,6 +55,25 @@ export const logsIn = (files: NodeFiles): StoredLog[] =>
   Object.keys(files)
     .filter((name) => name.endsWith(logName))
     .map((name) => storedLog(files, name));
+
+export interface ValidatedGroup extends StoredGroup {
+  readonly log: StoredLog;
+}
+
+/** Returns the groups whose agreed state the files have. */
+export function validatedIn(files: NodeFiles): ValidatedGroup[] {
+  const logs = logsIn(files);
+  return groupsInFiles(files).flatMap((group) => {
+    const log = logs.find(({ groupFile, isCurrent }) => isCurrent && groupFile === group.folder + memoryFile);
+    return log === undefined ? [] : [{ ...group, log }];
+  });
+}
+
+/** Returns the validators at a log's last checkpoint, or else the founders. */
+export function validatorsOf(records: readonly LogRecord[], { founders }: GroupDefinition): readonly NodeId[] {
+  const checkpoint = records.findLast(({ kind }) => kind === 'checkpoint');
+  return ((checkpoint && decodeStable(checkpoint.bytes))?.proof.head.group ?? founders).validators;
+}
 
 /** Returns the root of the rows at the last checkpoint. Throws if that is not the state which the validators signed. */
 export function rootIn(file: string, records: readonly LogRecord[]): Hash | undefined {

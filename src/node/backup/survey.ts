@@ -16,13 +16,13 @@ import type { ArchivePart, Base } from '../../protocols/store/archive/part.ts';
 import { isSoundBlock } from '../../protocols/store/archive/soundness.ts';
 import { rowsRootOf } from '../../protocols/store/machine/machine.ts';
 import type { Hash } from '../../storage/chunk-store.ts';
-import { type FoundGroup, iso } from './archived-groups.ts';
+import { type FoundGroup, homeOfPart, iso } from './archived-groups.ts';
 
 /** Further blocks are only looked for in the store's listing. */
 const mostRead = { bytes: 64 << 20, blocks: 2_048 };
 
 /** `ArchivedGroup` describes these. */
-type Survey = Partial<Record<'failure' | 'damage' | 'unchecked', string> & { earliest: number }>;
+type Survey = Partial<Record<'failure' | 'damage' | 'unchecked' | 'home', string> & { earliest: number }>;
 
 export async function survey(found: Pick<FoundGroup, 'part' | 'definition'>): Promise<Survey> {
   const { part, definition } = found;
@@ -45,7 +45,9 @@ export async function survey(found: Pick<FoundGroup, 'part' | 'definition'>): Pr
       ...(unread > 0 ? [`${unread} of its blocks`] : []),
       ...(base.snapshot.borrows ? ['the large values of the group that it was restored from'] : []),
     ];
+    const home = homeOfPart(definition, base);
     return {
+      ...(home !== undefined && { home }),
       earliest: await earliestSound(part, base),
       ...(lost.size > 0 && { damage: `${lost.size} of the blocks of large values are missing or were changed` }),
       ...(unchecked.length > 0 && { unchecked: unchecked.join(', and ') }),

@@ -20,6 +20,8 @@ interface ArchiveOptions {
   readonly mesh: string;
   readonly dataDir?: string | undefined;
   readonly logger: Logger;
+  /** As in `ArchiverParts`. */
+  readonly keepsFeeds?: boolean;
 }
 
 export interface OpenArchive {
@@ -28,7 +30,7 @@ export interface OpenArchive {
 }
 
 export async function openArchive(
-  { archive, encryptionKey, dataDir, logger }: ArchiveOptions,
+  { archive, encryptionKey, dataDir, logger, keepsFeeds = true }: ArchiveOptions,
   journal: JournalMirror | undefined,
 ): Promise<OpenArchive | undefined> {
   if (archive === undefined) return undefined;
@@ -42,6 +44,7 @@ export async function openArchive(
         ...archive,
         stores,
         journal,
+        keepsFeeds,
         owner,
         claim: claims[source.group],
         report: (level, message) => logger[level](message),

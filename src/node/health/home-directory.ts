@@ -5,29 +5,28 @@ import type { KindHosts } from '../../agents/supervision/kind-hosts.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { latest } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import type { Value } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { orderingOptions } from '../../protocols/store/store.ts';
-import type { Groups, Home, Homes } from '../../work/homes/homes.ts';
+import type { Groups, Home, Homes, Seats } from '../../work/homes/homes.ts';
 import { rootName } from '../../work/homes/names.ts';
 import { ofAgreement } from './group.ts';
 import { type HomeReport, readReport, reportKey } from './home-report.ts';
 import { aimedAt, ofAbsence, ofUnhosted } from './homes.ts';
 import type { HomeGroup, HomeStatus, MeshHomes } from './mesh-homes.ts';
 
-type Seats = Pick<OrderingStatus, 'validators' | 'present' | 'quorum'>;
 /** The hosts of each kind. */
 type Hosts = ReadonlyMap<string, readonly NodeId[]>;
 
 export interface HomeDirectoryParts {
   readonly homes: Homes;
-  readonly groups: Pick<Groups, 'announced' | 'isAlone'>;
-  /** Returns the validators of a home as they announce themselves. */
-  readonly seatsOf: (home: string) => Seats;
+  readonly groups: Pick<Groups, 'announced' | 'seatsOf' | 'isAlone'>;
   readonly entries: SharedEntries;
   /** Undefined on a node that holds only its zone. */
   readonly hosts: KindHosts | undefined;
@@ -39,6 +38,8 @@ const ofArguments = v.object({
   settle: v.optional(v.boolean('must be true or false')),
   ...orderingOptions,
 });
+
+const forgetArguments = v.object({ name: v.string('must be the name of a home'), ...orderingOptions });
 
 const stateOf = ({ present, quorum }: Seats): HomeStatus['state'] =>
   present.length === 0 ? 'absent' : present.length < quorum ? 'noQuorum' : 'up';
@@ -91,6 +92,7 @@ export class HomeDirectory implements MeshHomes {
         return home.coordination;
       },
       storage: (options) => home.coordination.storage(options),
+      [latest]: async (options) => (await home.coordination[latest]?.(options)) ?? [],
     };
   }
 
@@ -98,6 +100,11 @@ export class HomeDirectory implements MeshHomes {
     checkCall('of', ofArguments, given, { id });
     const { settle, ...options } = given ?? {};
     return (await this.#parts.homes[settle ? 'settle' : 'find'](id, options)).name;
+  }
+
+  async forget(name: string, options?: OrderingOptions): Promise<void> {
+    checkCall('forget', forgetArguments, options, { name });
+    await this.#parts.homes.forget(name, options);
   }
 
   #require(name: string): Home {
@@ -111,16 +118,16 @@ export class HomeDirectory implements MeshHomes {
   #known(): Map<string, boolean | undefined> {
     const { homes, groups, isEdge } = this.#parts;
     const known = new Map<string, boolean | undefined>(groups.announced().map((name) => [name, undefined]));
-    for (const { name } of homes.all()) if (!known.has(name)) known.set(name, undefined);
+    for (const home of homes.listed()) known.set(home.name, home.isEdge);
     if (homes.own !== undefined) known.set(homes.own.name, isEdge);
     known.delete(rootName);
     return known;
   }
 
   #statusOf(name: string, isListedAsEdge: boolean | undefined, hosts: Hosts | undefined): HomeStatus {
-    const { homes, entries, seatsOf } = this.#parts;
+    const { homes, entries, groups } = this.#parts;
     const own = homes.own?.name === name ? homes.own.coordination.status() : undefined;
-    const seats = own ?? seatsOf(name);
+    const seats = own ?? groups.seatsOf(name);
     const { validators, present, quorum } = seats;
     const said = entries.of(reportKey(name));
     const reports = validators.flatMap((node) => {
@@ -129,7 +136,7 @@ export class HomeDirectory implements MeshHomes {
     });
     const [report] = reports;
     // The validators of a region always report, and those of a site only once a kind has a home.
-    const isEdge = isListedAsEdge ?? report?.isEdge ?? true;
+    const isEdge = own === undefined ? (report?.isEdge ?? isListedAsEdge ?? true) : this.#parts.isEdge;
     const state = stateOf(seats);
     const kinds = kindsOf(
       reports.flatMap((one) => one.kinds),

@@ -1,4 +1,5 @@
 /** The public view of a mesh's homes. */
+import type { latest } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
@@ -21,6 +22,11 @@ export interface MeshHomes {
    * Rejects with `NO_VALIDATORS` if the key of a `zone` agent names no home.
    */
   of(id: string, options?: OrderingOptions & { readonly settle?: boolean | undefined }): Promise<string>;
+  /**
+   * Gives up a home that is gone for good, so that health and listings no longer wait for it. Its agents are lost,
+   * and its `spread` keys begin anew in other homes. Rejects with `CONFLICT` while its validators run, and `NOT_FOUND`.
+   */
+  forget(name: string, options?: OrderingOptions): Promise<void>;
 }
 
 /** The validators of one home. */
@@ -31,6 +37,8 @@ export interface HomeGroup {
   readonly coordination: Pick<Coordination, 'map' | 'lock'>;
   /** As `coordination.storage`. */
   storage(options?: OrderingOptions): Promise<StorageUsage>;
+  /** @internal */
+  readonly [latest]?: Coordination[typeof latest];
 }
 
 /** One home, as this node sees it. */

@@ -9,6 +9,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { otherZone, scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
+import { announcedSeats } from '../../protocols/store/group/announcements.ts';
 import { defineGroup, idOf, nameOfGroup } from '../../protocols/store/group/definition.ts';
 import type { ListedAddress } from '../../protocols/store/group/founding.ts';
 import { GroupNetworks } from '../../protocols/store/group/group-networks.ts';
@@ -69,6 +70,7 @@ export function clusterCoordination<Custom>(
       isAlone: false,
       at: (name) => followed.find((group) => group.home.name === name)?.home ?? guests.at(name),
       announced: () => announcedHomes(parts),
+      seatsOf: (name) => announcedSeats(entriesOf(parts, name)),
       onAnnounced: (listener) => onAnnouncement(parts.entries, listener),
     },
     coordination: {
@@ -133,14 +135,20 @@ function followHome<Custom>(assembly: Assembly<Custom>, host: Host, parts: Parts
   const ids = zoneValidators?.map((id) => (id === 'self' ? host.identity.id : id));
   const group = ids && idOf(defineGroup(name, ids, 0));
   const asMember = inGroup(assembly, mayDecide, { validators: zoneValidators, f: 0, group, changes, promoteUpTo });
-  return new FollowedGroup(asMember, host, {
-    ...parts,
-    name,
-    home,
-    files: host.homeFiles ?? validatorFiles(undefined, false),
-    network: parts.networks.ofMember(home),
-    entries: entriesOf(parts, home),
-  }).coordination();
+  const { homeArchive: archive = options.archive } = options;
+  const { makeHomeArchive: makeArchive = host.makeArchive } = host;
+  return new FollowedGroup(
+    { ...asMember, options: { ...asMember.options, archive } },
+    { ...host, makeArchive },
+    {
+      ...parts,
+      name,
+      home,
+      files: host.homeFiles ?? validatorFiles(undefined, false),
+      network: parts.networks.ofMember(home),
+      entries: entriesOf(parts, home),
+    },
+  ).coordination();
 }
 
 /** Returns the assembly as one group sees it. A candidate offers to validate that group. */

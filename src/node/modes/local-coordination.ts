@@ -73,6 +73,7 @@ export function localCoordination<Custom>(
       isAlone: true,
       at: () => root,
       announced: () => [],
+      seatsOf: () => parts.coordination.status(),
       onAnnounced: () => () => undefined,
     },
     store,

@@ -54,6 +54,13 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
   const journal = await openJournal(assembly, cipher);
   const archive = await openArchive(options, journal);
   if (archive !== undefined) assembly.lifecycle.add('archive', () => archive.close());
+  // The feeds have agents of the whole mesh, which must not reach a region's bucket. An edge site needs them offline.
+  const keepsFeeds = options.mode === 'hybrid';
+  const ofHome = await openArchive(
+    { ...options, archive: options.homeArchive, keepsFeeds },
+    keepsFeeds ? journal : undefined,
+  );
+  if (ofHome !== undefined) assembly.lifecycle.add('archive of the home', () => ofHome.close());
   return {
     identity,
     epoch,
@@ -63,6 +70,7 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
     admission: dataDir === undefined ? undefined : await openAdmissionFile(dataDir, cipher),
     journal,
     makeArchive: archive?.make,
+    makeHomeArchive: ofHome?.make,
     openStates: statesIn(assembly, cipher),
     openDocuments: documentsIn(dataDir, options.logger, cipher),
     lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),

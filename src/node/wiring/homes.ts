@@ -37,5 +37,5 @@ export function watchHomes<Custom>(assembly: Assembly<Custom>, parts: WatchedHom
   const { own } = homes;
   if (own !== undefined && isEdge) homes.whenUsed(() => report(own));
   else if (own !== undefined) report(own);
-  return new HomeDirectory({ ...parts, isEdge, seatsOf: (name) => homes.at(name).coordination.status() });
+  return new HomeDirectory({ ...parts, isEdge });
 }

@@ -4,6 +4,7 @@
  */
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
+import type { OrderingStatus } from '../../protocols/store/status.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import type { HomeRule } from './names.ts';
 
@@ -15,6 +16,8 @@ export interface Home {
   /** Calls the listener when this node may have become a validator of the group, or ceased to be one. */
   readonly onRoleChange?: ((listener: () => void) => void) | undefined;
 }
+
+export type Seats = Pick<OrderingStatus, 'validators' | 'present' | 'quorum'>;
 
 /** The groups of validators that a node can reach. */
 export interface Groups {
@@ -28,6 +31,8 @@ export interface Groups {
   /** Returns the names of the homes, other than the root, whose validators live nodes announce. */
   announced(): readonly string[];
   onAnnounced(listener: () => void): () => void;
+  /** Returns the validators of such a home as they announce themselves, without following it. */
+  seatsOf(name: string): Seats;
 }
 
 export interface ListedHome {

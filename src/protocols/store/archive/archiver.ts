@@ -44,6 +44,8 @@ export interface ArchiverParts extends ArchiveSettings {
   /** Returns the head, while this group holds its lease. */
   readonly heldHead: () => Head | undefined;
   readonly journal: JournalMirror | undefined;
+  /** False for the home of cluster nodes, whose feeds belong to the root's part. Default true. */
+  readonly keepsFeeds?: boolean;
   readonly report: (level: 'warn' | 'error', message: string) => void;
 }
 
@@ -87,7 +89,7 @@ export class Archiver {
     this.#source = source;
     this.#failures = parts.failures;
     this.#part = new ArchivePart(parts.stores, source.group, signal);
-    this.#feeds = new FeedBacklog(parts.journal);
+    this.#feeds = new FeedBacklog(parts.journal, parts.keepsFeeds);
     this.#audit = new Audit({ ...parts, source, signal, part: this.#part, onSnapshotDue: this.#wake });
     this.#behindSince = this.#now;
     this.#turns = new Alarm(source.clock, () => this.#turn());

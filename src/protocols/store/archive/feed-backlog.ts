@@ -24,13 +24,16 @@ export interface TakenFeeds {
 
 export class FeedBacklog {
   readonly #journal: JournalMirror | undefined;
+  readonly #keepsFeeds: boolean;
   /** Oldest first, on the monotonic clock. */
   readonly #changes = new Map<NodeId, { readonly at: number; head: Position }[]>();
   /** The journal's count of rewrites when this node last archived all feeds. */
   #rewrites = -1;
 
-  constructor(journal: JournalMirror | undefined) {
+  /** A snapshot of a part without feeds does not claim to have them whole, which tells a restore what the part is. */
+  constructor(journal: JournalMirror | undefined, keepsFeeds = true) {
     this.#journal = journal;
+    this.#keepsFeeds = keepsFeeds;
   }
 
   /** When the oldest change was made that the archive lacks, or Infinity. */
@@ -64,7 +67,8 @@ export class FeedBacklog {
   /** Returns the feeds for the next entry. */
   take(archived: Heads, isSnapshot: boolean): TakenFeeds {
     const journal = this.#journal;
-    if (journal === undefined) return { feeds: { areWhole: isSnapshot, heads: [], envelopes: [] }, named: [] };
+    if (journal === undefined)
+      return { feeds: { areWhole: isSnapshot && this.#keepsFeeds, heads: [], envelopes: [] }, named: [] };
     const named = journal.namedValues();
     const { rewrites } = journal;
     // Only a rewrite drops feeds.

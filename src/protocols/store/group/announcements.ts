@@ -71,6 +71,24 @@ export function presentGroups(entries: ReadonlyMap<NodeId, Value>): PresentGroup
   return present.sort(inOrder);
 }
 
+/** Returns the set of validators that most of them announce, also if those are no quorum. */
+export function announcedSeats(entries: Pick<GroupEntries, 'of'>): {
+  readonly validators: readonly NodeId[];
+  readonly present: readonly NodeId[];
+  readonly quorum: number;
+} {
+  const claims = [...entries.of(entriesKey)].flatMap(([author, entry]) => {
+    const { success, output } = v.safeParse(claimSchema, entry);
+    const isValid = success && output.v.includes(author) && resilienceProblem(output.v.length, output.f) === undefined;
+    return isValid ? [{ author, ...output, g: Buffer.from(output.g).toString('hex') }] : [];
+  });
+  const alike = [...Map.groupBy(claims, ({ g, v: validators }) => `${g}/${validators.join()}`).values()];
+  const [[most] = []] = alike.sort((a, b) => b.length - a.length);
+  if (most === undefined) return { validators: [], present: [], quorum: 0 };
+  const present = most.v.filter((id) => claims.some(({ author, g }) => author === id && g === most.g));
+  return { validators: most.v, present, quorum: quorum(most.v.length, most.f) };
+}
+
 function inOrder(a: PresentGroup, b: PresentGroup): number {
   const larger = quorum(b.validators.length, b.f) - quorum(a.validators.length, a.f);
   return Number(a.isBlank) - Number(b.isBlank) || larger || a.since - b.since || (a.group < b.group ? -1 : 1);
