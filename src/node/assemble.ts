@@ -260,7 +260,7 @@ export async function assemble<Custom>(
     observe: variables.observe,
     find: (...search) => supervised.find(...search),
   };
-  const runStoreOf = ({ store }: Home) => ({ ...store, agents: agentFactsIn(stores.entries), services });
+  const runStoreOf = ({ store }: Home) => ({ ...store, agents: agentFactsIn(stores.entries, store.home), services });
   const workflows: HomeWorkflows = new HomeWorkflows(homes, runStoreOf, (text) =>
     of('coordination').options.logger.warn(text),
   );

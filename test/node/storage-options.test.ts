@@ -58,3 +58,16 @@ it('warns of a network key that is only in the environment', () => {
   };
   expect([{ mode: 'cluster' }, { mode: 'cluster', networkKey }, {}].map(warnings)).toEqual([1, 0, 0]);
 });
+
+it("gives a home the mesh's archive, or one of its own", () => {
+  const urlsOf = (options: object, variables = {}) => {
+    const { archive, homeArchive } = resolveOptions({ mode: 'cluster', ...options }, variables);
+    return [archive?.url, homeArchive?.url];
+  };
+  const own = { archive: { homeUrl: 's3://europe' } };
+  expect(urlsOf({ home: 'eu' }, env)).toEqual(['s3://bucket/set', 's3://bucket/set']);
+  expect(urlsOf({ home: 'eu', ...own }, env)).toEqual(['s3://bucket/set', 's3://europe']);
+  expect(urlsOf({ mode: 'hybrid', ...own })).toEqual([undefined, 's3://europe']);
+  expect(() => urlsOf(own)).toThrow('needs the option home');
+  expect(() => urlsOf({ home: 'eu', archive: { takeOver: true } }, env)).toThrow('the home would be lost');
+});

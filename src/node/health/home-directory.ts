@@ -31,6 +31,8 @@ export interface HomeDirectoryParts {
   /** Undefined on a node that holds only its zone. */
   readonly hosts: KindHosts | undefined;
   readonly isEdge: boolean;
+  /** What this node has found about the runs and alarms of its own home. Its report leaves out the reasons. */
+  readonly work: () => readonly Finding[];
 }
 
 const ofArguments = v.object({
@@ -146,6 +148,7 @@ export class HomeDirectory implements MeshHomes {
     const lost = ofAgreement({ validators, present, quorum, pending: 0, waitingMs: 0 }, undefined, nameOf);
     const found = [
       ...(lost === undefined ? [] : [lost]),
+      ...(own === undefined ? [] : this.#parts.work()),
       ...reports.flatMap(({ node, findings }) =>
         findings.map((one) => ({ ...one, found: one.found.replace('validator here', `validator ${nameOf(node)}`) })),
       ),

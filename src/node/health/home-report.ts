@@ -5,6 +5,7 @@
 import * as v from 'valibot';
 import { kindsSchema } from '../../agents/states/commands.ts';
 import { ignoring } from '../../base/catching.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
@@ -128,7 +129,10 @@ export class HomeReporter {
     const { home, isEdge, clock, entries, work } = this.#parts;
     const status = home.coordination.status();
     const { storage, archive } = status;
-    const findings = [...ofGroup(status, clock.wallNow(), (node) => entries.nameOf(node as never)), ...work()];
+    const nameOf = (node: string): string => entries.nameOf(node as NodeId);
+    // An error's text may quote an agent's data, which must not leave its home.
+    const advice = `'quorate doctor' on ${nameOf(home.store.self)} shows the reason, and what to do.`;
+    const findings = [...ofGroup(status, clock.wallNow(), nameOf), ...work().map((one) => ({ ...one, advice }))];
     const report: HomeReport = {
       isEdge,
       ...(storage && {

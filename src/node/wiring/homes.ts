@@ -1,12 +1,13 @@
 /** Connects the homes with health: this node reports on the one that it validates, and reads the reports on all. */
 import type { KindHosts } from '../../agents/supervision/kind-hosts.ts';
+import type { Finding } from '../../base/reporting/finding.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Groups, Home, Homes } from '../../work/homes/homes.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';
 import type { ReaderStore } from '../../work/workflows/run-reader.ts';
 import { HomeDirectory } from '../health/home-directory.ts';
 import { HomeReporter } from '../health/home-report.ts';
-import { ofAlarms } from '../health/stuck-work.ts';
+import { ofAlarms, type StuckWork } from '../health/stuck-work.ts';
 import type { Assembly } from '../parts.ts';
 import { watchStuckWork } from './stuck-work.ts';
 
@@ -24,18 +25,18 @@ export function watchHomes<Custom>(assembly: Assembly<Custom>, parts: WatchedHom
   const { options, clock, lifecycle } = assembly;
   const { homes, entries, runStoreOf, alarmsFailing } = parts;
   const isEdge = options.mode === 'hybrid';
+  let stuck: StuckWork | undefined;
+  const work = (): Finding[] => {
+    const alarms = alarmsFailing();
+    return [...(stuck?.findings() ?? []), ...(alarms === undefined ? [] : [ofAlarms(alarms)])];
+  };
   const report = (home: Home): void => {
-    const status = () => home.coordination.status();
-    const stuck = watchStuckWork(assembly, { store: runStoreOf(home), entries, status });
-    const work = () => {
-      const alarms = alarmsFailing();
-      return [...stuck.findings(), ...(alarms === undefined ? [] : [ofAlarms(alarms)])];
-    };
+    stuck = watchStuckWork(assembly, { store: runStoreOf(home), entries, status: () => home.coordination.status() });
     const reporter = new HomeReporter({ home, isEdge, clock, entries, work });
     lifecycle.add('report on the home', () => reporter.stop());
   };
   const { own } = homes;
   if (own !== undefined && isEdge) homes.whenUsed(() => report(own));
   else if (own !== undefined) report(own);
-  return new HomeDirectory({ ...parts, isEdge });
+  return new HomeDirectory({ ...parts, isEdge, work });
 }

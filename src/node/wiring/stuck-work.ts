@@ -10,9 +10,14 @@ import { type ReaderStore, RunReader } from '../../work/workflows/run-reader.ts'
 import { StuckWork, type StuckWorkParts } from '../health/stuck-work.ts';
 import type { Assembly } from '../parts.ts';
 
-export const agentFactsIn = (entries: SharedEntries): AgentFacts => ({
+export const agentFactsIn = (entries: SharedEntries, home: string): AgentFacts => ({
   // A node that replicates only its zone does not see the hosts in others.
-  isHosted: (kind) => !entries.knowsAll(entries.self) || entries.of(kindKey(kind)).size > 0,
+  isHosted: (kind) =>
+    !entries.knowsAll(entries.self) ||
+    entries
+      .of(kindKey(kind))
+      .values()
+      .some((host) => home === rootName || Object(host).servesHome === home),
   whyUnwakeable: (agent) => unwakeable(entries).some.find(({ id }) => agentInIds(id) === agent)?.why,
   whyOthersFail(kind) {
     const { count, some } = unwakeable(entries);

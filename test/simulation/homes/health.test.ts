@@ -4,6 +4,7 @@ import { checkHomes } from '../../../src/control/diagnosis/homes.ts';
 import { Absence } from '../../../src/control/overview/absence.ts';
 import { readHeld } from '../../../src/control/overview/agreed-state.ts';
 import { readDecisions } from '../../../src/control/overview/decisions.ts';
+import { readRuns } from '../../../src/control/overview/runs.ts';
 import { defineAgent, type Mesh, NonRetryableError } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
@@ -108,6 +109,8 @@ it('a shop reports its stuck runs and alarms while it is cut off, and the office
     expect.stringContaining("in the home 'shop', an alarm fails"),
   ]);
   expect(await read(office)).toEqual({ stuck: [id], absent: [] });
+  expect(findingOf(shop, 'zone alarms')?.advice).toContain('the bell is broken');
+  expect(JSON.stringify(office.homes.list())).not.toContain('the bell is broken');
 
   await expect(office.homes.forget('shop')).rejects.toMatchObject({ code: 'CONFLICT' });
   sim.crash(shop);
@@ -132,4 +135,37 @@ it('a home with agents and no host for them is reported everywhere, without a re
   ]);
   expect(findingOf(us, 'homes')?.found).toBe("in the home 'eu', agents of the kind 'till' have no host");
   expect(() => office.homes.at('eu').validators.list()).toThrow('No validators');
+});
+
+it('a full home is named with its largest user, and the others take new work', async () => {
+  const small = { home: 'eu', coordination: { quotaBytes: 1 << 20 } };
+  await using sim = await simulateMesh({ nodes: [{}, small, { home: 'us' }], validators: 1 });
+  const [office, eu, us] = sim.nodes;
+  for (const mesh of [eu, us]) mesh.agents.host(till);
+  await sim.advance(5_000);
+  const fill = async (): Promise<void> => {
+    for (let key = 0; key < 100; key++) await office.agents.get(till, `eu/${key}`).keep('x'.repeat(30_000));
+  };
+  await expect(fill()).rejects.toThrow('quota');
+  await sim.advance(10_000);
+  expect([checksOf(eu), checksOf(us)]).toMatchObject([
+    { ready: true, 'home storage': 'fail' },
+    { ready: true, homes: 'fail' },
+  ]);
+  expect(findingOf(office, 'homes')?.found).toMatch(/^in the home 'eu', the storage is full.*agents 'till'/);
+  expect(await office.homes.at('eu').storage()).toMatchObject({ quotaBytes: 1 << 20, level: 'full' });
+  await office.agents.get(till, 'us/1').keep('x'.repeat(30_000));
+});
+
+it('the overview has the votes of a home, and leaves out the runs that answer them', async () => {
+  await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }], validators: 1 });
+  const [office, eu] = sim.nodes;
+  const voter = defineAgent({ name: 'voter', home: 'zone', actions: { greet: () => 'hello' }, vote: () => true });
+  await eu.agents.host(voter).get('eu/1').greet();
+  await eu.coordination.propose('open late', { participants: ['voter/eu/1'], scope: 'zone' });
+  await sim.advance(10_000);
+  expect(await office.workflows.list()).toHaveLength(2);
+  expect(await readRuns(office, {})).toMatchObject([{ workflow: 'voter.greet' }]);
+  const { rows } = await readDecisions(office, new AbortController().signal);
+  expect(rows).toMatchObject([{ subject: expect.stringContaining('open late'), tone: 'good' }]);
 });
