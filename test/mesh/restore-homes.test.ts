@@ -153,3 +153,24 @@ it('recovers only the home of a node that also has a seat in the root', async ()
   expect(await office.agents.get(till, 'eu/1').sell('milk')).toBe(2);
   expect(again.coordination.status()).toMatchObject({ group, rival: undefined });
 });
+
+it('a shop comes back from the archive that it shares with the office, as a hybrid node', async () => {
+  const path = (
+    (root: string) => (name: string) =>
+      join(root, name)
+  )(await directory());
+  const archive = path('archive');
+  const office = await node({ dataDir: path('office'), archive, coordination: { validators: ['self'] } });
+  const start = async (name: string) =>
+    hosting(await beside([office], { mode: 'hybrid', zone: 'shop', dataDir: path(name), archive }));
+  const shop = await start('shop');
+  await shop.agents.get(till, 'shop/1').sell('tea');
+  const id = await openRefund(office, 'shop/1');
+  await shop.stop();
+  rmSync(path('shop'), { recursive: true });
+  expect((await run('restore', '--from', archive, '--verify', '--root')).out).toContain('This archive also has shop');
+  const { out } = await run('restore', '--from', archive, '--home', 'shop', '--data-dir', path('new'));
+  expect(out).toContain('up --hybrid --zone shop');
+  await start('new');
+  expect(await endRefund(office, id)).toBe('tea');
+});

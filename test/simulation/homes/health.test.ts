@@ -162,7 +162,7 @@ it('the overview has the votes of a home, and leaves out the runs that answer th
   const [office, eu] = sim.nodes;
   const voter = defineAgent({ name: 'voter', home: 'zone', actions: { greet: () => 'hello' }, vote: () => true });
   await eu.agents.host(voter).get('eu/1').greet();
-  await eu.coordination.propose('open late', { participants: ['voter/eu/1'], scope: 'zone' });
+  await eu.coordination.propose({ proposal: 'open late', participants: ['voter/eu/1'], scope: 'zone' });
   await sim.advance(10_000);
   expect(await office.workflows.list()).toHaveLength(2);
   expect(await readRuns(office, {})).toMatchObject([{ workflow: 'voter.greet' }]);
