@@ -10,9 +10,9 @@ import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { maxNameLength } from '../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { CommandClient } from '../../protocols/store/store.ts';
-import { isReleased, parseReply, unwrap } from '../../protocols/store/store.ts';
+import { isExpected, isReleased, parseReply, unwrap } from '../../protocols/store/store.ts';
 import { Homed } from '../../work/homes/homed.ts';
-import { type Home, type Homes, PerHome } from '../../work/homes/homes.ts';
+import { type Home, type Homes, servedBy } from '../../work/homes/homes.ts';
 import { kindAbove } from '../../work/host-rules.ts';
 import { inHomes, type OwnedResources } from '../../work/owned-resources.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
@@ -30,22 +30,12 @@ export interface OrderedDocumentsParts {
   readonly rules: Pick<KnownRules, 'allows' | 'require'>;
 }
 
-/** How long a node that has joined, or has begun to follow a home, may take to see its validators. */
+/** How long a node that has joined may take to see its validators. */
 const startingMs = 1_000;
-
-interface Used {
-  readonly home: Home;
-  startedBy: number;
-}
 
 export class OrderedDocuments implements UpdateLog {
   readonly #parts: OrderedDocumentsParts;
-  readonly #deletions = new Set<{ readonly listener: (prefix: string) => void; readonly ends: (() => void)[] }>();
-  /** The homes whose documents this node has used. */
-  readonly #used = new PerHome((home): Used => {
-    for (const { listener, ends } of this.#deletions) ends.push(tellDeletions(home, listener));
-    return { home, startedBy: this.#parts.clock.now() + startingMs };
-  });
+  #startedBy = 0;
 
   constructor(parts: OrderedDocumentsParts) {
     this.#parts = parts;
@@ -62,28 +52,31 @@ export class OrderedDocuments implements UpdateLog {
   }
 
   isReachable(name: string): boolean {
-    const used = this.#firstAsked(name);
-    return used !== undefined && hasQuorum(used.home.coordination.status());
+    const home = this.#firstAsked(name);
+    if (home === undefined) return false;
+    return this.#isServed(home) ? hasQuorum(home.coordination.status()) : mayAnswer(home);
   }
 
   onJoined(): void {
-    this.#used.at(this.#parts.homes().root).startedBy = this.#parts.clock.now() + startingMs;
+    this.#startedBy = this.#parts.clock.now() + startingMs;
   }
 
   async whenStarted(name: string): Promise<void> {
     const { clock, entries } = this.#parts;
-    const used = this.#firstAsked(name);
-    if (used === undefined) return;
+    const home = this.#firstAsked(name) ?? this.#parts.homes().root;
     const isOffline = (): boolean =>
-      entries.nodes().length <= 1 && !used.home.coordination.status().validators.includes(entries.self);
-    while (clock.now() < used.startedBy && !this.isReachable(name) && !isOffline()) await pause(clock, 20);
+      entries.nodes().length <= 1 && !home.coordination.status().validators.includes(entries.self);
+    while (clock.now() < this.#startedBy && !this.isReachable(name) && !isOffline()) await pause(clock, 20);
   }
 
   /** Returns the home of a name, or the root if that has to tell the home. */
-  #firstAsked(name: string): Used | undefined {
+  #firstAsked(name: string): Home | undefined {
     const homes = this.#parts.homes();
-    const home = homes.known(name) ?? (homes.ruleOf(kindAbove(name)) === 'zone' ? undefined : homes.root);
-    return home && this.#used.at(home);
+    return homes.known(name) ?? (homes.ruleOf(kindAbove(name)) === 'zone' ? undefined : homes.root);
+  }
+
+  #isServed({ name }: Home): boolean {
+    return servedBy(this.#parts.homes()).some((home) => home.name === name);
   }
 
   #use<T>(
@@ -92,8 +85,7 @@ export class OrderedDocuments implements UpdateLog {
     options: OrderingOptions | undefined,
     act: (client: CommandClient) => Promise<T>,
   ): Promise<T> {
-    const clientOf = (home: Home): CommandClient => this.#used.at(home).home.store.client;
-    return new Homed(this.#parts.homes(), name, clientOf).use(question, options, act);
+    return new Homed(this.#parts.homes(), name, ({ store }) => store.client).use(question, options, act);
   }
 
   /** Returns the names in portions that fit into one request to one home. */
@@ -165,13 +157,19 @@ export class OrderedDocuments implements UpdateLog {
     return parseReply(v.boolean(), unwrap(answer));
   }
 
+  /** A subscription would keep this node following another home for good, so the regular review covers those. */
   onDeleted(listener: (prefix: string) => void): () => void {
-    const subscription = { listener, ends: this.#used.made().map(({ home }) => tellDeletions(home, listener)) };
-    this.#deletions.add(subscription);
-    return () => {
-      this.#deletions.delete(subscription);
-      for (const end of subscription.ends) end();
+    const homes = this.#parts.homes();
+    const over = new AbortController();
+    const subscriber = { onEvent: (prefix: unknown) => listener(String(prefix)), onGap: () => listener('') };
+    const listenTo = ({ store }: Home): void => {
+      if (!over.signal.aborted)
+        over.signal.addEventListener('abort', store.client.subscribe(deletionsTopic, subscriber));
     };
+    const { root, own } = homes;
+    listenTo(root);
+    if (own !== undefined) homes.whenUsed(() => listenTo(own));
+    return () => over.abort();
   }
 
   /** An update that is applied twice changes nothing, so it may be repeated. */
@@ -181,9 +179,14 @@ export class OrderedDocuments implements UpdateLog {
   }
 }
 
-function tellDeletions({ store }: Home, listener: (prefix: string) => void): () => void {
-  const onEvent = (prefix: unknown): void => listener(String(prefix));
-  return store.client.subscribe(deletionsTopic, { onEvent, onGap: () => listener('') });
+/** The status of another home is known only while this node follows it, which it does from its next call on. */
+function mayAnswer({ store }: Home): boolean {
+  try {
+    store.client.timeoutOf(undefined);
+    return true;
+  } catch (error) {
+    return ignoring(isExpected)(error) ?? false;
+  }
 }
 
 async function inPages(

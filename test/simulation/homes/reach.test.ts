@@ -82,6 +82,14 @@ describe.each(rules)("with home: '%s'", (rule) => {
     await expect(run.rerun({ from: 'show', id: 'elsewhere' })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
+  it('a breaker of the office counts the end of a call that it has started', async () => {
+    await using all = await twoHomes(rule, till);
+    const breaker = all.office.infrastructure.circuitBreaker({ agent: 'till/east/1', method: 'sell' });
+    await all.office.agents.get(till, 'east/1').sell.start('tea');
+    await all.sim.advance(5_000);
+    expect(breaker.status().agents).toMatchObject([{ failures: 0, successes: 1 }]);
+  });
+
   it('a stream does not wait for the run of another home that has opened it', async () => {
     await using all = await twoHomes(rule, till);
     const { sim, office } = all;
@@ -117,7 +125,7 @@ describe.each(rules)("with home: '%s'", (rule) => {
 
   it('a home that is cut off keeps documents, shows views and deletes its agents', async () => {
     await using all = await twoHomes(rule, till);
-    const { sim, office, east } = all;
+    const { sim, office, east, west } = all;
     const key = `${await all.unitIn('east')}/1`;
     const [id, name] = [`till/${key}`, `till/${key}/notes`];
     await east.agents.get(till, key).sell('tea');
@@ -132,8 +140,8 @@ describe.each(rules)("with home: '%s'", (rule) => {
     await east.documents.forget(name);
     sim.heal();
     await sim.advance(30_000);
-    // Only the log of the home has the text now.
-    expect(await textIn(office, name)).toBe('written offline');
+    // Only the log of the home has the text now, and this node has never asked that home.
+    expect(await textIn(west, name)).toBe('written offline');
 
     await all.cutOff(east);
     expect(await east.agents.delete(id)).toBe(true);
@@ -142,7 +150,7 @@ describe.each(rules)("with home: '%s'", (rule) => {
     expect([await east.agents.inspect(id), await textIn(east, name)]).toEqual([undefined, '']);
     sim.heal();
     await sim.advance(60_000);
-    expect([await office.documents.list(), await office.streams.get(`${id}/display`).info()]).toEqual([[], undefined]);
+    expect([await west.documents.list(), await office.streams.get(`${id}/display`).info()]).toEqual([[], undefined]);
   });
 });
 
