@@ -309,7 +309,8 @@ export type ErrorCode =
    *
    * What to do: Restart the validators listed in `silent`, or replace those that are lost for good. It is safe to
    * repeat the operation. See docs/operations/validators.md.
-   * Data: `validators`, `f`, `needed`, `answering`, `silent` and `afterMs`, or `reason`.
+   * Data: `validators`, `f`, `needed`, `answering`, `silent` and `afterMs`, or `reason`. A listing or a deletion that
+   * spans homes has `absent`: the names of those that did not answer.
    */
   | 'NO_QUORUM'
   /**

@@ -175,7 +175,7 @@ export class AgentSearch {
 
   /** Returns the kinds of sleeping agents that may have matches in a home, in the order of the ids of their agents. */
   async #kindsFor(home: Home, tests: readonly Test[], wait: OrderingOptions): Promise<Searched[]> {
-    const { kinds: sleeping } = this.#parts;
+    const { kinds: sleeping, homes } = this.#parts;
     const { client } = home.store;
     const searched: Searched[] = [];
     for await (const { kinds } of client.pages({ kind: 'states.kinds' }, kindsSchema, ({ next }) => next, wait)) {
@@ -187,7 +187,9 @@ export class AgentSearch {
         // A host of 0.2.0 stores no description.
         const fields = description ? decodeDescription(description) : { capabilities: host?.capabilities ?? [] };
         const blank = { id: '', ...completeFields({ ...fields, kind }, defaultZone) };
-        const plan = planOf(tests, blank);
+        // Only its host has an agent of a home in the registry, so its record must tell the node.
+        const hasHome = homes.ruleOf(kind) !== undefined;
+        const plan = planOf(hasHome ? tests.filter(({ path }) => path[0] !== 'node') : tests, blank);
         // The newest host may not have begun its sweep yet.
         const isIndexing =
           isSweeping || (indexerAmong(sleeping.hosts.serving(kind, home.name))?.edition ?? edition) !== edition;

@@ -1,14 +1,16 @@
 /** `flow.find`: a search of agents as one step, so that a replay gets the agents that the first execution got. */
 
 import * as v from 'valibot';
-import { homesAbsent } from '../../base/absent-homes.ts';
+import { homesInWords } from '../../base/absent-homes.ts';
 import { checkCall, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { pause } from '../../base/runtime/clock.ts';
 import { NonRetryableError } from '../../base/thrown.ts';
 import { type Criteria, compileCriteria } from '../../crdt/registry/criteria.ts';
 import { type FindOptions, type FoundAgent, type FoundAgents, maxFound } from '../../crdt/registry/search.ts';
 import type { Flow } from './calls.ts';
+import { heldUp } from './delays.ts';
 import type { FlowServices } from './flow-services.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import { inRun, type RunStore, zoneOfRun } from './tenure.ts';
@@ -19,6 +21,7 @@ const findArguments = v.object({
 });
 /** With pauses that grow to a minute, these outlast the indexing of a million agents, or an upgrade of the validators. */
 const retries = 120;
+const againMs = 2_000;
 
 export async function flowFind(
   flow: Pick<Flow, 'step'>,
@@ -29,9 +32,7 @@ export async function flowFind(
   const home = scope === 'zone' ? zoneOfRun(store, id) : undefined;
   const criteria = defensiveCopy(given);
   compileCriteria(criteria); // A mistake is thrown at once, and not retried.
-  // A dry run has no services, but begins no step either.
-  const run = ({ signal }: { readonly signal?: AbortSignal }) =>
-    search(store.services as FlowServices, criteria, first, { home, signal });
+  const run = ({ signal }: { readonly signal?: AbortSignal }) => search(store, criteria, first, { home, signal });
   const found = await (inRun.getStore()?.step === undefined ? flow.step('find agents', run, { retries }) : run({}));
   if (found !== undefined) return found;
   const text = `More than ${maxFound} agents match the criteria of flow.find. Narrow them, ask for some with { first: 10 }, or read the pages of agents.find in steps.`;
@@ -40,7 +41,7 @@ export async function flowFind(
 
 /** Resolves with undefined if all matches are wanted, and they are too many. */
 async function search(
-  services: FlowServices,
+  store: RunStore,
   criteria: Criteria,
   first: number | undefined,
   within: Pick<FindOptions, 'home' | 'signal'>,
@@ -50,14 +51,9 @@ async function search(
   let after: string | undefined;
   do {
     const limit = Math.min(wanted - found.length, maxFound);
-    const page: FoundAgents = await services.find(criteria, { limit, after, ...within }).catch(finalIfForbidden);
+    const page: FoundAgents = await wholePage(store, criteria, { limit, after, ...within });
     const [kind] = page.indexing;
     // The journal would keep a wrong result for good.
-    if (page.absent !== undefined)
-      throw homesAbsent(
-        page.absent,
-        "flow.find waits for them. To go on alone, narrow the criteria, or pass scope: 'zone'.",
-      );
     if (kind !== undefined) {
       const text = `The metadata of the agents of '${kind}' is still being indexed after a deploy. That needs a running host of the kind.`;
       throw new QuorateError('NOT_SETTLED', text, { kind });
@@ -66,6 +62,22 @@ async function search(
     after = page.next;
   } while (after !== undefined && found.length < wanted);
   return found.length > maxFound ? undefined : found;
+}
+
+/** Waits for absent homes, however long that takes, and lets the run's status name them. */
+async function wholePage(
+  { services, clock }: RunStore,
+  criteria: Criteria,
+  options: FindOptions,
+): Promise<FoundAgents> {
+  for (; ; await pause(clock, againMs, options.signal)) {
+    // A dry run has no services, but begins no step either.
+    const page = await (services as FlowServices).find(criteria, options).catch(finalIfForbidden);
+    const { absent } = page;
+    if (absent === undefined) return page;
+    const text = `The validators of ${homesInWords(absent)} do not answer. To search without them, narrow the criteria, or pass scope: 'zone'.`;
+    inRun.getStore()?.step?.holdUp(new QuorateError('NO_QUORUM', text, { absent, reason: heldUp }));
+  }
 }
 
 /** A node that holds only its zone can never search. */

@@ -337,7 +337,8 @@ export interface RunDelay {
    * - `lock`, `vote`, `auction`, `barrier`: `message` names it. A semaphore counts as a lock.
    * - `sleep`, `child`: `until` and `run` have them.
    * - `retry`: a step has failed, and is tried again. `limit`: a rate limit, a budget or a breaker holds it back.
-   * - `home`: a step calls an agent whose home cannot be reached, or cannot wake it. The call goes on by itself.
+   * - `home`: a step calls an agent whose home cannot be reached, or cannot wake it, or `flow.find` waits for a
+   *   home. The step goes on by itself.
    * - `queued`: a durable call waits for an earlier call of its agent.
    * - `host`: no live node defines its workflow in its version, or its agent's kind.
    * - `agent`: its agent is about to wake, or cannot.

@@ -80,7 +80,8 @@ describe.each(rules)("with home: '%s'", (rule) => {
     expect((await office.agents.find({}, { home: 'east' })).agents.map(({ id }) => id)).toEqual(all.inEast);
     await expect(office.agents.find({}, { home: 'north' })).rejects.toMatchObject({ code: 'NOT_FOUND' });
 
-    await office.agents.get(all.till, `${all.ofWest}/1`).name();
+    const awake = await office.agents.get(all.till, `${all.ofWest}/1`).name();
+    expect((await office.agents.find({ node: all.west.id })).agents).toMatchObject([{ id: awake }]);
     expect(await office.agents.deleteAll('till')).toBe(6);
     for (const [name, list] of Object.entries(listings)) expect(await list(office, {}), name).toEqual([]);
   });
@@ -134,7 +135,8 @@ it('flow.find records no partial answer, and searches a site alone if it is aske
   expect(await asker.search({ criteria: { kind: 'till', zone: 'east' } })).toEqual(inEast);
   const run = await asker.search.start({ criteria: { capabilities: 'sell' } });
   await sim.advance(30_000);
-  expect(await run.status()).toMatchObject({ state: 'running', steps: 0 });
+  const message = expect.stringContaining("the root, the home 'west' do not answer");
+  expect(await run.status()).toMatchObject({ steps: 0, delay: { kind: 'home', message } });
   sim.heal();
   expect(await run.result()).toEqual(all.ids.toSorted());
 });
