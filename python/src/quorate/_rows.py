@@ -68,20 +68,13 @@ class Rows(Map[Any]):
                 return
 
 
-class Homes:
-    """The maps of one name in all homes. The id `HOME/…` is kept in `zone/HOME/NAME`."""
+def check_home(home: object) -> None:
+    if home not in (None, "zone"):
+        raise InvalidArgumentError(f"{home!r} is no value of home. Pass 'zone', and name the home in each id.")
 
-    def __init__(self, mesh: Mesh | sync.Mesh, name: str, home: str) -> None:
-        if home != "zone":
-            raise InvalidArgumentError(f"{home!r} is no value of home. Pass 'zone', and name the home in each id.")
-        self._mesh, self._name = mesh, name
-        self._made: dict[str, Rows] = {}
 
-    async def of(self, id: str) -> Rows:
-        """Raise `NotFoundError` if the id names no home, since the root would take the data of that zone."""
-        home = id.partition("/")[0]
-        if home not in self._made:
-            rows = Rows(self._mesh, name := f"zone/{home}/{self._name}")
-            await rows._requests.ask("map/list", {"map": name, "limit": 1, "inHome": True})
-            self._made.setdefault(home, rows)
-        return self._made[home]
+def rows_in_home(mesh: Mesh | sync.Mesh, name: str, id: str) -> Rows:
+    """Return the map `zone/HOME/NAME` for the id `HOME/…`. Its requests fail if there is no such home."""
+    rows = Rows(mesh, f"zone/{id.partition('/')[0]}/{name}")
+    rows._where["inHome"] = True
+    return rows

@@ -39,6 +39,7 @@ class Map(Generic[T]):
         self.name = name
         self._requests = requests
         self._of = of
+        self._where: dict[str, Any] = {"map": name}
 
     async def get(self, key: str, default: T | None = None) -> T | None:
         """Return the value, or `default` if there is none."""
@@ -47,20 +48,20 @@ class Map(Generic[T]):
 
     async def entry(self, key: str) -> Entry[T] | None:
         """Return the value with its version."""
-        found = await self._requests.find("map/get", {"map": self.name, "key": key})
+        found = await self._requests.find("map/get", {**self._where, "key": key})
         return Entry(key, typed(found.get("value"), self._of), found["version"]) if found else None
 
     async def set(self, key: str, value: T, *, if_version: int | None = None) -> int:
         """Return the new version. Raises `ConflictError` unless the entry has `if_version`, where 0 means absent."""
         check_storable(value, self._of or Any, "value")
-        fields = {"map": self.name, "key": key, "value": value, **given(ifVersion=if_version)}
+        fields = {**self._where, "key": key, "value": value, **given(ifVersion=if_version)}
         return int((await self._requests.ask("map/set", fields, lane=("map", self.name, key)))["version"])
 
     async def delete(self, key: str, *, if_version: int | None = None) -> bool:
         """Return whether the entry existed."""
         try:
             await self._requests.ask(
-                "map/delete", given(map=self.name, key=key, ifVersion=if_version), lane=("map", self.name, key)
+                "map/delete", given(**self._where, key=key, ifVersion=if_version), lane=("map", self.name, key)
             )
         except NotFoundError:
             return False
@@ -87,7 +88,7 @@ class Map(Generic[T]):
         """Yield keys and versions in pages that grow, without loading large values."""
         while True:
             found = await self._requests.ask(
-                "map/list", given(map=self.name, prefix=prefix or None, after=after, limit=page)
+                "map/list", given(**self._where, prefix=prefix or None, after=after, limit=page)
             )
             for one in found:
                 yield one

@@ -8,7 +8,7 @@ from typing import Any, Literal
 from weakref import WeakValueDictionary
 
 from . import sync
-from ._rows import Homes, R, Rows, digest, each
+from ._rows import R, Rows, check_home, digest, each, rows_in_home
 from .errors import ConflictError, InvalidArgumentError
 from .mesh import Mesh
 
@@ -54,8 +54,8 @@ class MeshSession:
             raise InvalidArgumentError(f"{session_id!r} is no session_id. Pass a text that names the conversation.")
         self.session_id = session_id
         self.session_settings: SessionSettings | None = SessionSettings().resolve(session_settings)
-        self._rows = Rows(mesh, name)
-        self._homes = Homes(mesh, name, home) if home is not None else None
+        check_home(home)
+        self._rows = rows_in_home(mesh, name, session_id) if home else Rows(mesh, name)
         self._prefix = f"{digest(session_id)}/"
         self._turns: WeakValueDictionary[asyncio.AbstractEventLoop, asyncio.Lock] = WeakValueDictionary()
 
@@ -66,7 +66,6 @@ class MeshSession:
         if limit is not None and limit < 0:  # As in the SDK's SQLiteSession.
             limit = None
         items: list[TResponseInputItem] = []
-        await self._find_home()
         async for row in self._rows.scan(self._prefix, page=512 if limit is None else 8):
             if row.value == _CLEARED:
                 break
@@ -97,12 +96,7 @@ class MeshSession:
 
         return await await_session_mutation(in_turn())
 
-    async def _find_home(self) -> None:
-        if self._homes is not None:
-            self._rows = await self._homes.of(self.session_id)
-
     async def _append(self, value: str) -> dict[str, Any]:
-        await self._find_home()
         while True:
             newest = await anext(self._rows.listed(self._prefix, page=1), None)
             number = int(newest["key"].removeprefix(self._prefix)) - 1 if newest else _FIRST_ROW
@@ -111,7 +105,6 @@ class MeshSession:
                 return {"key": key, "version": await self._rows.set(key, value, if_version=0)}
 
     async def _pop(self) -> TResponseInputItem | None:
-        await self._find_home()
         while (row := await self._rows.first(self._prefix)) and row.value != _CLEARED:
             items: list[TResponseInputItem] = json.loads(row.value)
             with suppress(ConflictError):  # Another caller has got this item.

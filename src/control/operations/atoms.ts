@@ -2,8 +2,9 @@
 
 import * as v from 'valibot';
 import { invalid } from '../../base/checks/arguments.ts';
-import { QuorateError } from '../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import type { StrongMap } from '../../protocols/coordination/primitives/atoms/atoms.ts';
 import { argument, flag, json, type Kind, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { isFields } from '../json-form.ts';
@@ -14,6 +15,7 @@ import { collect, limit, omitted } from './listing.ts';
 
 const map = argument('<map>', 'the name of the map', text);
 const key = argument('<key>', 'the key of the entry', text);
+const inHome = option('--in-home', 'the map is zone/HOME/NAME: fail unless that home exists, and use no other', flag);
 const timeoutMs = timeout();
 const ifVersion = option(
   '--if-version <n>',
@@ -37,16 +39,18 @@ function missing(name: string, wanted: string): never {
   throw new QuorateError('NOT_FOUND', `Map '${name}' has no entry '${wanted}'.`, { name, key: wanted });
 }
 
-/** The root keeps the maps of a zone without validators. One process stands for all homes. */
-function requireHome(mesh: Mesh, name: string): void {
+/** Without `inHome`, the root keeps the maps of a zone that has no validators. One process stands for all homes. */
+function mapOf(mesh: Mesh, name: string, isInHome: boolean | undefined): StrongMap {
+  if (!isInHome) return mesh.coordination.map(name);
   const home = /^zone\/([^/]+)\//.exec(name)?.[1];
   if (home === undefined) throw invalid('The map is in no home', { map: 'must be named zone/HOME/NAME' });
-  const { mode, zone } = mesh.status();
-  if (mode === 'local') return;
-  mesh.homes.at(home);
-  if (zone !== home || mesh.homes.list().some((one) => one.isOwn && one.name === home)) return;
-  const text = `This node is in the zone '${zone}' but not in that home, so it takes '${name}' for a map of the root. Use another node, or start this one with home: '${home}'.`;
-  throw new QuorateError('NOT_PERMITTED', text, { zone });
+  if (mesh.status().mode === 'local') return mesh.coordination.map(name);
+  try {
+    return mesh.homes.at(home).coordination.map(name);
+  } catch (error) {
+    // A client would take `NOT_FOUND` for a missing entry.
+    throw isQuorateError(error, 'NOT_FOUND') ? new QuorateError('NO_VALIDATORS', error.message, error.data) : error;
+  }
 }
 
 export const atoms: readonly Operation[] = [
@@ -80,13 +84,12 @@ export const atoms: readonly Operation[] = [
       map,
       prefix: option('--prefix <text>', 'only keys with this prefix', text),
       after: option('--after <key>', 'only keys after this one, for the next page', text),
-      inHome: option('--in-home', "fail unless the map's name is zone/HOME/NAME, and that home exists", flag),
+      inHome,
       limit,
       timeoutMs,
     },
-    run(mesh, { map: name, limit: most, inHome, ...options }, { signal }) {
-      if (inHome) requireHome(mesh, name);
-      const entries = mesh.coordination.map(name).entries({ ...options, largeValues: false, signal });
+    run(mesh, { map: name, limit: most, inHome: isInHome, ...options }, { signal }) {
+      const entries = mapOf(mesh, name, isInHome).entries({ ...options, largeValues: false, signal });
       return collect(entries, { limit: most, values: ['value'], narrowing: '--prefix' });
     },
     text: (entries) =>
@@ -106,9 +109,9 @@ export const atoms: readonly Operation[] = [
     reply: replies.versioned,
     isReading: true,
     summary: 'print the value of an entry (with --json, also its version); exit code 4 if it does not exist',
-    input: { map, key, timeoutMs },
-    run: async (mesh, { map: name, key: wanted, ...options }, { signal }) =>
-      (await mesh.coordination.map(name).get(wanted, { ...options, signal })) ?? missing(name, wanted),
+    input: { map, key, inHome, timeoutMs },
+    run: async (mesh, { map: name, key: wanted, inHome: isInHome, ...options }, { signal }) =>
+      (await mapOf(mesh, name, isInHome).get(wanted, { ...options, signal })) ?? missing(name, wanted),
     text: (entry) => `${plainValue(entry.value)}\n`,
   }),
   operation({
@@ -117,9 +120,9 @@ export const atoms: readonly Operation[] = [
     reply: replies.version,
     summary: 'write an entry',
     largeField: 'value',
-    input: { map, key, value: argument('<value>', 'JSON, or plain text', json), ifVersion, timeoutMs },
-    run: (mesh, { map: name, key: wanted, value, ...options }, { signal }) =>
-      mesh.coordination.map(name).set(wanted, value, { ...options, signal }),
+    input: { map, key, value: argument('<value>', 'JSON, or plain text', json), ifVersion, inHome, timeoutMs },
+    run: (mesh, { map: name, key: wanted, value, inHome: isInHome, ...options }, { signal }) =>
+      mapOf(mesh, name, isInHome).set(wanted, value, { ...options, signal }),
     text: ({ version }) => `version ${version}\n`,
   }),
   operation({
@@ -127,9 +130,9 @@ export const atoms: readonly Operation[] = [
     access: needs('write', 'maps', 'map'),
     reply: replies.yes,
     summary: 'delete an entry; exit code 4 if it does not exist',
-    input: { map, key, ifVersion, timeoutMs },
-    run: async (mesh, { map: name, key: wanted, ...options }, { signal }) =>
-      (await mesh.coordination.map(name).delete(wanted, { ...options, signal })) || missing(name, wanted),
+    input: { map, key, ifVersion, inHome, timeoutMs },
+    run: async (mesh, { map: name, key: wanted, inHome: isInHome, ...options }, { signal }) =>
+      (await mapOf(mesh, name, isInHome).delete(wanted, { ...options, signal })) || missing(name, wanted),
     text: () => 'deleted\n',
   }),
   operation({

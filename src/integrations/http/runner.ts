@@ -123,6 +123,7 @@ export class Runner {
   async #homeOf({ operation: { access }, input }: KeyedRequest, client: Principal | undefined): Promise<string> {
     if (client?.home !== undefined) return client.home;
     const [need] = typeof access === 'object' ? access.needs(input) : [];
+    if (input['inHome'] === true && this.#mesh.status().mode !== 'local') return need?.name?.split('/')[1] ?? '';
     if (!need?.name || !ofAgents.includes(need.resource)) return '';
     // A repeat must find the same home, so an unused `spread` key gets one now.
     return this.#mesh.homes.of(need.name, { settle: true });

@@ -24,7 +24,7 @@ from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from .. import sync
 from .._blocking import wait
-from .._rows import Homes, Row, Rows, digest, each
+from .._rows import Row, Rows, check_home, digest, each, rows_in_home
 from ..errors import ConflictError, InvalidArgumentError, NotFoundError
 from ..mesh import Mesh
 from ._chains import Ref
@@ -90,10 +90,11 @@ class MeshSaver(BaseCheckpointSaver[int]):
         super().__init__(serde=serde)
         self._rows = Rows(mesh, name)
         self._threads = Threads(self._rows)
-        self._homes = Homes(mesh, name, home) if home is not None else None
-        self._threads_in: dict[Rows, Threads] = {}
+        check_home(home)
+        self._mesh = mesh
+        self._homes: dict[str, tuple[Rows, Threads]] | None = {} if home else None
 
-    async def _of(self, thread_id: object) -> Self:
+    def _of(self, thread_id: object) -> Self:
         """Return a checkpointer that has only the map of this thread."""
         if self._homes is None:
             return self
@@ -102,15 +103,16 @@ class MeshSaver(BaseCheckpointSaver[int]):
                 "A checkpointer with a home cannot read all threads. Name a thread, or use one for a single home, "
                 "with name='zone/HOME/NAME'."
             )
-        rows = await self._homes.of(str(thread_id))
+        rows = rows_in_home(self._mesh, self._rows.name, str(thread_id))
         # A new copy each time, since LangGraph may replace `serde`.
         one = copy.copy(self)
-        one._homes, one._rows, one._threads = None, rows, self._threads_in.setdefault(rows, Threads(rows))
+        one._homes = None
+        one._rows, one._threads = self._homes.setdefault(rows.name, (rows, Threads(rows)))
         return one
 
     async def aget_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
         place, wanted = _place(config), get_checkpoint_id(config)
-        one = await self._of(_thread_in(config))
+        one = self._of(_thread_in(config))
         key = checkpoint_key(*place, wanted) if wanted else namespace_key(*place)
         while row := await (one._rows.entry(key) if wanted else one._rows.first(key)):
             if found := await one._load(row):
@@ -129,7 +131,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
         before: RunnableConfig | None = None,
         limit: int | None = None,
     ) -> AsyncIterator[CheckpointTuple]:
-        one = await self._of(_thread_in(config))
+        one = self._of(_thread_in(config))
         for row in await one._find(config, filter, before, limit):
             if found := await one._load(row):
                 yield found
@@ -159,7 +161,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
             "checkpoint": self._encode({**checkpoint, "channel_values": {}}),
             "metadata": self._encode(get_checkpoint_metadata(config, metadata)),
         }
-        one = await self._of(thread_id)
+        one = self._of(thread_id)
         parent = await one._rows.entry(checkpoint_key(thread, namespace, parent_id)) if parent_id else None
         versions = self._decode(parent, "checkpoint")["channel_versions"] if parent else {}
         same = frozenset(name for name, _ in versions.items() & checkpoint["channel_versions"].items())
@@ -181,7 +183,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
         key = writes_key(checkpoint_key(thread, namespace, config["configurable"]["checkpoint_id"])) + digest(task_id)
         channels, values = [name for name, _ in writes], [self._encode(value) for _, value in writes]
         written: set[str] = set()
-        one = await self._of(_thread_in(config))
+        one = self._of(_thread_in(config))
 
         async def write(refs: Sequence[Ref]) -> None:
             def merge(present: Any) -> Any:
@@ -199,7 +201,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
         await one._threads.commit(thread, None, channels, values.__getitem__, write)
 
     async def adelete_thread(self, thread_id: str) -> None:
-        thread, one = thread_key(thread_id), await self._of(thread_id)
+        thread, one = thread_key(thread_id), self._of(thread_id)
         # Also those whose checkpoint was never stored.
         await each(one._rows.delete, await one._rows.keys(f"w/{thread}"))
         await one._threads.delete(thread, await one._rows.keys(f"c/{thread}"))
@@ -208,14 +210,14 @@ class MeshSaver(BaseCheckpointSaver[int]):
         if not (runs := _ids(run_ids)):
             return
         doomed: dict[str, list[str]] = {}
-        async for row in (await self._of(None))._rows.scan("c/"):
+        async for row in self._of(None)._rows.scan("c/"):
             if (run := self._decode(row, "metadata").get("run_id")) and str(run) in runs:
                 doomed.setdefault(thread_key(row.value["thread"]), []).append(row.key)
         for thread, keys in doomed.items():
             await self._threads.delete(thread, keys)
 
     async def acopy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
-        source = await self._of(source_thread_id)
+        source = self._of(source_thread_id)
         for row in reversed(await source._find({"configurable": {"thread_id": source_thread_id}})):
             if found := await source._load(row):
                 parent = _config(target_thread_id, row.value["namespace"], row.value["parent"])
@@ -230,7 +232,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
         if strategy not in ("keep_latest", "delete"):
             raise InvalidArgumentError(f"There is no strategy {strategy!r}. Use 'keep_latest' or 'delete'.")
         for thread_id in _ids(thread_ids):
-            one = await self._of(thread_id)
+            one = self._of(thread_id)
             await (self.adelete_thread(thread_id) if strategy == "delete" else one._keep_latest(thread_key(thread_id)))
 
     async def _keep_latest(self, thread: str) -> None:
@@ -316,7 +318,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
         before: RunnableConfig | None = None,
         limit: int | None = None,
     ) -> Iterator[CheckpointTuple]:
-        one = wait(self._of(_thread_in(config)))
+        one = self._of(_thread_in(config))
         for row in wait(one._find(config, filter, before, limit)):
             if found := wait(one._load(row)):
                 yield found

@@ -64,7 +64,7 @@ class Serving:
             timeout: How long callers wait, unless they say otherwise. Default: a minute.
             idle: When an agent for a key falls asleep. Default: 30 seconds.
             home: Where the agents live. With `"zone"` it is the home that begins the key, as in `shop-7/3`, and with
-                `"spread"` one that is chosen at first use. Connect to a node of each home that this process shall serve.
+                `"spread"` one that is chosen at first use. It is served in the home of this connection's node.
             initial_state: Default: the defaults of the state's class, or an empty dict.
             publish: The fields of the state that watchers may see.
             metadata: The fields of the state by which searches find the agent, also while it sleeps. Criteria name them
