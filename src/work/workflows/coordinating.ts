@@ -5,7 +5,7 @@
 
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { checkCall, checked, oneOf } from '../../base/checks/arguments.ts';
+import { checkCall, checked, invalid, oneOf } from '../../base/checks/arguments.ts';
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { noNode } from '../../base/identity/node-id.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
@@ -138,10 +138,12 @@ export class Coordinator implements Coordinating {
   /** Returns the name under which the validators know something, and whether those of this run's home keep it. */
   #place(name: string, scope: InScope['scope']): Place {
     const { store } = this.#execution.tenure.run;
-    const { home } = store;
-    if (checked(scopeArguments, { scope }).scope !== 'zone')
-      return { id: name, isHere: home === rootName || name.startsWith(`zone/${home}/`) };
-    return { id: `zone/${zoneOfRun(store, this.#execution.id)}/${name}`, isHere: true };
+    const isOfZone = checked(scopeArguments, { scope }).scope === 'zone';
+    if (!isOfZone && !name.startsWith('zone/')) return { id: name, isHere: store.home === rootName };
+    const prefix = `zone/${zoneOfRun(store, this.#execution.id)}/`;
+    if (isOfZone || name.startsWith(prefix)) return { id: isOfZone ? prefix + name : name, isHere: true };
+    // Another zone may have validators of its own, which know nothing of this run.
+    throw invalid(`A flow cannot use '${name}'`, { name: "belongs to another zone than the agent's" });
   }
 
   async lock(name: string, options?: Parameters<MeshFlow['lock']>[1]): Promise<RunLock> {

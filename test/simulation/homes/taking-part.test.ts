@@ -160,10 +160,32 @@ describe.each(['clerk', 'till'] as const)('what a %s opens in the whole mesh', (
   });
 });
 
+it.each(['clerk', 'till'] as const)('a %s cannot take the lock of another zone', async (kind) => {
+  await using all = await chain({ take: (flow) => flow.lock('zone/depot/gate') });
+  await expect(all[kind]('1').act('take')).rejects.toThrow(kind === 'till' ? 'another zone' : 'has no zone');
+});
+
 it('agents of two homes meet at a barrier', async () => {
   const participants = ['clerk/1', 'till/shop/1'];
   await using all = await chain({ meet: async (flow) => (await flow.arrive('day', { participants })).arrived });
   expect(await Promise.all([all.clerk('1').act('meet'), all.till('1').act('meet')])).toEqual([2, 2]);
+});
+
+it("a site's own vote and auction take in an agent of the office", async () => {
+  const [scope, team] = ['zone', ['clerk/600', 'till/shop/500']] as const;
+  const chair: Script = async (flow) => {
+    const { votes } = await flow.propose('plan', { scope, participants: team, proposal: 1, rule: 'unanimous' });
+    const sale = await flow.auction('gpu', {
+      scope,
+      bidders: team,
+      resource: 1,
+      mechanism: 'sealedBidSecondPrice',
+      bidMs: day,
+    });
+    return [votes.length, sale.winner?.agent, sale.price];
+  };
+  await using all = await chain({ chair });
+  expect(await all.till('1').act('chair')).toEqual([2, 'clerk/600', 500]);
 });
 
 it('a voter in another home stops waiting for its person at the deadline', async () => {
