@@ -203,6 +203,7 @@ export async function assemble<Custom>(
   lifecycle.add('messaging', () => drainAndStop(messaging, clock));
   const coordination: PlatformCoordination = platform.coordination({
     locate: (agent) => agents.lookup(agent),
+    isListed: (home) => homes.listed().some(({ name }) => name === home),
     sleepers: sleepersOver({ messaging, entries: stores.entries, homes: () => homes }, of('agents')),
   });
   lifecycle.add('coordination', () => coordination.stop());

@@ -257,7 +257,7 @@ export class Node<Custom> {
 
   status(): MeshStatus {
     const parts = this.#running;
-    const { name, zone } = parts.membership.get(parts.id) as Member;
+    const { name, zone, home } = parts.membership.get(parts.id) as Member;
     const members: Record<MemberState, number> = { alive: 0, suspect: 0, unreachable: 0, removed: 0, left: 0 };
     for (const member of parts.membership.members()) members[member.state] += 1;
     const calls = parts.messaging.status();
@@ -268,6 +268,7 @@ export class Node<Custom> {
       id: parts.id,
       name,
       zone,
+      ...(home !== undefined && { home }),
       dataDir: parts.dataDir,
       ...(parts.persistence && { persistence: parts.persistence() }),
       discoverable: parts.discoverable ?? false,

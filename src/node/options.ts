@@ -48,7 +48,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    */
   readonly zone?: string;
   /**
-   * The region or shard that this node belongs to: 1 to 31 characters of `a-z A-Z 0-9 . _ -`. The nodes of a home have
+   * The region or shard that this node belongs to: 1 to 64 characters of `a-z A-Z 0-9 . _ -`. The nodes of a home have
    * up to three validators of their own, and run the agents that live there. They remain members of the whole mesh. If
    * the home has the name of the node's zone, its validators also decide `scope: 'zone'`.
    * @defaultValue none. In `hybrid` mode, the home is always the zone

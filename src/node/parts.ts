@@ -172,7 +172,7 @@ export interface Assembly<Custom> {
   readonly neighbours?: readonly string[];
   /** Gives each part its own clock, so that a failing timer is attributed to its part and retried. */
   readonly faultBoundary: FaultBoundary;
-  /** In `hybrid` mode: whether this node, rather than another on this machine, may validate its zone. Default true. */
+  /** Whether this node, rather than another on this machine, may validate its home. Default true. */
   readonly mayDecide?: boolean;
   /** Set if validators are chosen automatically. `founder` is this machine's, if this node may found the mesh for it. */
   readonly founding?: { readonly founder: NodeId | undefined } | undefined;

@@ -19,11 +19,6 @@ const label = v.pipe(
   v.string('must be a string'),
   v.regex(/^[\w.-]{1,64}$/, 'must be 1 to 64 characters of a-z A-Z 0-9 . _ -'),
 );
-/** A name's home is read from its first 96 characters (`unitOf`), of which the kind may take 64. */
-const homeName = v.pipe(
-  v.string('must be a string'),
-  v.regex(/^[\w.-]{1,31}$/, 'must be 1 to 31 characters of a-z A-Z 0-9 . _ -'),
-);
 const hasPossiblePort = (address: string): boolean => Number(/\/(?:tcp|udp)\/(\d+)/.exec(address)?.[1] ?? 0) <= 65_535;
 const multiaddrText = v.pipe(
   v.string(noMultiaddr),
@@ -150,7 +145,7 @@ export const schema = v.object({
     ),
   ),
   zone: v.optional(label),
-  home: v.optional(homeName),
+  home: v.optional(label),
   replicate: v.optional(v.picklist(['all', 'zone'], "must be 'all' or 'zone'"), 'all'),
   roles: v.optional(v.pipe(v.array(label), v.maxLength(16, 'must have at most 16 entries')), []),
   capacity: v.optional(

@@ -222,6 +222,8 @@ async function fillZone({ mesh }: Node) {
   return { node: mesh.id, key };
 }
 
+const countInZone = ({ mesh }: Node) => mesh.coordination.counter('parts', { scope: 'zone' }).add(1, longWait);
+
 async function checkZone({ mesh }: Node, { node, key }: Awaited<ReturnType<typeof fillZone>>): Promise<void> {
   assert.equal(mesh.id, node);
   assert.equal(await mesh.coordination.counter('parts', { scope: 'zone' }).get(longWait), 5);
@@ -296,6 +298,7 @@ export const contentSteps = {
   checkWork,
   fillZone,
   checkZone,
+  countInZone,
   fillRows,
   checkRows,
   fillValue,

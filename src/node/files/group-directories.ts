@@ -9,6 +9,13 @@ export const ofWholeMesh = (dataDir: string): string => join(dataDir, 'mesh');
 export const folderOfHome = (home: string): string =>
   `home-${home.replace(/[A-Z.]/g, (character) => `%${character.charCodeAt(0).toString(16)}`)}`;
 
+/** Returns undefined for a name that is no home's folder. */
+export function homeOfFolder(folder: string): string | undefined {
+  return /^home-([a-z0-9_-]|%[2-5][0-9a-f])+$/.test(folder)
+    ? decodeURIComponent(folder.slice('home-'.length))
+    : undefined;
+}
+
 export function groupDirectories(
   dataDir: string,
   { mode, home }: Pick<ResolvedOptions, 'mode' | 'home'>,

@@ -40,6 +40,8 @@ export interface MeshStatus {
   /** Name of this node. */
   readonly name: string;
   readonly zone: string;
+  /** The home that this node belongs to, if it has one. That of a hybrid node is its zone. */
+  readonly home?: string;
   /** The directory of this node's identity and validator log. Undefined if the node persists nothing. */
   readonly dataDir: string | undefined;
   /**

@@ -6,6 +6,7 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { otherZone, scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
@@ -15,6 +16,7 @@ import type { ListedAddress } from '../../protocols/store/group/founding.ts';
 import { GroupNetworks } from '../../protocols/store/group/group-networks.ts';
 import type { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
 import { validatorRole } from '../../protocols/store/group/reconfiguration.ts';
+import type { Home } from '../../work/homes/homes.ts';
 import type { PlatformCoordination } from '../assemble.ts';
 import { validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
@@ -22,8 +24,8 @@ import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { type ClusterCoordinationParts, FollowedGroup, type GroupCoordination } from './followed-group.ts';
 import { Guests } from './guests.ts';
-import { announcedHomes, entriesOf, onAnnouncement } from './home-entries.ts';
-import { HomeFounding } from './home-founding.ts';
+import { announcedHomes, entriesOf, homesOfMembers, onAnnouncement } from './home-entries.ts';
+import { HomeFounding, mayValidateHome } from './home-founding.ts';
 
 /** One node of a home decides alone; three decide by majority. */
 const defaultValidators = 3;
@@ -55,6 +57,11 @@ export function clusterCoordination<Custom>(
   const followed = own === undefined ? [root] : [own, root];
   const all = [...followed, guests];
   const ofZone = home === zone ? own : undefined;
+  const at = (name: string): Home => followed.find((group) => group.home.name === name)?.home ?? guests.at(name);
+  const hasHadMember = homesOfMembers(parts.membership);
+  // A home that is cut off stays one. Otherwise the root would take its names.
+  const homeOf = (other: string): Coordination | undefined =>
+    other === home || hasHadMember(other) || parts.directory.isListed?.(other) ? at(other).coordination : undefined;
   const checkZone = (name: string, other: string): void => {
     if (options.mode === 'hybrid') throw otherZone(name, zone);
     const validators = entriesOf(parts, other).of(entryKeys.validators).keys();
@@ -68,13 +75,13 @@ export function clusterCoordination<Custom>(
       root: root.home,
       own: own?.home,
       isAlone: false,
-      at: (name) => followed.find((group) => group.home.name === name)?.home ?? guests.at(name),
+      at,
       announced: () => announcedHomes(parts),
       seatsOf: (name) => announcedSeats(entriesOf(parts, name)),
       onAnnounced: (listener) => onAnnouncement(parts.entries, listener),
     },
     coordination: {
-      ...scoped({ zone, ofCluster: root.coordination, ofZone: ofZone?.coordination, rng, checkZone }),
+      ...scoped({ zone, ofCluster: root.coordination, ofZone: ofZone?.coordination, rng, homeOf, checkZone }),
       ...(own && { status: () => ({ ...root.coordination.status(), zone: own.coordination.status() }) }),
     },
     registryNames: scopedNames(zone, root.registryNames, { ofZone: ofZone?.registryNames, checkZone }),
@@ -123,7 +130,7 @@ function followRoot<Custom>(
 }
 
 function followHome<Custom>(assembly: Assembly<Custom>, host: Host, parts: Parts, home: string): GroupCoordination {
-  const { options, mayDecide = true } = assembly;
+  const { options } = assembly;
   const { zoneValidators } = options.coordination;
   const name = nameOfGroup(options.mesh, home);
   // Any member can claim to be in this home, so explicitly named validators are never extended automatically.
@@ -134,7 +141,13 @@ function followHome<Custom>(assembly: Assembly<Custom>, host: Host, parts: Parts
   // Pin the group of named validators, so that no other member can displace it.
   const ids = zoneValidators?.map((id) => (id === 'self' ? host.identity.id : id));
   const group = ids && idOf(defineGroup(name, ids, 0));
-  const asMember = inGroup(assembly, mayDecide, { validators: zoneValidators, f: 0, group, changes, promoteUpTo });
+  const asMember = inGroup(assembly, mayValidateHome(assembly), {
+    validators: zoneValidators,
+    f: 0,
+    group,
+    changes,
+    promoteUpTo,
+  });
   const { homeArchive: archive = options.archive } = options;
   const { makeHomeArchive: makeArchive = host.makeArchive } = host;
   return new FollowedGroup(

@@ -239,6 +239,8 @@ export class FollowedGroup<Custom> {
     return new GroupOrdering({
       identity,
       meshName: name,
+      // A hybrid node founds its zone's group by itself.
+      home: options.mode === 'hybrid' ? undefined : this.#parts.home,
       founding,
       network,
       clock,

@@ -11,7 +11,7 @@ import { nameOfGroup } from '../../protocols/store/group/definition.ts';
 import type { GroupNetworks } from '../../protocols/store/group/group-networks.ts';
 import { GroupValidators } from '../../protocols/store/group/group-validators.ts';
 import { GuestOrdering } from '../../protocols/store/group/guest-ordering.ts';
-import { requireHome, statusOf } from '../../protocols/store/group/status.ts';
+import { requireHome, statusOfGuest } from '../../protocols/store/group/status.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import type { Host } from '../host.ts';
@@ -62,11 +62,6 @@ export class Guests<Custom> {
     return home;
   }
 
-  /** Reports whether this node has come to know a home. It stays one while it is cut off. */
-  has(name: string): boolean {
-    return this.#homes.has(name);
-  }
-
   neededPeers(): NodeId[] {
     return [...this.#guests.values()].flatMap(({ ordering }) => ordering.neededPeers());
   }
@@ -107,7 +102,7 @@ export class Guests<Custom> {
     const primitives = coordinationOver(store, {
       validators: new GroupValidators(ordering, nameOf),
       validatorsBehind: (within) => validatorsBehind(store.client, within),
-      status: () => statusOf(ordering, false),
+      status: () => statusOfGuest(ordering),
     });
     const guest = { ...primitives, ordering, store, stop: () => primitives.stop().then(() => ordering.stop()) };
     this.#guests.set(name, guest);
@@ -121,7 +116,8 @@ export class Guests<Custom> {
     const { membership, networks, onMisbehaviour } = this.#parts;
     return new GuestOrdering({
       ...keepsNothing,
-      guestOf: home,
+      home,
+      isGuest: true,
       identity,
       meshName: nameOfGroup(options.mesh, home),
       network: networks.ofGuest(home),

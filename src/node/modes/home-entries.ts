@@ -1,4 +1,5 @@
 /** The shared entries in which the members of a home find its validators, and in which other nodes find the home. */
+import { keepNewest } from '../../base/collections/newest.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import { type EntryKey, entryKeys } from '../../protocols/sharing/entry-keys.ts';
@@ -11,7 +12,7 @@ export interface Announcers {
   readonly membership: Pick<Membership, 'get' | 'members'>;
 }
 
-const keyIn = (home: string, key: string): EntryKey => entryKeys.zone(`${home}/${key}`);
+export const keyIn = (home: string, key: string): EntryKey => entryKeys.zone(`${home}/${key}`);
 
 /** Returns the entries of a home's group. Those of nodes that do not belong to it are left out. */
 export function entriesOf({ entries, membership }: Announcers, home: string): GroupEntries {
@@ -41,4 +42,16 @@ export function onAnnouncement(entries: SharedEntries, listener: () => void): ()
   return entries.onAnyKey((key) => {
     if (key.startsWith(entryKeys.zone.prefix) && key.endsWith(`/${entryKeys.validators}`)) listener();
   });
+}
+
+/** Pages that work offline are a home each, so the names of long ago are dropped. */
+const maxRemembered = 16_384;
+
+/** Returns a function that tells whether this process has seen a member of a home. */
+export function homesOfMembers(membership: Pick<Membership, 'on'>): (home: string) => boolean {
+  const seen = new Map<string, true>();
+  membership.on('change', ({ member: { home } }) => {
+    if (home !== undefined) keepNewest(seen, home, true, maxRemembered);
+  });
+  return (home) => seen.has(home);
 }

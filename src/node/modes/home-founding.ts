@@ -1,18 +1,35 @@
-/** Founds the group of this node's home, if it has none. */
+/**
+ * Founds the group of this node's home, if it has none.
+ *
+ * A hybrid node must do so offline. The nodes of its zone take turns, so that those that start together found only one
+ * group. A cluster node asks the root instead. It founds under a lock, and never for a home that has had a group: an
+ * empty one would answer in its place.
+ */
 
-import { whenSettled } from '../../base/catching.ts';
+import { homesPage } from '../../agents/homes/commands.ts';
+import { ignoring, whenSettled } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { delay } from '../../base/runtime/clock.ts';
+import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import { nameOfGroup } from '../../protocols/store/group/definition.ts';
 import { mayBelongTo } from '../../protocols/store/group/group-networks.ts';
+import { type CommandClient, isExpected } from '../../protocols/store/store.ts';
 import type { Assembly } from '../parts.ts';
 import type { ClusterCoordinationParts, GroupCoordination } from './followed-group.ts';
+import { keyIn } from './home-entries.ts';
 
 /** How long a zone's first node searches for an existing group, in milliseconds. Only on its very first start. */
 const lookMs = 2_000;
 /** How long to wait for a bootstrap address that neither accepts nor refuses, in milliseconds. */
 const joinMs = 10_000;
+/** How long a founder keeps the lock, in milliseconds. The other nodes of the home hear of its group meanwhile. */
+const announcingMs = 30_000;
+
+/** A cluster node without a directory for a validator's log is a member of its home, but no candidate. */
+export function mayValidateHome<Custom>({ options, mayDecide = true }: Assembly<Custom>): boolean {
+  return mayDecide && (options.mode === 'hybrid' || options.dataDir !== undefined || !options.coordination.durable);
+}
 
 interface HomeFoundingParts extends Pick<ClusterCoordinationParts, 'membership' | 'entries'> {
   readonly own: GroupCoordination;
@@ -24,6 +41,8 @@ export class HomeFounding<Custom> {
   readonly #parts: HomeFoundingParts;
   readonly #stopping = new AbortController();
   readonly #silence: Promise<void>;
+  #obstacle: string | undefined;
+  #logged: string | undefined;
 
   /** Must be called before the node joins. */
   constructor(assembly: Assembly<Custom>, parts: HomeFoundingParts) {
@@ -33,34 +52,104 @@ export class HomeFounding<Custom> {
   }
 
   start(): void {
-    const { options, clock, mayDecide = true } = this.#assembly;
-    if (mayDecide && options.coordination.zoneValidators === undefined) clock.after(0, () => this.#inTurns());
+    const { options, clock, onError } = this.#assembly;
+    if (!mayValidateHome(this.#assembly) || options.coordination.zoneValidators !== undefined) return;
+    clock.after(0, () => {
+      this.#found().catch((error: unknown) => {
+        if (!this.#stopping.signal.aborted) onError(error, `founding the home '${this.#home}'`);
+      });
+    });
   }
 
   stop(): void {
     this.#stopping.abort();
   }
 
-  /** Nodes take turns, so that those that start together found only one group. */
-  async #inTurns(): Promise<void> {
+  get #home(): string {
+    return this.#parts.own.home.name;
+  }
+
+  get #isNeeded(): boolean {
+    return !this.#stopping.signal.aborted && this.#parts.own.ordering.definition === undefined;
+  }
+
+  async #found(): Promise<void> {
     const { options, clock } = this.#assembly;
-    const { membership, entries, own } = this.#parts;
-    const { signal } = this.#stopping;
-    const belongs = (node: NodeId): boolean => {
-      const member = membership.get(node);
-      return member !== undefined && mayBelongTo(own.home.name, member);
-    };
-    const nodes = (): NodeId[] => entries.nodes().filter(belongs);
     // Without bootstrap addresses, no node can be starting concurrently: nodes on one machine start in sequence.
     const isTold = options.bootstrap.length > 0;
-    if (!isTold) await whenSettled(membership.whenJoined()); // The event `joinFailed` reports why it rejects.
-    if (isTold || nodes().length > 1) await this.#silence;
-    for (let turn = 0; !signal.aborted && own.ordering.definition === undefined; turn++) {
-      if (ownerOf(nameOfGroup(options.mesh, own.home.name), nodes(), turn) === membership.self)
-        await own.ordering.found();
-      else await delay(clock, lookMs, signal);
+    if (!isTold) await whenSettled(this.#parts.membership.whenJoined()); // The event `joinFailed` says why it rejects.
+    if (isTold || this.#members().length > 1) await this.#silence;
+    for (let turn = 0; this.#isNeeded; turn++) {
+      await (options.mode === 'hybrid' ? this.#inTurn(turn) : this.#withRoot().catch(ignoring(isExpected)));
+      if (this.#isNeeded) await delay(clock, lookMs, this.#stopping.signal);
     }
   }
+
+  async #inTurn(turn: number): Promise<void> {
+    const { membership, own } = this.#parts;
+    const name = nameOfGroup(this.#assembly.options.mesh, this.#home);
+    if (ownerOf(name, this.#members(), turn) === membership.self) await own.ordering.found();
+  }
+
+  async #withRoot(): Promise<void> {
+    const { clock } = this.#assembly;
+    const { root, own } = this.#parts;
+    const { signal } = this.#stopping;
+    // A member that is no validator knows the group too.
+    own.ordering.askForGroup(this.#members());
+    if (this.#waitsFor(await this.#formerValidators())) return;
+    const lock = await root.coordination
+      .lock(`founding/${this.#home}`, { wait: false, signal })
+      .catch(ignoring('TIMED_OUT'));
+    if (lock === undefined) return;
+    try {
+      if (!this.#isNeeded) return;
+      await own.ordering.found();
+      await delay(clock, announcingMs, signal);
+    } finally {
+      await lock.release();
+    }
+  }
+
+  /** Returns why the home must have had a group before, if it must. */
+  async #formerValidators(): Promise<string | undefined> {
+    const { entries, membership, root } = this.#parts;
+    const key = keyIn(this.#home, entryKeys.validators);
+    const isSilent = ([node]: readonly [NodeId, unknown]): boolean => entries.livenessOf(node) === 'silent';
+    const [validator] = [...entries.of(key), ...[...entries.hiddenOf(key)].filter(isSilent)][0] ?? [];
+    if (validator !== undefined)
+      return `Its validator ${membership.nameOf(validator)} does not answer. Restore the link to it`;
+    if (!(await isEnrolled(root.store.client, this.#home, this.#stopping.signal))) return undefined;
+    return `The root lists it, but none of its validators runs. Start them with their data, restore the home, or give it up with 'quorate homes forget ${this.#home}'`;
+  }
+
+  /** Notes the obstacle, and logs one that has lasted for a turn. Returns true if there is one. */
+  #waitsFor(obstacle: string | undefined): boolean {
+    const isLasting = obstacle !== undefined && obstacle === this.#obstacle && this.#isNeeded;
+    if (isLasting && obstacle !== this.#logged) {
+      this.#logged = obstacle;
+      this.#assembly.options.logger.warn(`This node founds no new group for the home '${this.#home}'. ${obstacle}.`);
+    }
+    this.#obstacle = obstacle;
+    return obstacle !== undefined;
+  }
+
+  /** Returns the live nodes of the home, with this one. */
+  #members(): NodeId[] {
+    const { membership, entries } = this.#parts;
+    return entries.nodes().filter((node) => {
+      const member = membership.get(node);
+      return member !== undefined && mayBelongTo(this.#home, member);
+    });
+  }
+}
+
+/** Returns true if the root lists a group for the home. A root in an earlier format has no such list. */
+async function isEnrolled(client: CommandClient, home: string, signal: AbortSignal): Promise<boolean> {
+  const pages = client.pages({ kind: 'homes.page' }, homesPage, (page) => page?.next, { signal });
+  const all = await Array.fromAsync(pages).catch(ignoring('WRONG_VERSION'));
+  const listing = all?.flatMap((page) => page?.homes ?? []).find(({ name }) => name === home);
+  return listing?.origin !== undefined && !listing.isForgotten;
 }
 
 /** Resolves when no reachable node is left that could report the zone's validators, or after a timeout. */

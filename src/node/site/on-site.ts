@@ -10,6 +10,7 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import { isOfThisMachine } from '../../p2p/own-address.ts';
 import { defineGroup, encodeDefinition } from '../../protocols/store/group/definition.ts';
 import { validatorRole } from '../../protocols/store/group/reconfiguration.ts';
+import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { lockDataDir } from '../../storage/data-dir.ts';
 import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
@@ -24,7 +25,7 @@ import { ClusterPlatform } from '../modes/cluster.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly, MeshParts } from '../parts.ts';
 import { realHost } from './real-host.ts';
-import { holdsIdentity, openSite, type Site, type SiteOptions } from './site.ts';
+import { holdsIdentity, openSite, type Seat, type Site, type SiteOptions } from './site.ts';
 import { shareKeysBeside } from './site-keys.ts';
 import { type SecondNode, StandbyValidator } from './standby-validator.ts';
 import { stoppedBeside } from './stopped-beside.ts';
@@ -92,7 +93,7 @@ export async function assembleOnSite<Custom>(
       neighbours: [...site.neighbours, ...site.beside],
       isDataDirLocked: true,
       stoppedBeside: options.dataDir === undefined ? () => stoppedBeside(site.dataDir, options.mesh, keys) : undefined,
-      mayDecide: decides,
+      mayDecide: isHybrid ? decides : site.homeSeat === undefined || site.homeSeat.validatorDir === site.dataDir,
       founding,
       options: {
         ...options,
@@ -102,26 +103,31 @@ export async function assembleOnSite<Custom>(
     },
     keys,
   );
-  const parts = { ...assembled, discoverable: true };
-  if (decides) {
-    lifecycle.add('stepping down', async () => {
-      if (await site.isLast()) await parts.stepDown?.();
-    });
+  let parts: MeshParts<Custom> = { ...assembled, discoverable: true };
+  // One directory may have both seats. The root's then stands for both, since any process of the machine runs it.
+  const ofRoot = isTold ? undefined : site.seat;
+  const seats = [ofRoot, site.homeSeat?.validatorDir === ofRoot?.validatorDir ? undefined : site.homeSeat];
+  for (const seat of seats.filter((one) => one !== undefined)) {
+    if (seat.validatorDir !== site.dataDir) parts = standBy(assembly, parts, site, seat, startNode);
+    else {
+      lifecycle.add('stepping down', async () => {
+        if (await seat.isLast()) await assembled.stepDown?.();
+      });
+    }
   }
-  const { validatorDir } = site;
-  return isTold || decides || validatorDir === undefined
-    ? parts
-    : standBy(assembly, parts, { ...site, validatorDir }, startNode);
+  return parts;
 }
 
-/** Runs this machine's validator as a second node, whenever no other process runs it. */
+/** Runs one of this machine's validators as a second node, whenever no other process runs it. */
 function standBy<Custom>(
   { options, lifecycle, clock, onError }: Assembly<Custom>,
   parts: MeshParts<Custom>,
-  site: Site & { readonly validatorDir: string },
+  site: Site,
+  seat: Seat,
   startNode: (options: ResolvedOptions) => Promise<SecondNode>,
 ): MeshParts<Custom> {
-  const { validatorDir } = site;
+  const { validatorDir } = seat;
+  const isFirst = seat === site.seat;
   const standby = new StandbyValidator({
     validatorDir,
     clock,
@@ -131,19 +137,25 @@ function standBy<Custom>(
       if (missing.length > 0) throw lacking(missing);
     },
     start: async (signal) => {
-      await site.declareMachines();
+      if (isFirst) await site.declareMachines();
       const isShared = options.dataDir === undefined && dirname(validatorDir) === dirname(site.dataDir);
       const opening: Pick<Opening, 'isBorrowed'> = { isBorrowed: !isShared };
-      return startNode({ ...secondNodeOptions(options, validatorDir, parts), ...opening, signal });
+      const second = secondNodeOptions(options, validatorDir, parts);
+      const seated = options.mode === 'hybrid' ? {} : inCluster(second, isFirst, await seat.home(), parts.id);
+      return startNode({ ...second, ...seated, ...opening, signal });
     },
-    site,
+    site: seat,
     onError,
   });
   lifecycle.add('validator of this machine', () => standby.stop());
   const { coordination } = parts;
   const status: typeof coordination.status = () => {
     const own = coordination.status();
-    return { ...own, failure: own.failure ?? standby.failure };
+    const failing = <Status extends OrderingStatus>(group: Status): Status => ({
+      ...group,
+      failure: group.failure ?? standby.failure,
+    });
+    return isFirst || own.zone === undefined ? failing(own) : { ...own, zone: failing(own.zone) };
   };
   const stuckWork = () => [...parts.stuckWork(), ...standby.stuckWork()];
   return { ...parts, coordination: { ...coordination, status }, stuckWork };
@@ -155,11 +167,12 @@ function standBy<Custom>(
  */
 async function openUsableSite<Custom>(
   state: string,
-  { mesh, mode, zone, dataDir, bootstrap, coordination, signal, logger }: ResolvedOptions<Custom>,
+  { mesh, mode, zone, home, dataDir, bootstrap, coordination, signal, logger }: ResolvedOptions<Custom>,
   role: Pick<SiteOptions, 'isGuest' | 'isAlone' | 'mayDecide'>,
 ): Promise<Site | undefined> {
   const machines = coordination.machines.map(({ name }) => name);
-  const options = { ...role, mesh, zone: mode === 'hybrid' ? zone : undefined, dataDir, machines, signal, logger };
+  const place = mode === 'hybrid' ? { zone } : { home, mayDecideHome: coordination.zoneValidators === undefined };
+  const options = { ...role, ...place, mesh, dataDir, machines, signal, logger };
   try {
     return await openSite(state, options);
   } catch (error) {
@@ -272,11 +285,23 @@ function secondNodeOptions<Custom>(
     announce: [],
     bootstrap: directOnes(addresses()),
     discover: false,
-    coordination: { ...(options.mode === 'hybrid' ? options : deciding(options)).coordination, found: 'majority' },
+    coordination: { ...options.coordination, found: 'majority' },
     roles: [validatorRole],
     capacity: {},
     telemetry: false,
   };
+}
+
+/** Returns what a cluster's second node validates. That depends on its directory, not on the process that runs it. */
+function inCluster(
+  second: ResolvedOptions,
+  isOfRoot: boolean,
+  home: string | undefined,
+  first: NodeId,
+): Pick<ResolvedOptions, 'home' | 'roles' | 'coordination'> {
+  const validators = second.coordination.validators?.map((id) => (id === 'self' ? first : id));
+  const coordination = { ...second.coordination, validators, zoneValidators: undefined };
+  return { home, ...(isOfRoot ? deciding({ roles: [], coordination }) : { roles: [], coordination }) };
 }
 
 export { checkAddresses };

@@ -13,6 +13,7 @@
  * - `machines`: the state machines that a process must define to run the validator.
  * - `kept/`: locked by a process that runs the validator for a node that has ended.
  * - `wanted/`: locked by a starting node that wants the validator's directory back.
+ * - `homes/`: the validator's directory for each home of cluster nodes (`home-seats.ts`).
  * - `members/`, `apart/`: which directories share this validator, and the same layout for others (`site-sets.ts`).
  * - `joined/`: the same layout (`migrate/joined-folder.ts`).
  * - `zones/<zone>/`: the same layout for a zone's hybrid nodes. They have their own validators, and also find the
@@ -31,8 +32,9 @@ import { chooseRoot, joinedIn } from '../../migrate/joined-folder.ts';
 import { idOf } from '../../protocols/store/group/definition.ts';
 import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/data-dir.ts';
 import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
-import { ofWholeMesh } from '../files/group-directories.ts';
+import { folderOfHome, ofWholeMesh } from '../files/group-directories.ts';
 import { groupMemory, validatorFiles } from '../files/validator-files.ts';
+import { homesIn, homesSeatedIn, seatFolder, suits } from './home-seats.ts';
 import { homeOf, type SiteNames, zonesIn } from './site-home.ts';
 import { groupIdIn, groupIn, hasIdentity, nodesIn, validatorDirIn } from './site-root.ts';
 import { chooseSet, enrol, type Newcomer, setsOf } from './site-sets.ts';
@@ -43,6 +45,19 @@ const lockRetryMs = 20;
 const lockSilenceMs = 15_000;
 /** A start that hangs must not block all others for ever. */
 const lockTimeoutMs = 120_000;
+
+/** The data directory of one of this machine's validators. A process runs it as a second node if its own node has ended. */
+export interface Seat {
+  readonly validatorDir: string;
+  /** Returns the home of cluster nodes that the directory validates, if any. */
+  home(): Promise<string | undefined>;
+  /** Reports whether no other node that could run the validator runs on this machine. */
+  isLast(): Promise<boolean>;
+  /** Marks the directory as kept, so that a starting node may reclaim it. Throws `DATA_DIR_LOCKED` if it is already kept. */
+  keep(): Promise<DataDirLock>;
+  /** Reports whether a starting node wants the directory. */
+  isWanted(): Promise<boolean>;
+}
 
 export interface Site {
   /** The data directory of this node, locked until `close`. */
@@ -57,12 +72,10 @@ export interface Site {
   readonly validatorDir: string | undefined;
   /** Whether a node that runs on this machine has the addresses of other machines. */
   readonly hasGuest: boolean;
-  /** Reports whether no other node of the mesh runs on this machine. */
-  isLast(): Promise<boolean>;
-  /** Marks the validator's directory as kept, so that a starting node may reclaim it. Throws `DATA_DIR_LOCKED` if it is already kept. */
-  keep(): Promise<DataDirLock>;
-  /** Reports whether a starting node wants the validator's directory. */
-  isWanted(): Promise<boolean>;
+  /** The seat of `validatorDir`. */
+  readonly seat: Seat | undefined;
+  /** The seat of this cluster node's home, unless its options name the home's validators. */
+  readonly homeSeat: Seat | undefined;
   /** Returns the state machines that this machine's validator needs and this process does not define. */
   missingMachines(): Promise<readonly string[]>;
   /** Records this process's state machines as required. Call it when this process starts to run the validator. */
@@ -80,6 +93,10 @@ export interface SiteOptions extends SiteNames {
   readonly isGuest: boolean;
   /** Whether this node may run the validator of this machine: its options name no validators. */
   readonly mayDecide: boolean;
+  /** The home of a cluster node. */
+  readonly home?: string | undefined;
+  /** Whether this node may run the validator of that home. Default true. */
+  readonly mayDecideHome?: boolean;
   /** Whether this node has no bootstrap list and no peer discovery. */
   readonly isAlone: boolean;
   /** Names of the state machines that this process defines. */
@@ -95,10 +112,8 @@ export async function holdsIdentity(state: string, names: SiteNames): Promise<bo
 }
 
 /** Throws `DATA_DIR_UNUSABLE` and `DATA_DIR_LOCKED`, and rejects with the reason of the signal. */
-export async function openSite(
-  state: string,
-  { mesh, zone, dataDir, isGuest, isAlone, mayDecide, machines, signal, logger }: SiteOptions,
-): Promise<Site> {
+export async function openSite(state: string, options: SiteOptions): Promise<Site> {
+  const { mesh, zone, dataDir, isGuest, isAlone, mayDecide, machines, signal, logger } = options;
   const { whole, home } = await homeOf(state, { mesh, zone }, { creates: true });
   const starting = await lockWhenFree(join(home, 'starting'), signal, (holder) =>
     logger.warn(
@@ -124,10 +139,10 @@ export async function openSite(
       return names.split('\n').filter((name) => name !== '' && !machines.includes(name));
     };
     const mayValidate = validatorDir !== undefined && (await missingMachines()).length === 0;
-    const own =
-      given === undefined
-        ? await takeDirectory(root, validatorDir, mayValidate, signal)
-        : await takeBack(root, given, validatorDir, signal);
+    const decided = options.mayDecideHome === false ? undefined : options.home;
+    const homeDir = decided === undefined ? undefined : await readHomeDir(root, decided, given);
+    const wanted = { home: options.home, seats: [homeDir, mayValidate ? validatorDir : undefined] };
+    const own = given === undefined ? await takeDirectory(root, wanted, signal) : await takeBack(root, given, signal);
     lock = own.lock;
     await enrol(root, given, validatorDir === undefined);
     if (validatorDir === undefined && mayDecide && neighbours.length === 0) {
@@ -135,7 +150,9 @@ export async function openSite(
       await replaceWhole(join(root, 'seat'), own.path);
       validatorDir = own.path;
     }
-    const isOwnerRunning = neighbours.length > 0 && !(await isLocked(join(root, keptName)));
+    if (decided !== undefined && homeDir === undefined)
+      await replaceWhole(join(seatFolder(root, decided), 'seat'), own.path);
+    const isOwnerRunning = neighbours.length > 0 && !(await isKept(root));
     if (mayDecide) tellWhereabouts({ mesh, dataDir: given, validatorDir, isOwnerRunning, otherDir }, logger);
     const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}${isGuest ? guestMark : ''}`);
     return {
@@ -145,9 +162,8 @@ export async function openSite(
       isDecidedBeside: (await Promise.all(beside.map(({ dataDir: other }) => knowsMeshGroup(other)))).includes(true),
       validatorDir,
       hasGuest: neighbours.some((one) => one.isGuest || first !== home),
-      isLast: async () => (await neighboursIn(running, { except: own.path })).length === 0,
-      keep: () => lockDataDir(join(root, keptName)),
-      isWanted: () => isLocked(join(root, wantedName)),
+      seat: validatorDir === undefined ? undefined : seatAt(validatorDir, { root, own: own.path }),
+      homeSeat: decided === undefined ? undefined : seatAt(homeDir ?? own.path, { root, own: own.path, home: decided }),
       missingMachines,
       async declareMachines() {
         if (machines.length > 0) await replaceWhole(needed, machines.join('\n'));
@@ -169,6 +185,34 @@ export async function openSite(
     await starting.release();
     throw error;
   }
+}
+
+/** With `home`, only the nodes of that home run the validator. `own` is this node's directory. */
+function seatAt(validatorDir: string, { root, own, home }: { root: string; own: string; home?: string }): Seat {
+  const lockOf = async (name: string): Promise<string> => join((await folderOfSeat(root, validatorDir)) ?? root, name);
+  return {
+    validatorDir,
+    home: async () => home ?? (await homesSeatedIn(root, validatorDir))[0],
+    isLast: async () => (await neighboursIn(join(root, 'running'), { except: own, home })).length === 0,
+    keep: async () => lockDataDir(await lockOf(keptName)),
+    isWanted: async () => isLocked(await lockOf(wantedName)),
+  };
+}
+
+/** Returns the folder with the locks of a validator's directory, or undefined for another directory. */
+async function folderOfSeat(root: string, dataDir: string): Promise<string | undefined> {
+  if ((await validatorDirIn(root)) === dataDir) return root;
+  const [home] = await homesSeatedIn(root, dataDir);
+  return home === undefined ? undefined : seatFolder(root, home);
+}
+
+/** Returns the directory of a home's validator, as `readValidatorDir` does. A recovered `dataDir` takes its place. */
+async function readHomeDir(root: string, home: string, dataDir: string | undefined): Promise<string | undefined> {
+  const folder = seatFolder(root, home);
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  if (dataDir !== undefined) await adoptRecovery(folder, dataDir, folderOfHome(home));
+  const path = await readValidatorDir(root, folder);
+  return path !== undefined && (await homesIn(path)).includes(home) ? path : undefined;
 }
 
 /** Returns the roots of the first set and of this node's, and the data of another set that the user may have meant. */
@@ -231,34 +275,31 @@ async function take(path: string): Promise<Taken> {
   return { path, lock: await lockDataDir(path) };
 }
 
-/** Locks a data directory. Prefers the validator's directory if it is free or only kept, so that no second node is needed. */
-async function takeDirectory(
-  root: string,
-  validatorDir: string | undefined,
-  mayValidate: boolean,
-  signal: AbortSignal | undefined,
-): Promise<Taken> {
-  if (
-    mayValidate &&
-    validatorDir !== undefined &&
-    dirname(validatorDir) === root &&
-    (await isAvailable(root, validatorDir))
-  ) {
-    try {
-      return await takeBack(root, validatorDir, validatorDir, signal);
-    } catch (error) {
-      if (!isQuorateError(error, 'DATA_DIR_LOCKED')) throw error;
-    }
+interface Wanted {
+  readonly home: string | undefined;
+  /** The directories of the validators that this node may run, in order of preference. */
+  readonly seats: readonly (string | undefined)[];
+}
+
+/** Locks a data directory. Prefers a validator's directory if it is free or only kept, so that no second node is needed. */
+async function takeDirectory(root: string, { home, seats }: Wanted, signal: AbortSignal | undefined): Promise<Taken> {
+  for (const seat of seats) {
+    if (seat === undefined || dirname(seat) !== root || !(await suits(seat, home))) continue;
+    if (!(await isKept(await folderOfSeat(root, seat))) && !(await isFree(seat))) continue;
+    const taken = await takeBack(root, seat, signal).catch(ignoring('DATA_DIR_LOCKED'));
+    if (taken !== undefined) return taken;
   }
   for (let number = 1; ; number++) {
     const path = join(root, `node-${number}`);
-    const taken = path === validatorDir ? undefined : await takeIfFree(path);
+    // A validator's directory may have been deleted to start from scratch.
+    const isSeat = (await folderOfSeat(root, path)) !== undefined && (await hasIdentity(path));
+    const taken = !isSeat && (await suits(path, home)) ? await takeIfFree(path) : undefined;
     if (taken !== undefined) return taken;
   }
 }
 
-const isAvailable = async (root: string, validatorDir: string): Promise<boolean> =>
-  (await isLocked(join(root, keptName))) || (await isFree(validatorDir));
+const isKept = async (folder: string | undefined): Promise<boolean> =>
+  folder !== undefined && isLocked(join(folder, keptName));
 
 const keptName = 'kept';
 const wantedName = 'wanted';
@@ -268,20 +309,16 @@ const handBackTimeoutMs = 30_000;
 const glanceMs = 500;
 
 /** Locks a data directory, reclaiming it from a standby if needed. Throws `DATA_DIR_LOCKED` if a node runs there. */
-async function takeBack(
-  root: string,
-  path: string,
-  validatorDir: string | undefined,
-  signal: AbortSignal | undefined,
-): Promise<Taken> {
+async function takeBack(root: string, path: string, signal: AbortSignal | undefined): Promise<Taken> {
   const free = await takeIfFree(path);
   if (free !== undefined) return free;
-  const request = path === validatorDir ? await lockDataDir(join(root, wantedName)) : undefined;
+  const folder = await folderOfSeat(root, path);
+  const request = folder === undefined ? undefined : await lockDataDir(join(folder, wantedName));
   try {
     for (const since = realClock.now(); ; ) {
       const taken = await takeIfFree(path);
       if (taken !== undefined) return taken;
-      const maxWaitMs = path === validatorDir && (await isLocked(join(root, keptName))) ? handBackTimeoutMs : glanceMs;
+      const maxWaitMs = (await isKept(folder)) ? handBackTimeoutMs : glanceMs;
       if (realClock.now() - since > maxWaitMs) return await take(path);
       await pause(realClock, lockRetryMs, signal);
     }
@@ -313,9 +350,9 @@ export async function isFree(path: string): Promise<boolean> {
 }
 
 /** Returns undefined when there is no such file, or when its directory was deleted to start from scratch. */
-async function readValidatorDir(root: string): Promise<string | undefined> {
-  const file = join(root, 'seat');
-  const path = await validatorDirIn(root);
+async function readValidatorDir(root: string, folder = root): Promise<string | undefined> {
+  const file = join(folder, 'seat');
+  const path = await validatorDirIn(folder);
   if (path === undefined || (await hasIdentity(path))) return path;
   if (dirname(path) === root) return undefined;
   throw new QuorateError(
@@ -326,11 +363,12 @@ async function readValidatorDir(root: string): Promise<string | undefined> {
 }
 
 /** Makes a recovered directory the validator's directory, in place of the validator that it was recovered for. */
-async function adoptRecovery(root: string, dataDir: string): Promise<void> {
-  const group = await groupIn(dataDir);
+async function adoptRecovery(root: string, dataDir: string, within = ''): Promise<void> {
+  const [files, seat] = [join(dataDir, within), await validatorDirIn(root)];
+  const group = await groupIn(files);
   if (group === undefined || group.recovers.length === 0) return;
-  const isValidator = (await validatorFiles(dataDir, true).beganAt(group)) !== undefined;
-  if (isValidator && (await groupIdIn(await validatorDirIn(root))) !== idOf(group)) {
+  const isValidator = (await validatorFiles(files, true).beganAt(group)) !== undefined;
+  if (isValidator && (await groupIdIn(seat && join(seat, within))) !== idOf(group)) {
     await replaceWhole(join(root, 'seat'), dataDir);
   }
 }
@@ -364,12 +402,14 @@ const guestsFirst = (a: string, b: string): number => Number(b.endsWith(guestMar
 interface Look {
   /** The data directory of a node to leave out. */
   readonly except?: string;
+  /** Leaves out the nodes of other homes. */
+  readonly home?: string | undefined;
   /** Removes the files of killed nodes. Needs the lock of `starting`: its holder may be writing a file right now. */
   readonly tidies?: boolean;
 }
 
 /** Returns a few running nodes. */
-async function neighboursIn(running: string, { except, tidies = false }: Look = {}): Promise<Neighbour[]> {
+async function neighboursIn(running: string, { except, home, tidies = false }: Look = {}): Promise<Neighbour[]> {
   const found: Neighbour[] = [];
   const names = await ifThere(readdir(running)).catch((error: unknown) => {
     throw unusable(running, error);
@@ -380,7 +420,7 @@ async function neighboursIn(running: string, { except, tidies = false }: Look = 
     const text = (await readFile(file, 'utf8').catch(ignoring(isSystemError))) ?? '';
     const end = text.indexOf('\n');
     const dataDir = text.slice(end + 1);
-    if (dataDir === except) continue;
+    if (dataDir === except || (home !== undefined && !(await homesIn(dataDir)).includes(home))) continue;
     // A crash may have truncated the file.
     const isRunning = end > 0 && (await hasIdentity(dataDir)) && !(await isFree(dataDir));
     if (isRunning) found.push({ address: text.slice(0, end), dataDir, isGuest: name.endsWith(guestMark) });

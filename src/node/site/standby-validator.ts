@@ -7,7 +7,7 @@ import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.
 import type { Finding } from '../../base/reporting/finding.ts';
 import { type Clock, delay, pause } from '../../base/runtime/clock.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
-import { isFree, type Site } from './site.ts';
+import { isFree, type Seat } from './site.ts';
 
 /** The interval between checks of the validator's directory while its owner appears to be alive. */
 const restMs = 5_000;
@@ -40,7 +40,7 @@ export interface StandbyParts {
   readonly check: () => Promise<void>;
   /** Starts the node whose data directory is the validator's directory. Rejects with `DATA_DIR_LOCKED` if another process was first. */
   readonly start: (signal: AbortSignal) => Promise<SecondNode>;
-  readonly site: Pick<Site, 'isLast' | 'isWanted' | 'keep'>;
+  readonly site: Pick<Seat, 'isLast' | 'isWanted' | 'keep'>;
   readonly onError: (error: unknown, where: string) => void;
 }
 

@@ -18,6 +18,8 @@ import type { Assembly } from '../parts.ts';
 export type NameOf = Store['nameOf'];
 export interface Directory extends Pick<Store, 'locate'> {
   readonly sleepers?: (home: string) => Sleepers;
+  /** Returns true for a home that the root lists, even if it has long been absent. */
+  readonly isListed?: (home: string) => boolean;
 }
 
 export function storeFor<Custom>(

@@ -64,7 +64,7 @@ export interface Coordination extends PrimitiveMethods {
 }
 
 export interface CoordinationStatus extends OrderingStatus {
-  /** The validators of this node's zone, in `hybrid` mode. */
+  /** The validators of this node's home, which is its zone in `hybrid` mode. */
   readonly zone?: OrderingStatus;
   /** Counters of this node's barrier traffic since it started. */
   readonly barriers: BarrierCounters;

@@ -7,7 +7,7 @@ import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { ofWholeMesh } from '../../../src/node/files/group-directories.ts';
 import { ensureNodeKey } from '../../../src/node/files/node-key.ts';
 import { groupMemory } from '../../../src/node/files/validator-files.ts';
-import { openSite, type Site } from '../../../src/node/site/site.ts';
+import { openSite, type Seat, type Site } from '../../../src/node/site/site.ts';
 import { defineGroup, encodeDefinition } from '../../../src/protocols/store/group/definition.ts';
 import { lockDataDir } from '../../../src/storage/data-dir.ts';
 import { siteIn, stateDirectory } from '../../../src/storage/state-directory.ts';
@@ -22,6 +22,8 @@ afterEach(async () => {
   for (const site of open) await site.close();
   await rm(state, { recursive: true, force: true });
 });
+
+const seatOf = ({ seat }: Site): Seat => seat as Seat;
 
 async function start(
   mesh: string,
@@ -52,7 +54,7 @@ it('leaves alone the file that a starting node is writing, and removes it at the
   const first = await start('app', undefined, [], false, 'till-1');
   const unfinished = join(dirname(first.dataDir), 'running', '1-0bd88f32.1.58f75e05.tmp');
   await writeFile(unfinished, '');
-  await first.isLast();
+  await seatOf(first).isLast();
   await start('app', undefined, [], false, 'till-2');
   await start('app');
   expect(existsSync(unfinished)).toBe(true);
@@ -73,20 +75,20 @@ it('asks for the seat only where the seat is meant', async () => {
   const other = await start('app', join(state, 'other'));
   const asked: boolean[] = [];
   const failed = start('app', join(state, 'other')).catch((error: { code: string }) => error.code);
-  while (asked.length < 5) asked.push(await first.isWanted());
+  while (asked.length < 5) asked.push(await seatOf(first).isWanted());
   expect(await failed).toBe('DATA_DIR_LOCKED');
   expect(asked).toEqual(asked.map(() => false));
-  expect(await other.isLast()).toBe(false);
+  expect(await seatOf(other).isLast()).toBe(false);
 });
 
 it('gives a kept seat back to the node that starts with it', async () => {
   const first = await start('app');
   const second = await start('app');
   await first.close();
-  const kept = await second.keep();
+  const kept = await seatOf(second).keep();
   const validator = await lockDataDir(first.dataDir);
   const again = start('app');
-  while (!(await second.isWanted()));
+  while (!(await seatOf(second).isWanted()));
   await validator.release();
   await kept.release();
   expect((await again).dataDir).toBe(first.dataDir);
@@ -186,10 +188,10 @@ it('gives a kept seat in `joined` back to its node', async () => {
   const group = encodeDefinition(defineGroup('app', [await ensureNodeKey(founder.dataDir)], 0));
   for (const dataDir of [founder.dataDir, first]) await groupMemory(dataDir).save(group);
   const second = await start('app', join(state, 'app', 'joined', 'node-1'), [], true);
-  const kept = await second.keep();
+  const kept = await seatOf(second).keep();
   const validator = await lockDataDir(first);
   const again = start('app', first, [], true);
-  while (!(await Promise.race([again, second.isWanted()])));
+  while (!(await Promise.race([again, seatOf(second).isWanted()])));
   await validator.release();
   await kept.release();
   expect(await again).toMatchObject({ dataDir: first, validatorDir: first });

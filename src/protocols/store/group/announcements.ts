@@ -118,11 +118,13 @@ export class GroupAnnouncements {
   #claimed: string | undefined;
   /** The group that each live validator announces. Undefined until it is needed after a change. */
   #announced: ReadonlyMap<NodeId, string> | undefined;
+  #present: readonly PresentGroup[] | undefined;
 
   constructor(parts: AnnouncementsParts) {
     this.#parts = parts;
     this.#unsubscribe = parts.entries.onKey(entriesKey, () => {
       this.#announced = undefined;
+      this.#present = undefined;
       this.judge();
       parts.onEntries(parts.entries.of(entriesKey).keys());
     });
@@ -133,8 +135,9 @@ export class GroupAnnouncements {
   }
 
   /** The groups that a quorum announces, in order of precedence. */
-  get present(): PresentGroup[] {
-    return presentGroups(this.#parts.entries.of(entriesKey));
+  get present(): readonly PresentGroup[] {
+    this.#present ??= presentGroups(this.#parts.entries.of(entriesKey));
+    return this.#present;
   }
 
   get authors(): NodeId[] {

@@ -13,7 +13,7 @@ import type { Certificate } from '../certificates/certificate.ts';
 import type { CommandOptions, Ordering, Subscriber } from '../client/ordering.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import { GroupValues } from '../values/group-values.ts';
-import type { SplitBrain } from './announcements.ts';
+import type { PresentGroup, SplitBrain } from './announcements.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import { GroupFinder } from './finder.ts';
 import type { FoundingStatus } from './founding.ts';
@@ -294,12 +294,16 @@ export class GroupOrdering implements Ordering {
 
   /** The validators that are alive and announce that they validate for this group. */
   get present(): readonly NodeId[] {
-    return this.group?.validators.filter((id) => this.#finder.announcements.groupOf(id) === this.#group) ?? [];
+    return this.presentIn(this.#group, this.group?.validators ?? []);
   }
 
-  /** True if a quorum announces a group of this name, whether or not this node follows it. */
-  get hasPresentGroup(): boolean {
-    return this.#finder.announcements.present.length > 0;
+  presentIn(group: string | undefined, validators: readonly NodeId[]): readonly NodeId[] {
+    return validators.filter((id) => this.#finder.announcements.groupOf(id) === group);
+  }
+
+  /** The prevailing group of those that a quorum announces, whether or not this node follows it. */
+  get announced(): PresentGroup | undefined {
+    return this.#finder.announcements.present[0];
   }
 
   /** Stops the client and the validator, and resolves when the log is closed. It is idempotent. */
@@ -315,12 +319,16 @@ export class GroupOrdering implements Ordering {
     this.#switching.onSplitBrain();
   }
 
-  /** Asks the announced validators what has changed during the rest. */
+  /** Ends the rest, and asks what has changed meanwhile. */
   protected wake(): void {
     if (!this.#traffic.isResting) return;
     this.#traffic.wake();
     this.#yieldedAt = this.#parts.clock.now();
     this.#switching.onSplitBrain();
+    this.askValidators();
+  }
+
+  protected askValidators(): void {
     this.#finder.ask(this.#finder.announcements.authors);
   }
 
@@ -376,7 +384,7 @@ export class GroupOrdering implements Ordering {
   async #untilFound(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     this.#isWanted = true;
     this.#finder.askAll();
-    const { guestOf: home } = this.#parts;
+    const { home } = this.#parts;
     const why = (): QuorateError =>
       home === undefined ? noValidators(this.#finder.asked, timeoutMs, this.founding) : noneInHome(home, timeoutMs);
     using late = new Deadline(this.#parts.clock, timeoutMs, why);
@@ -431,7 +439,7 @@ export class GroupOrdering implements Ordering {
       finder: this.#finder,
       entries,
       trustsMembers: options.trustsMembers === true,
-      isGuest: this.#parts.guestOf !== undefined,
+      isGuest: this.#parts.isGuest === true,
       group: () => this.group,
       held: () => {
         // The replica may know of a change that the client does not, and the other way round.
@@ -503,7 +511,7 @@ export class GroupOrdering implements Ordering {
 
   /** A guest may have belonged to the home before, and still be listed. */
   #hasSeat(group: Group): boolean {
-    return this.#parts.guestOf === undefined && isValidator(group, this.self);
+    return this.#parts.isGuest !== true && isValidator(group, this.self);
   }
 
   #isValidator(peer: NodeId): boolean {

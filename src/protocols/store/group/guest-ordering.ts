@@ -7,18 +7,21 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { Certificate } from '../certificates/certificate.ts';
-import type { Subscriber } from '../client/ordering.ts';
+import type { CommandOptions, Subscriber } from '../client/ordering.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import type { Health } from './group-client.ts';
 import { GroupOrdering } from './group-ordering.ts';
 import type { GroupOrderingParts } from './ordering-parts.ts';
 
 /** A guest rests after this many milliseconds without a call or a subscriber. */
-export const guestIdleMs = 60_000;
+const idleMs = 60_000;
+/** How often a guest that knows no group asks again, in milliseconds. The question or its answer may have been lost. */
+const askAgainMs = 1_000;
 
 export class GuestOrdering extends GroupOrdering {
   readonly #clock: Clock;
   readonly #idle: Alarm;
+  readonly #asking: Alarm;
   /** The open calls and subscriptions. */
   #uses = 0;
   #isStopped = false;
@@ -28,6 +31,11 @@ export class GuestOrdering extends GroupOrdering {
     this.#clock = parts.clock;
     this.#idle = new Alarm(parts.clock, () => {
       if (this.#uses === 0) this.rest();
+    });
+    this.#asking = new Alarm(parts.clock, () => {
+      if (this.#uses === 0 || this.definition !== undefined) return;
+      this.askValidators();
+      this.#askLater();
     });
     this.rest();
   }
@@ -40,7 +48,7 @@ export class GuestOrdering extends GroupOrdering {
     return this.#during(() => super.requireWritable(options));
   }
 
-  override submit(command: Uint8Array, options?: OrderingOptions): Promise<Uint8Array> {
+  override submit(command: Uint8Array, options?: CommandOptions): Promise<Uint8Array> {
     return this.#during(() => super.submit(command, options));
   }
 
@@ -72,6 +80,7 @@ export class GuestOrdering extends GroupOrdering {
   override stop(): Promise<void> {
     this.#isStopped = true;
     this.#idle.cancel();
+    this.#asking.cancel();
     return super.stop();
   }
 
@@ -80,15 +89,20 @@ export class GuestOrdering extends GroupOrdering {
     return await call();
   }
 
+  #askLater(): void {
+    if (this.definition === undefined && !this.#isStopped) this.#asking.setBy(this.#clock.now() + askAgainMs);
+  }
+
   #use(): Disposable {
     let isOver = false;
     this.#uses += 1;
     if (!this.#isStopped) this.wake();
+    this.#askLater();
     return {
       [Symbol.dispose]: () => {
         if (isOver) return;
         isOver = true;
-        if (--this.#uses === 0 && !this.#isStopped) this.#idle.set(this.#clock.now() + guestIdleMs);
+        if (--this.#uses === 0 && !this.#isStopped) this.#idle.set(this.#clock.now() + idleMs);
       },
     };
   }

@@ -22,8 +22,10 @@ export interface GroupOrderingParts
     Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
     Pick<GroupTools, 'identity' | 'clock' | 'nameOf' | 'wouldDiverge' | 'makeArchive'> {
   readonly network: GroupNetwork;
-  /** The name of the home, if this node is only its guest. It then never validates, and follows whichever group prevails. */
-  readonly guestOf?: string;
+  /** The name of the group's home, for errors. */
+  readonly home?: string | undefined;
+  /** True if this node does not belong to that home. It then never validates, and follows whichever group prevails. */
+  readonly isGuest?: boolean;
   /** Omitted if this node takes no part in founding the group. */
   readonly founding?: FoundingRole | undefined;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;

@@ -55,6 +55,15 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
   };
 }
 
+/** A guest learns nothing while it rests, so what the validators announce comes first. */
+export function statusOfGuest(ordering: GroupOrdering): OrderingStatus {
+  const [known, { announced }] = [statusOf(ordering, false), ordering];
+  if (announced === undefined) return known;
+  const { group, validators, f } = announced;
+  const present = ordering.presentIn(group, validators);
+  return { ...known, lacksValidators: false, group, validators, f, present, quorum: quorum(validators.length, f) };
+}
+
 /** Throws `NO_QUORUM` if too few validators are live. While none is known, one live member of another zone suffices. */
 export function requireReach(
   { group, self }: GroupOrdering,
@@ -81,11 +90,11 @@ export function requireReach(
 /** Throws `NO_QUORUM` if a guest reaches too few validators. Its group may be out of date, so any announced one counts. */
 export function requireHome(
   home: string,
-  { group, hasPresentGroup }: GroupOrdering,
+  { group, announced }: GroupOrdering,
   membership: Membership,
   network: Pick<Network, 'isConnected'>,
 ): void {
-  if (hasPresentGroup) return;
+  if (announced !== undefined) return;
   // The nodes of a home that has just started are about to announce its group.
   const validators = group?.validators ?? membership.members().flatMap((one) => (one.home === home ? [one.id] : []));
   const needed = group === undefined ? 1 : quorum(validators.length, group.f);
