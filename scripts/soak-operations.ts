@@ -10,6 +10,7 @@ import { existsSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { homeScenarios } from '../test/simulation/operations/homes-plan.ts';
 import { scenarios } from '../test/simulation/operations/scenarios.ts';
 import { type Job, report, Simulator, sourcesOf } from '../test/simulation/operations/simulator.ts';
 
@@ -37,8 +38,10 @@ for (const option of ['seeds', 'first', 'threads'] as const) {
 }
 if (!existsSync(join(values.source, 'src/index.ts')))
   refuse(`--source must be a checkout of Quorate, not '${values.source}'.`);
-const known = Object.keys(scenarios);
-const chosen = values.scenario === 'all' ? known : values.scenario?.split(',');
+const known = Object.keys({ ...scenarios, ...homeScenarios });
+// Earlier releases have no homes.
+const all = values.commit === undefined ? known : Object.keys(scenarios);
+const chosen = values.scenario === 'all' ? all : values.scenario?.split(',');
 const unknown = chosen?.find((name) => !known.includes(name));
 if (unknown !== undefined) refuse(`There is no scenario '${unknown}'. There are: ${known.join(', ')}.`);
 

@@ -1,17 +1,12 @@
 /** What health says about the homes of kinds. It never makes a node unready, because a restart would not help. */
 import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
-import { printable } from '../../base/reporting/printable.ts';
+import { worstOf } from '../ownership/findings.ts';
 import type { KnownHomes } from './known-homes.ts';
 
 const check = 'home rules';
 
-/** Returns the worst finding, if there is one. */
-export function homesFindings(homes: KnownHomes): Finding[] {
-  const all = [...ofOwnHome(homes), ...ofDefinitions(homes), ...ofRoot(homes)];
-  const worst = all.find(({ level }) => level === 'fail') ?? all[0];
-  const more = all.length > 1 ? `, and ${all.length - 1} more such problems` : '';
-  return worst ? [{ ...worst, found: printable(worst.found + more), advice: printable(`${worst.advice}`) }] : [];
-}
+export const homesFindings = (homes: KnownHomes): Finding[] =>
+  worstOf([...ofOwnHome(homes), ...ofDefinitions(homes), ...ofRoot(homes)]);
 
 /** An obstacle is a reason, and then the advice. */
 function failed(what: string, obstacle: string): Finding {

@@ -212,9 +212,9 @@ export class KnownHomes implements Homes {
     for (const name of facts.of('shard')) facts.add('home', name);
     const standings = new Map([[rootName, `${term}`]]);
     for (const { name, isShard, isForgotten, conflicts } of homes.values()) {
-      for (const sort of isShard || isForgotten ? (['home', 'shard'] as const) : (['home'] as const))
-        if (isForgotten) facts.delete(sort, name);
-        else facts.add(sort, name);
+      if (isForgotten) for (const sort of ['home', 'shard'] as const) facts.delete(sort, name);
+      else facts.add('home', name);
+      if (isShard && !isForgotten) facts.add('shard', name);
       standings.set(name, `${isForgotten} ${conflicts}`);
     }
     for (const [name, now] of standings) {

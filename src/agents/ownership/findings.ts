@@ -12,12 +12,15 @@ const check = 'hosts';
 const override = (kind: string): string =>
   `run 'quorate access hosts ${kind} NODE_IDS' on two thirds of the validators`;
 
-/** Returns the worst finding, if there is one. */
 export function hostsFindings(known: KnownRules, members: Members): Finding[] {
-  const all = [
+  return worstOf([
     ...[...known.declarations].flatMap(([kind, declaration]) => ofDeclared(known, kind, declaration, members) ?? []),
     ...[...known.inForce].flatMap(([kind, nodes]) => ofAbsent(kind, nodes, members) ?? []),
-  ];
+  ]);
+}
+
+/** Returns the worst finding, if there is one, and says how many more there are. */
+export function worstOf(all: readonly Finding[]): Finding[] {
   const worst = all.find(({ level }) => level === 'fail') ?? all[0];
   const more = all.length > 1 ? `, and ${all.length - 1} more such problems` : '';
   return worst ? [{ ...worst, found: printable(worst.found + more), advice: printable(`${worst.advice}`) }] : [];

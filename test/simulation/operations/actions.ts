@@ -154,9 +154,9 @@ async function command(deployment: Deployment, host: Host, line: string, work: (
 }
 
 /** Backs up a validator while it runs, and takes the file off its host. */
-export async function backUp(deployment: Deployment): Promise<Backup> {
-  await untilRedundant(deployment);
-  const candidates = validatingHosts(deployment);
+export async function backUp(deployment: Deployment, only?: Host): Promise<Backup> {
+  if (only === undefined) await untilRedundant(deployment);
+  const candidates = only === undefined ? validatingHosts(deployment) : [only];
   const host = candidates[deployment.rng.below(candidates.length)]!;
   const dataDir = validatorIn(host).mesh!.status().dataDir!;
   const at = deployment.world.now;
@@ -205,8 +205,22 @@ export async function recover(deployment: Deployment, backup: Backup, survivors:
   if (survivors.some((other) => other !== host)) await followRecovered(deployment, host);
 }
 
+/** The host of the only validator loses its disk, and is recovered from the backup. The others keep theirs. */
+export async function recoverAlone(deployment: Deployment, backup: Backup, whileDown: () => Promise<void>) {
+  const { host, dataDir, at } = backup;
+  deployment.record.beginRisk('rollback', at - 1_000);
+  await deployment.end(host, 'power');
+  deployment.record.endRisks('rollback');
+  deployment.wipe(host);
+  await whileDown();
+  await command(deployment, host, 'recover the root from the backup', () =>
+    recoverDataDir(dataDir, fetchBackup(backup)),
+  );
+  deployment.start(host);
+}
+
 /** A surviving validator that knows more than the recovered one waits for the operator's word. */
-async function followRecovered(deployment: Deployment, host: Host): Promise<void> {
+export async function followRecovered(deployment: Deployment, host: Host): Promise<void> {
   await deployment.sleep(10_000);
   const { mesh, process } = host.programs[0]!;
   const group = mesh?.coordination.status().group;

@@ -13,6 +13,7 @@ export interface Setup {
   readonly layout: keyof typeof layouts;
   /** The number of processes on each host. */
   readonly hosts: readonly number[];
+  readonly coordination?: MeshOptions['coordination'];
 }
 
 export interface Host extends CheckedHost {
@@ -22,6 +23,8 @@ export interface Host extends CheckedHost {
   /** When its name resolves. */
   namedAt: number;
   diskFullUntil: number;
+  /** The options that give its nodes a home. */
+  readonly belongs: Pick<MeshOptions, 'mode' | 'zone' | 'home'> | undefined;
 }
 
 /** `stop` is SIGTERM, `kill` is SIGKILL, and `power` also loses what was not synced. */
@@ -41,9 +44,11 @@ export class Deployment {
   hosts: Host[] = [];
   /** When hosts last began to go down together. */
   downSince = 0;
+  readonly #coordination: Setup['coordination'];
   #addresses = 0;
 
-  constructor(world: World, record: Record, load: Load, rng: Rng, { layout, hosts }: Setup) {
+  constructor(world: World, record: Record, load: Load, rng: Rng, { layout, hosts, coordination }: Setup) {
+    this.#coordination = coordination;
     this.world = world;
     this.record = record;
     this.load = load;
@@ -55,7 +60,7 @@ export class Deployment {
     record.say(`Layout '${layout}', with processes on each host: ${hosts.join(', ')}`);
   }
 
-  addHost(size = 1): Host {
+  addHost(size = 1, belongs?: Host['belongs']): Host {
     const { world } = this;
     const name = `host${world.machines.length}`;
     const machine = new Machine(world, name, this.newAddress());
@@ -68,6 +73,7 @@ export class Deployment {
       identities: new Set(),
       namedAt: 0,
       diskFullUntil: -Infinity,
+      belongs,
     };
     world.names.set(`${name}.quorate`, () => (host.namedAt <= world.now ? [machine] : []));
     this.hosts.push(host);
@@ -102,6 +108,8 @@ export class Deployment {
       bootstrap: this.layout.list(this.hosts, host),
       announce: this.layout.isForwarded ? [`/ip4/${host.machine.ip}/tcp/${port + index}`] : [],
       networkKey: 'ab'.repeat(32),
+      ...(this.#coordination && { coordination: this.#coordination }),
+      ...host.belongs,
     };
     const again = (): void => {
       if (host.programs[index] === program) this.startProgram(host, index);

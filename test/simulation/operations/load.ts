@@ -11,6 +11,7 @@ import { agents } from './workloads/agents.ts';
 import { alarms } from './workloads/alarms.ts';
 import { counter } from './workloads/counter.ts';
 import { durableCalls } from './workloads/durable.ts';
+import { type HomesSetup, homedAgents } from './workloads/homes.ts';
 import { locks } from './workloads/locks.ts';
 import { Payloads } from './workloads/payloads.ts';
 import { register } from './workloads/register.ts';
@@ -40,7 +41,8 @@ export type WorkloadName = keyof typeof workloads;
 type Program = Pick<Client, 'name' | 'process' | 'signal'>;
 
 export interface Pace {
-  readonly busy: WorkloadName;
+  /** `homes` runs only with the counter, and only if it is the busy one. */
+  readonly busy: WorkloadName | 'homes';
   /** Below 1, it slows all workloads. Above 1, it quickens the busy one. */
   readonly speed?: number;
   /** Tasks, steps, entries of maps and saved states have up to this size. Without it, they have a few bytes. */
@@ -53,6 +55,7 @@ const slower = { idle: 20, others: 10 };
 
 export class Load {
   readonly payloads: Payloads;
+  readonly homes: HomesSetup = { names: new Set(), rolledBack: new Set() };
   readonly #record: Record;
   readonly #rng: Rng;
   readonly #pace: Pace;
@@ -66,7 +69,8 @@ export class Load {
     this.#rng = rng;
     this.#pace = pace;
     this.payloads = new Payloads(record, rng, pace.largestBytes ?? 0);
-    this.#workloads = Object.entries(workloads).map(([name, create]) => [name, create(record, this.payloads)]);
+    const chosen = pace.busy === 'homes' ? { counter, homes: () => homedAgents(record, this.homes) } : workloads;
+    this.#workloads = Object.entries(chosen).map(([name, create]) => [name, create(record, this.payloads)]);
     record.say(`The busiest workload is '${pace.busy}'`);
   }
 

@@ -2,6 +2,7 @@
 
 import { Stuck, untilWhole } from './calm.ts';
 import { Deployment } from './deployment.ts';
+import { homeScenarios } from './homes-plan.ts';
 import { Load } from './load.ts';
 import { coordinationParameters, seededRng } from './machine/product.ts';
 import { present } from './machine/running.ts';
@@ -29,7 +30,7 @@ async function operate(deployment: Deployment, scenario: Scenario): Promise<void
 export async function simulate({ seed, scenario: name, verbose = false }: Job): Promise<Outcome> {
   // The operator has a generator of its own, so a seed draws much the same actions on every commit.
   const rng = seededRng(seed);
-  const scenario = name === undefined ? drawScenario(rng) : scenarios[name];
+  const scenario = name === undefined ? drawScenario(rng) : { ...scenarios, ...homeScenarios }[name];
   if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);
   const { checkpointInterval = usualInterval } = scenario;
   Object.assign(coordinationParameters, { checkpointInterval, window: 2 * checkpointInterval });

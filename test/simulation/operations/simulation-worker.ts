@@ -28,4 +28,9 @@ if (has('src/migrate/reducers.ts')) await (await import('../../../src/migrate/re
 const { simulate } = await import('./simulate.ts');
 replaceGlobals();
 
-parentPort!.on('message', async (job: Job) => parentPort!.postMessage(await simulate(job)));
+parentPort!.on('message', async (job: Job) => {
+  // The thread keeps the fault, so such a job needs a simulator of its own.
+  if (job.skipsRebuild)
+    (await import('../../../src/agents/homes/reducer.ts')).HomesReducer.prototype.recovered = () => {};
+  parentPort!.postMessage(await simulate(job));
+});

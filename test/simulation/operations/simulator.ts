@@ -13,10 +13,12 @@ const runsPerThread = 100;
 
 export interface Job {
   readonly seed: number;
-  /** A name in scenarios.ts. Without it, the seed draws the hosts and what happens to them. */
+  /** A name in scenarios.ts or homes-plan.ts. Without it, the seed draws the hosts and what happens to them. */
   readonly scenario?: string | undefined;
   /** Adds what each node logs, and each operation of the load, to the transcript. */
   readonly verbose?: boolean;
+  /** Plants a fault for the checker to find: a restored root grants pins without asking the homes. */
+  readonly skipsRebuild?: boolean;
 }
 
 export interface Outcome {

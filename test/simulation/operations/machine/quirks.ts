@@ -25,8 +25,11 @@ substitute('src/p2p/chunks/chunk-exchange.ts', {
   },
 });
 
+const isNewest = ({ name, version }: typeof format.formatMachine): boolean =>
+  name === format.formatMachine.name && version === format.formatMachine.version;
+
 substitute('src/migrate/format-machine.ts', {
   ...format,
   withFormatMachine: (machines: Parameters<typeof format.withFormatMachine>[0]) =>
-    format.withFormatMachine(machines).filter((one) => !current().machine.isOld || one !== format.formatMachine),
+    format.withFormatMachine(machines).filter((one) => !current().machine.isOld || !isNewest(one)),
 });

@@ -1,5 +1,5 @@
 /** Durable methods: each accepted call changes its agent once, after all calls that were accepted before it was sent. */
-import type { Mesh } from '../../../../src/index.ts';
+import type { AgentKindOptions, Mesh } from '../../../../src/index.ts';
 import * as quorate from '../../../../src/index.ts';
 import { type Record, seconds } from '../record.ts';
 import { patience, type Workload } from './workload.ts';
@@ -8,9 +8,9 @@ import { patience, type Workload } from './workload.ts';
 const { durable } = quorate;
 const keys = ['a', 'b'];
 
-const define = (mesh: Mesh) =>
+export const ledgersOn = (mesh: Mesh, kind: string, options: Pick<AgentKindOptions, 'home'> = {}) =>
   mesh.agents.define(
-    'ledger',
+    kind,
     ({ state, lists }) => ({
       book: durable(async (flow, call: number) => {
         state.count += 1;
@@ -19,47 +19,56 @@ const define = (mesh: Mesh) =>
       }),
       read: durable(async () => ({ count: state.count, calls: await lists.get<number>('calls').slice() })),
     }),
-    { idleMs: 300, initialState: { count: 0 } },
+    { idleMs: 300, initialState: { count: 0 }, ...options },
   );
+export type Ledgers = ReturnType<typeof ledgersOn>;
+type Ledger = ReturnType<Ledgers['get']>;
+
+/** Sends numbered calls, and checks at the end what each agent has made of them. */
+export function bookKeeper(record: Record, check: string, mayRollBack = (_id: string, _at: number) => true) {
+  const accepted = new Map<number, { id: string; sentAt: number; at: number }>();
+  const violated = (text: string) => record.violated(check, text);
+  let count = 0;
+  return {
+    agents: (): Set<string> => new Set(accepted.values().map(({ id }) => id)),
+    async send(ledger: Ledger, signal: AbortSignal): Promise<string> {
+      const [{ id }, call, sentAt] = [ledger, ++count, record.now];
+      await ledger.book.start(call, { timeoutMs: 25_000, signal });
+      accepted.set(call, { id, sentAt, at: record.now });
+      record.count('durable calls accepted');
+      return `${id} accepted call ${call}`;
+    },
+    async verify(ledger: Ledger): Promise<void> {
+      const [{ id }, { count: changes, calls }] = [ledger, await ledger.read(undefined, patience)];
+      const applied = new Set(calls);
+      if (applied.size < calls.length) violated(`${id} has applied a call twice: ${calls}`);
+      if (changes !== calls.length) violated(`${id} counts ${changes} calls, and lists ${calls.length}`);
+      for (const [call, { id: its, at }] of accepted) {
+        const isLost = its === id && !applied.has(call) && !(mayRollBack(id, at) && record.wasAtRisk(at, 'rollback'));
+        if (isLost) violated(`call ${call} of ${id}, accepted at ${seconds(at)}, is lost`);
+      }
+      let lastSentAt = 0;
+      for (const call of calls) {
+        const { sentAt = 0, at = lastSentAt } = accepted.get(call) ?? {};
+        if (at < lastSentAt) violated(`call ${call} of ${id} was overtaken`);
+        lastSentAt = Math.max(lastSentAt, sentAt);
+      }
+    },
+  };
+}
 
 export function durableCalls(record: Record): Workload {
-  const accepted = new Map<number, { key: string; sentAt: number; at: number }>();
-  const kinds = new WeakMap<Mesh, ReturnType<typeof define>>();
-  const violated = (text: string) => record.violated('durable', text);
-  let count = 0;
-
-  function check(key: string, { count: changes, calls }: { count: number; calls: number[] }): void {
-    const applied = new Set(calls);
-    if (applied.size < calls.length) violated(`ledger/${key} has applied a call twice: ${calls}`);
-    if (changes !== calls.length) violated(`ledger/${key} counts ${changes} calls, and lists ${calls.length}`);
-    for (const [call, { key: its, at }] of accepted) {
-      const isLost = its === key && !applied.has(call) && !record.wasAtRisk(at, 'rollback');
-      if (isLost) violated(`call ${call} of ledger/${key}, accepted at ${seconds(at)}, is lost`);
-    }
-    let lastSentAt = 0;
-    for (const call of calls) {
-      const { sentAt = 0, at = lastSentAt } = accepted.get(call) ?? {};
-      if (at < lastSentAt) violated(`call ${call} of ledger/${key} was overtaken`);
-      lastSentAt = Math.max(lastSentAt, sentAt);
-    }
-  }
-
+  const kinds = new WeakMap<Mesh, Ledgers>();
+  const books = bookKeeper(record, 'durable');
   return {
     isMissing: durable === undefined,
     run({ mesh, signal, rng, repeat }) {
-      const ledgers = define(mesh);
+      const ledgers = ledgersOn(mesh, 'ledger');
       kinds.set(mesh, ledgers);
-      repeat(2_000, async () => {
-        const [call, key, sentAt] = [++count, keys[rng.below(keys.length)] as string, record.now];
-        await ledgers.get(key).book.start(call, { timeoutMs: 25_000, signal });
-        accepted.set(call, { key, sentAt, at: record.now });
-        record.count('durable calls accepted');
-        return `ledger/${key} accepted call ${call}`;
-      });
+      repeat(2_000, () => books.send(ledgers.get(keys[rng.below(keys.length)] as string), signal));
     },
     async verify({ mesh }) {
-      const ledgers = kinds.get(mesh) as ReturnType<typeof define>;
-      for (const key of keys) check(key, await ledgers.get(key).read(undefined, patience));
+      for (const key of keys) await books.verify((kinds.get(mesh) as Ledgers).get(key));
     },
     async clear({ mesh }) {
       await mesh.agents.deleteAll('ledger');

@@ -1,0 +1,108 @@
+/** The keys of a spread kind go to the homes of its hosts, and stay there. */
+import { expect, it } from 'vitest';
+import { defineAgent, type Mesh } from '../../../src/index.ts';
+import { simulateMesh } from '../../../src/testing.ts';
+
+const counter = <Home extends 'zone' | 'spread' | undefined>(home: Home) =>
+  defineAgent({
+    name: 'chat',
+    ...(home && { home }),
+    state: { count: 0 },
+    actions: { add: ({ state }) => ++state.count },
+    queries: { count: ({ state }) => state.count },
+  });
+const chat = counter('spread');
+const keys = (count: number, prefix = 'k'): string[] => Array.from({ length: count }, (_, at) => `${prefix}${at}`);
+const add = (mesh: Mesh, all: readonly string[]) => Promise.all(all.map((key) => mesh.agents.get(chat, key).add()));
+const homesOf = (mesh: Mesh, all: readonly string[]) => Promise.all(all.map((key) => mesh.homes.of(`chat/${key}`)));
+
+it('sends new keys to a home that is added, and leaves the old ones where they are', async () => {
+  await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }, { home: 'us' }], validators: 1 });
+  const [office, eu, us] = sim.nodes;
+  eu.agents.host(chat);
+  const [old, later] = [keys(8), keys(12, 'later')];
+  await add(office, old);
+  us.agents.host(chat);
+  await sim.advance(60_000);
+  expect(await add(us, old)).toEqual(old.map(() => 2));
+  await add(office, later);
+  expect(new Set(await homesOf(us, old))).toEqual(new Set(['eu']));
+  expect(new Set(await homesOf(eu, later))).toEqual(new Set(['eu', 'us']));
+});
+
+async function twoShards() {
+  const sim = await simulateMesh({ nodes: [{}, { home: 'eu' }, { home: 'us' }, {}], validators: 1 });
+  const [root, eu, us, caller] = sim.nodes;
+  for (const host of [eu, us]) host.agents.host(chat);
+  await sim.advance(5_000);
+  return { sim, root, eu, us, caller, [Symbol.asyncDispose]: () => sim.stop() };
+}
+
+it('reaches existing agents without the root, also from a node that has never asked for them', async () => {
+  await using rig = await twoShards();
+  const { sim, root, eu, caller } = rig;
+  await add(eu, keys(6));
+  await sim.advance(60_000);
+  sim.crash(root);
+  await sim.advance(10_000);
+  expect(await add(caller, keys(6))).toEqual(keys(6).map(() => 2));
+  await expect(caller.agents.get(chat, 'new').add(undefined, { timeoutMs: 15_000 })).rejects.toThrow(/quorum/);
+});
+
+it('gives new keys to the other homes while one is down', async () => {
+  await using rig = await twoShards();
+  const { sim, us, caller } = rig;
+  sim.crash(us);
+  await add(caller, keys(8));
+  expect(new Set(await homesOf(caller, keys(8)))).toEqual(new Set(['eu']));
+});
+
+it('stores nothing in the root for a read, and sends it no command for an agent that exists', async () => {
+  await using rig = await twoShards();
+  const { sim, root, eu, caller } = rig;
+  await add(eu, keys(4));
+  const stored = async () => (await root.coordination.storage()).usedBytes;
+  const before = await stored();
+  expect(await homesOf(caller, keys(4, 'unused'))).toEqual(['', '', '', '']);
+  await sim.advance(60_000);
+  const executed = () => root.coordination.status().replica?.executed as number;
+  const first = executed();
+  await add(caller, keys(4));
+  await add(caller, keys(4));
+  expect(executed()).toBe(first);
+  expect(await stored()).toBe(before);
+});
+
+it('leaves the agents that a kind has had in the root, awake or asleep', async () => {
+  await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }], validators: 1 });
+  const [office, eu] = sim.nodes;
+  const before = office.agents.host(counter(undefined));
+  await before.get('asleep').add();
+  await sim.advance(60_000);
+  await before.get('awake').add();
+  eu.agents.host(chat);
+  await sim.advance(5_000);
+  expect(await add(eu, ['asleep', 'awake'])).toEqual([2, 2]);
+  await add(eu, keys(8));
+  expect(await homesOf(eu, ['asleep', 'awake'])).toEqual(['', '']);
+  expect(await homesOf(eu, keys(8))).toContain('eu');
+});
+
+it('begins the keys of a forgotten home anew, and keeps that home from coming back', async () => {
+  await using rig = await twoShards();
+  const { sim, us, caller } = rig;
+  await add(caller, keys(6));
+  const expected = (await homesOf(caller, keys(6))).map((home) => (home === 'us' ? 1 : 2));
+  expect(expected).toContain(1);
+  await expect(caller.homes.forget('us')).rejects.toMatchObject({ code: 'CONFLICT' });
+  await expect(caller.homes.forget('moon')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  sim.crash(us);
+  await sim.advance(30_000);
+  await caller.homes.forget('us');
+  expect(await add(caller, keys(6))).toEqual(expected);
+  const back = await sim.restart(us);
+  back.agents.host(chat);
+  await sim.advance(5_000);
+  expect(await add(back, keys(6))).toEqual(expected.map((count) => count + 1));
+  expect(back.health().findings).toContainEqual(expect.objectContaining({ found: expect.stringMatching(/forgotten/) }));
+});
