@@ -1,13 +1,8 @@
 /** The homes: the sites, regions and shards in which agents live. */
 import { byteSize } from '../base/reporting/byte-size.ts';
 import type { HomeRow } from '../control/overview/overview.ts';
-import { homeInWords, stateOfHome, type Tone } from '../control/overview/words.ts';
+import { homeInWords, stateOfHome, type Tone, toneOfHome } from '../control/overview/words.ts';
 import { Dot, Few, NodeName, plural, Section, useMesh } from './pieces.tsx';
-
-function toneOfHome({ state, isEdge, findings, validators, present }: HomeRow): Tone {
-  if (findings.some(({ level }) => level === 'fail') || (state !== 'up' && !isEdge)) return 'bad';
-  return findings.length > 0 || present.length < validators.length ? 'doubtful' : 'good';
-}
 
 const worstFirst: readonly Tone[] = ['bad', 'doubtful', 'good'];
 

@@ -10,6 +10,7 @@ import {
   stateOfHome,
   ticksInWords,
   toneOf,
+  toneOfHome,
   toneOfSchedule,
 } from '../../control/overview/words.ts';
 import { ago, figure, inUse, milliseconds, paint, plural } from '../../control/text.ts';
@@ -215,7 +216,7 @@ function aside(
       (home) =>
         row(
           {
-            tone: home.state === 'up' ? (home.findings.length === 0 ? 'good' : 'doubtful') : 'bad',
+            tone: toneOfHome(home),
             name: homeInWords(home.name),
             about: stateOfHome(home),
             end: home.storage === undefined ? '' : byteSize(home.storage.usedBytes),

@@ -9,7 +9,7 @@ import { readStorage } from '../diagnosis/storage.ts';
 import { operation } from '../operation.ts';
 import { Absence } from '../overview/absence.ts';
 import { nothingHeld, readHeld } from '../overview/agreed-state.ts';
-import { absenceOfWork, concernsOfWork, workUnread } from '../overview/concerns.ts';
+import { concernsOfWork, workAbsent, workUnread } from '../overview/concerns.ts';
 import { agentsOf } from '../overview/local-state.ts';
 import { plural } from '../text.ts';
 
@@ -71,8 +71,7 @@ async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
         [advice, ...acts.map(({ command }) => command)].join(' ').trim(),
       ),
   );
-  const unread = typeof held === 'string' ? held : absenceOfWork(absence.names);
-  return unread === undefined ? findings : [...findings, workUnread(unread)];
+  return [...findings, ...(typeof held === 'string' ? [workUnread(held)] : workAbsent(absence.names))];
 }
 
 /** Reads the tasks and workflow runs. Rejects at once if there is not a quorum, instead of waiting for a timeout. */

@@ -55,13 +55,15 @@ export function workUnread(why: string): Finding {
   return warn('work', `tasks and workflow runs were not checked: ${why}`, advice);
 }
 
-export const absenceOfWork = (homes: readonly string[]): string | undefined =>
-  homes.length === 0
-    ? undefined
-    : `no answer came from ${few(
-        homes.map((name) => name || 'the root'),
-        maxNamed,
-      )}`;
+/** Returns the finding that the work of some homes could not be read, if there are any. */
+export function workAbsent(homes: readonly string[]): Finding[] {
+  const names = few(
+    homes.map((name) => name || 'the root'),
+    maxNamed,
+  );
+  const found = `the work in ${names} was not checked: no answer came`;
+  return homes.length === 0 ? [] : [warn('work', found, "'quorate homes' shows why.")];
+}
 
 function isConcern({ check, level, found }: Finding): boolean {
   if (level === 'ok' || leftOut.includes(check)) return false;

@@ -15,7 +15,7 @@ import { toJson } from '../json.ts';
 import { Absence } from './absence.ts';
 import { nothingHeld, readAgreement, readHeld } from './agreed-state.ts';
 import { CallLog } from './call-log.ts';
-import { absenceOfWork, concernOf, concernsOf, workUnread } from './concerns.ts';
+import { concernOf, concernsOf, workAbsent, workUnread } from './concerns.ts';
 import { noDecisions, readDecisions } from './decisions.ts';
 import {
   agentsOf,
@@ -198,7 +198,7 @@ class OverviewPoller {
     ]);
     if (signal.aborted) return;
     const problem = [held, decisions].find((read) => typeof read === 'string');
-    this.#unread = problem ?? absenceOfWork(absence.names);
+    this.#unread = problem;
     this.#set('absent', absence.names);
     if (typeof held !== 'string') this.#held = { ...held, holds: this.#dated(held.holds) };
     this.#set('agreement', { ...agreement, problem: agreement.problem ?? problem });
@@ -251,7 +251,7 @@ class OverviewPoller {
     const parts = { members, agents, agreement, ...this.#held };
     const concerns = concernsOf([...findings, ...others], parts, now);
     // Other concerns usually say why the work cannot be read. Without any, it must not seem that all is well.
-    const unread = this.#unread === undefined ? [] : [workUnread(this.#unread)];
+    const unread = this.#unread === undefined ? workAbsent(this.#value('absent') ?? []) : [workUnread(this.#unread)];
     this.#concerns = concerns.length > 0 ? concerns : concernsOf(unread, parts, now);
     this.#showConcerns();
     this.#set('isLooking', this.#found.length === 0);

@@ -1,6 +1,6 @@
 /** Phrases and colours that the command line and the dashboard share. Pure. */
 import { duration } from '../../base/reporting/duration.ts';
-import type { AgentRow, GroupLimits, KindRow, Overview, RunRow, ScheduleRow } from './overview.ts';
+import type { AgentRow, GroupLimits, HomeRow, KindRow, Overview, RunRow, ScheduleRow } from './overview.ts';
 
 /** Formats the limits of a group: `2 at once, 1 in 60 s`. Returns '' if there are none. */
 export function limitsInWords({ concurrency, requestsPerSecond: rate, burst }: GroupLimits = {}): string {
@@ -31,6 +31,11 @@ export function toneOfSchedule({ state, last }: ScheduleRow): Tone {
   if (state === 'stalled' || last?.state === 'failed') return 'bad';
   if (state !== 'active') return 'quiet';
   return last?.state === 'missed' || last?.state === 'skipped' ? 'doubtful' : 'good';
+}
+
+export function toneOfHome({ state, isEdge, findings, validators, present }: HomeRow): Tone {
+  if (findings.some(({ level }) => level === 'fail') || (state !== 'up' && !isEdge)) return 'bad';
+  return findings.length > 0 || present.length < validators.length ? 'doubtful' : 'good';
 }
 
 export const kindInWords = ({ agents, awake }: KindRow): string =>
