@@ -376,8 +376,7 @@ export class FollowedGroup<Custom> {
  * Returns the number of hosts that the bootstrap list names. Addresses that end in the same node id are one host.
  * Undefined for the second node of a process (`standby-validator.ts`), which does not have the operator's list.
  */
-function hostsInList<Custom>({ mode, bootstrap, discover }: ResolvedOptions<Custom>): number | undefined {
-  if (mode === 'hybrid') return 0;
+function hostsInList<Custom>({ bootstrap, discover }: ResolvedOptions<Custom>): number | undefined {
   return discover ? new Set(bootstrap.map((address) => address.split('/p2p/').at(-1))).size : undefined;
 }
 

@@ -144,7 +144,7 @@ export class HomeFounding<Custom> {
   }
 }
 
-/** Returns true if the root lists a group for the home. A root in an earlier format has no such list. */
+/** Returns true if the root lists a group for the home. One that refuses the query keeps no list. */
 async function isEnrolled(client: CommandClient, home: string, signal: AbortSignal): Promise<boolean> {
   const pages = client.pages({ kind: 'homes.page' }, homesPage, (page) => page?.next, { signal });
   const all = await Array.fromAsync(pages).catch(ignoring('WRONG_VERSION'));

@@ -68,10 +68,20 @@ export class MeshMembership implements Membership {
     );
     const startedAt = Math.floor(clock.wallNow());
     const write = (one: () => void): void => this.#write(one);
-    const release = { version, ...(home && { home }), ...(commit && { commit }), ...(formats && { formats }) };
+    const release = { version, ...(commit && { commit }), ...(formats && { formats }) };
     this.#own = new OwnMember(
       // The incarnation must differ from those of earlier runs, so that accusations against them do not apply.
-      { addresses: [], name, zone, roles, capacity, ...release, incarnation: startedAt, startedAt },
+      {
+        addresses: [],
+        name,
+        zone,
+        ...(home && { home }),
+        roles,
+        capacity,
+        ...release,
+        incarnation: startedAt,
+        startedAt,
+      },
       { feeds, network, write },
     );
     this.#view = new MembershipView({ self: this.self, liars, removeAfterMs, rttMs: (id) => this.rttMs(id) });
