@@ -252,6 +252,10 @@ export class KnownHomes implements Homes {
     return this.at(home);
   }
 
+  likely(name: string): string | undefined {
+    return this.#pins.likely(name);
+  }
+
   #exists(home: string): boolean {
     return home === this.own?.name || this.#facts.of('home').has(home);
   }

@@ -154,11 +154,20 @@ export class Pins {
       : undefined;
   }
 
+  /** Returns the home that a search asks first. */
+  likely(name: string): string | undefined {
+    return ownerOf(unitOf(name), this.#usable(this.#parts.hosting(kindAbove(name))));
+  }
+
+  #usable(homes: Iterable<string>): string[] {
+    return [...homes].filter((home) => home === rootName || this.#parts.facts.of('shard').has(home));
+  }
+
   /** Goes through the homes of the kind's hosts in the order of their hashes, until one answers. */
   async #askHashed(name: string, options: OrderingOptions): Promise<{ choice?: string; has?: boolean }> {
-    const { groups, directory, facts, hosting } = this.#parts;
-    const [hosts, usable] = [[...hosting(kindAbove(name))], new Set([rootName, ...facts.of('shard')])];
-    const left = new Set(hosts.filter((home) => usable.has(home)));
+    const { groups, directory, hosting } = this.#parts;
+    const hosts = [...hosting(kindAbove(name))];
+    const left = new Set(this.#usable(hosts));
     const isEdge = (home: string): boolean => {
       const listing = directory.homes.get(home);
       return listing?.origin !== undefined && !listing.isShard;

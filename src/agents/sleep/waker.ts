@@ -75,6 +75,8 @@ const askMs = 10_000;
 const briefMs = 1_000;
 /** The most nodes that are asked without a pause. */
 const maxHops = 4;
+/** A search asks for the home again after this many tries, because one that stays down may be given up. */
+const triesPerHome = 20;
 
 const isSame = (a: AgentAddress, b: AgentAddress | undefined): boolean => a.node === b?.node && a.claim === b.claim;
 
@@ -130,10 +132,13 @@ export class MeshWaker implements Waker {
       // The registry may still show an orphan on the lost node.
       const known = options.isOrphan ? undefined : this.addressOf(id);
       if (known !== undefined && !isSame(known, refused)) return known;
+      if (retries % triesPerHome === 0) search.home = undefined;
+      const isUnlisted = homes.ruleOf(kindOfId(id)) !== undefined;
+      const request = { id, ...(isUnlisted && { keepsEntry: true }), ...options };
       // An unlisted agent wakes where its key leads, because other senders look there.
-      const found = await (homes.ruleOf(kindOfId(id)) === undefined
-        ? this.#try({ id, ...options }, first ?? refused?.node, search)
-        : this.#try({ id, keepsEntry: true, ...options }, first, search));
+      const node = first ?? (isUnlisted ? undefined : refused?.node);
+      const guessing = retries === 0 && node === undefined ? this.#guess(request, search) : undefined;
+      const found = (guessing && (await guessing)) ?? (await this.#try(request, node, search));
       if (found !== undefined) failures.onAwake(id);
       if (found === 'absent') return undefined;
       if (found !== undefined && !isSame(found, refused)) return found;
@@ -144,6 +149,14 @@ export class MeshWaker implements Waker {
     return undefined;
   }
 
+  /** Asks one host of the home that a spread agent probably has. That host finds out, and this node follows no group. */
+  #guess(request: WakeRequest, search: WakeAttempt): Promise<AgentAddress | 'absent' | undefined> | undefined {
+    const { homes, reach } = this.#parts;
+    const isWorthIt = reach.homeOf(request.id) === undefined && !request.isOrphan && !reach.isCutOffFromRoot;
+    const home = isWorthIt ? homes.likely(request.id) : undefined;
+    return home === undefined ? undefined : this.#askHosts(request, home, undefined, search, 1);
+  }
+
   async #try(
     request: WakeRequest,
     first: NodeId | undefined,
@@ -152,7 +165,9 @@ export class MeshWaker implements Waker {
     const { kinds, supervised, failures, reach } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
-    const home = reach.homeOf(id) ?? (await this.#settle(id, search));
+    const known = reach.homeOf(id);
+    if (known === undefined) search.home ??= await this.#settle(id, search);
+    const home = known ?? search.home;
     if (home === undefined) return undefined;
     if (reach.isCutOff(kind, home)) return this.#cutOff(id, home, search);
     if (this.#lacksRules(kind)) {
@@ -178,17 +193,23 @@ export class MeshWaker implements Waker {
   async #settle(id: AgentId, search: WakeAttempt): Promise<string | undefined> {
     const { homes, reach } = this.#parts;
     const isCutOff = reach.isCutOffFromRoot;
-    const home = await homes.settle(id, { timeoutMs: isCutOff ? briefMs : askMs }).catch((error: unknown) => {
+    const options = { timeoutMs: isCutOff ? briefMs : askMs };
+    try {
+      // Settling would wait for a home that is down.
+      const found = await homes.find(id, options);
+      return (found === homes.root ? await homes.settle(id, options) : found).name;
+    } catch (error) {
       if (!isRetryable(error) && !isQuorateError(error, 'TIMED_OUT')) throw error;
       search.why = messageOf(error);
-    });
-    if (home === undefined && isCutOff) search.onCutOff?.(cutOff(id, rootName));
-    return home?.name;
+      if (isCutOff) search.onCutOff?.(cutOff(id, rootName));
+      return undefined;
+    }
   }
 
   /** Rejects with `NO_VALIDATORS` if the root knows no such home. */
   async #cutOff(id: AgentId, home: string, search: WakeAttempt): Promise<undefined> {
-    const found = await this.#parts.homes.find(id, { timeoutMs: briefMs }).catch(ignoring('NO_QUORUM', 'TIMED_OUT'));
+    const finding = search.home === undefined ? this.#parts.homes.find(id, { timeoutMs: briefMs }) : undefined;
+    const found = await finding?.catch(ignoring('NO_QUORUM', 'TIMED_OUT'));
     if ((found?.name ?? home) === home) search.onCutOff?.(cutOff(id, home));
     return undefined;
   }
@@ -198,6 +219,7 @@ export class MeshWaker implements Waker {
     home: string,
     first: NodeId | undefined,
     search: WakeAttempt,
+    mostHops = maxHops,
   ): Promise<AgentAddress | 'absent' | undefined> {
     const { kinds, placer, entries, failures } = this.#parts;
     const { id } = request;
@@ -205,7 +227,7 @@ export class MeshWaker implements Waker {
     const asked: NodeId[] = [];
     const tooOld: NodeId[] = [];
     let next = first !== undefined && kinds.wakesAt(first, kind) ? first : undefined;
-    for (let hops = 0; hops < maxHops && search.isWanted(); hops++) {
+    for (let hops = 0; hops < mostHops && search.isWanted(); hops++) {
       const node = next ?? placer.choose(id, kind, home, asked);
       if (typeof node !== 'string') search.why = node.why;
       if (typeof node !== 'string' || asked.includes(node)) return undefined;
@@ -286,12 +308,12 @@ export class MeshWaker implements Waker {
     return { spot, ...(unlisted && { unlisted }) };
   }
 
-  obstacle(id: AgentId, { why }: Pick<WakeAttempt, 'why'>): Obstacle {
-    const { kinds, reach } = this.#parts;
+  obstacle(id: AgentId, { why, home: found }: Pick<WakeAttempt, 'why' | 'home'>): Obstacle {
+    const { kinds, homes, reach } = this.#parts;
     const kind = kindOfId(id);
-    const home = reach.homeOf(id) ?? rootName;
+    const home = reach.homeOf(id) ?? found ?? rootName;
     const hosts = kinds.hosts.serving(kind, home).length;
-    const isNamed = home !== rootName || reach.isOutsideRoot;
+    const isNamed = homes.ruleOf(kind) !== undefined || reach.isOutsideRoot;
     return { why: this.#whyLate(kind, home, why), data: { kind, hosts, ...(isNamed && { home }) } };
   }
 

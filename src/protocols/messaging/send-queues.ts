@@ -31,6 +31,8 @@ export interface WakeAttempt {
   isWanted(): boolean;
   /** The reason why the agent is not available yet. */
   why: string | undefined;
+  /** The agent's home, if the search has had to ask for it. */
+  home?: string | undefined;
   /** Fails the messages that do not wait for an agent beyond a cut. Without it, the search just goes on. */
   onCutOff?(error: QuorateError): void;
 }
@@ -50,7 +52,7 @@ export interface Waker {
   /** Wakes the agent if necessary. Resolves with undefined once it is not wanted. Rejects with `AGENT_FAILED`. */
   find(agent: AgentId, search: WakeAttempt): Promise<AgentAddress | undefined>;
   /** Returns why a search has not ended yet. */
-  obstacle(agent: AgentId, search: Pick<WakeAttempt, 'why'>): Obstacle;
+  obstacle(agent: AgentId, search: Pick<WakeAttempt, 'why' | 'home'>): Obstacle;
 }
 
 export interface Obstacle {

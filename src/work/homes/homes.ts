@@ -48,6 +48,8 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at'> {
   kinds(): Iterable<string>;
   /** Returns the home of an agent, or of a name below one, if this node can tell without asking. */
   known(name: string): Home | undefined;
+  /** Returns the name of the home that a spread name has or gets, unless the homes have changed. It asks nobody. */
+  likely(name: string): string | undefined;
   /**
    * Resolves with the home in which a name is read. That is the root while a spread name has none, so do not keep it
    * unless `known` agrees. Rejects as queries do, and with `NO_VALIDATORS` if the name's zone is no home.

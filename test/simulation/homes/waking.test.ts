@@ -204,3 +204,40 @@ describe('a key that names no home', () => {
     expect(await shop.agents.get(till, 'eu/1').sold()).toBe(0);
   });
 });
+
+describe('a spread agent', () => {
+  const chat = defineAgent({
+    name: 'chat',
+    home: 'spread',
+    state: { said: 0 },
+    actions: { say: ({ state }) => ++state.said },
+    queries: { said: ({ state }) => state.said },
+  });
+
+  it('is found after a group was added, and only the outage of its own group touches it', async () => {
+    await using sim = await simulateMesh({ nodes: [{}, {}, { home: 'one' }, { home: 'two' }], validators: 1 });
+    const [office, caller, one, two] = sim.nodes;
+    const keys = Array.from({ length: 16 }, (_, n) => `user-${n}`);
+    const [old, added] = [keys.slice(0, 8), keys.slice(8)];
+    one.agents.host(chat);
+    for (const key of old) await office.agents.get(chat, key).say();
+    two.agents.host(chat);
+    await sim.advance(5_000);
+    for (const key of added) await office.agents.get(chat, key).say();
+    const isInOne = (key: string): boolean => one.registry.lookup(`chat/${key}`) !== undefined;
+    const [inOne, inTwo] = [keys.filter(isInOne), keys.filter((key) => !isInOne(key))];
+    expect([inOne, inTwo.length > 0]).toEqual([expect.arrayContaining(old), true]);
+    // This caller has never heard where any of them lives.
+    sim.partition([one]);
+    await sim.advance(10_000);
+    const began = sim.now;
+    for (const key of inTwo) expect(await caller.agents.get(chat, key).say()).toBe(2);
+    const reading = caller.agents.get(chat, inOne[0] as string).said();
+    await expect(reading).rejects.toMatchObject({ code: 'NOT_DELIVERED', data: { home: 'one' } });
+    expect(sim.now - began).toBeLessThan(1_000);
+    const saying = Promise.all(inOne.map((key) => caller.agents.get(chat, key).say()));
+    await sim.advance(20_000);
+    sim.heal();
+    expect(await saying).toEqual(inOne.map(() => 2));
+  });
+});
