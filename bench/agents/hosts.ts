@@ -8,7 +8,7 @@ import { buildSync } from 'esbuild';
 import type { Mesh, MeshOptions } from '../../src/index.ts';
 import { common, type Group } from '../storage/group.ts';
 
-async function answerOf(child: ChildProcess): Promise<unknown> {
+export async function answerOf(child: ChildProcess): Promise<unknown> {
   const over = new AbortController();
   const ended = once(child, 'exit', over).then(() => Promise.reject(new Error('A host ended.')));
   const [answer] = await Promise.race([once(child, 'message', over), ended]).finally(() => over.abort());
