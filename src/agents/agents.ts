@@ -158,6 +158,13 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * - `zone`: in the home that the key's first segment names, as in `shop-7/3`. They go on while it is cut off.
    * - `spread`: in one of the homes that host the kind, chosen when the key's first segment is first used.
    *
+   * @remarks
+   * - Only its host has such an agent in its `registry`. Use `find` and `all` to look for it.
+   * - While its home cannot be reached, a durable call waits: until its timeout, or in a step for as long as it takes.
+   *   Other messages fail at once with `NOT_DELIVERED`. Only a kind of `defineAgent` tells its callers which is which,
+   *   so all messages to another kind with `initialState` wait.
+   * - A `placement` that counts agents sees those of other hosts only if this node has woken them lately.
+   *
    * @defaultValue with the validators of the whole mesh
    */
   readonly home?: 'zone' | 'spread';
@@ -559,7 +566,10 @@ export interface Agents {
    * `REJECTED` and can be opened again. An agent with `idleMs` can be moved only while it is awake.
    */
   move(id: AgentId, options?: { readonly to?: NodeId } & Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<void>;
-  /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. Of those with `idleMs`, it has the awake ones. */
+  /**
+   * Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. Of those with
+   * `idleMs`, it has the awake ones. Of those with `home`, it has only this node's: `all` lists the others.
+   */
   list(): readonly AgentStatus[];
   /**
    * Returns the agent of a definition: for a key, or the one that a search, a vote or an auction has named. This process
