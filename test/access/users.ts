@@ -108,6 +108,8 @@ const unused = [
   ...['certificate', 'rule', 'zones', 'deadlineMs', 'reason', 'onLost', 'minimum', 'mechanism', 'reserve', 'bidMs'],
   ...['revealMs', 'startPrice', 'increment', 'quietMs', 'hardEndMs', 'stepBy', 'stepMs'],
   ...['tokens', 'burst', 'total', 'per'],
+  // These only choose a group. The grant decides by the names in it.
+  ...['home', 'inHome', 'without', 'zone'],
   ...[
     'message',
     'result',
