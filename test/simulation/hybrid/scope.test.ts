@@ -88,7 +88,10 @@ it('an agent id that begins with the zone has one owner there, also without a li
   while (office.registry.lookup(id)?.node !== one.id) await mesh.advance(100);
   expect(two.registry.lookup(id)?.strong).toEqual(record.strong);
   await expect(register(office)).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
-  await expect(office.coordination.lock('zone/robot-7/gripper')).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
+  await one.coordination.lock('gripper', { scope: 'zone' });
+  await expect(office.coordination.lock('zone/robot-7/gripper', { wait: false })).rejects.toMatchObject({
+    data: { holder: one.id },
+  });
 });
 
 it('no member can take the zone of nodes with another mode from them', async () => {
