@@ -1,6 +1,6 @@
 /** Assembles all commands into one program, and runs it. */
 
-import { Command, CommanderError } from 'commander';
+import { Command, CommanderError, Help } from 'commander';
 import { currentCommit } from '../base/commit.ts';
 import { describeVersion, formats, version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
@@ -150,7 +150,8 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
     subcommandTerm: (command) => command.name(),
     // The list of commands fits a screen only if the usage names the two options.
     commandUsage: () => 'quorate <command> [options] | --help | --version',
-    visibleOptions: () => [],
+    formatHelp: (command, help) =>
+      Help.prototype.formatHelp.call(help, command, help).replace(/^Options:.*?\n\n/ms, ''),
   });
   return program;
 }

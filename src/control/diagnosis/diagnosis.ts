@@ -53,7 +53,7 @@ export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortS
     ...checkRefusals(status),
     checkMailboxes(status),
     ...checkArchives(status),
-    ...(await diagnoseAgreement(mesh, status.coordination, signal, mode === 'hybrid')),
+    ...(await diagnoseAgreement(mesh, status.coordination, signal, mode !== 'cluster')),
     ...diagnoseTuning(status, mesh.variables.announced(), (node) => mesh.membership.nameOf(node)),
   ];
   // Findings from continuous health monitoring take precedence over these one-off checks.

@@ -91,7 +91,8 @@ const ofArchive = ({ coordination }: Now, of: (archive: ArchiveHealth) => number
  *
  * A gauge can lose its value, for example when a peer disconnects or the node stops. `/metrics` then leaves the series
  * out. The OpenTelemetry SDK repeats the last value instead, unless its reader uses delta temporality for gauges.
- * `quorate.ready` and `quorate.findings` drop to 0 there, so they are safe to alert on.
+ * `quorate.ready` and `quorate.findings` drop to 0 there, so they are safe to alert on. If edge sites are often
+ * offline, leave the check `offline` out of that alert.
  */
 export const figures: readonly Figure[] = [
   // Durations
