@@ -57,20 +57,19 @@ it('gives new keys to the other homes while one is down', async () => {
   expect(new Set(await homesOf(caller, keys(8)))).toEqual(new Set(['eu']));
 });
 
-it('stores nothing in the root for a read, and sends it no command for an agent that exists', async () => {
+it('sends the root no command for a read, or for an agent that exists', async () => {
   await using rig = await twoShards();
   const { sim, root, eu, caller } = rig;
   await add(eu, keys(4));
-  const stored = async () => (await root.coordination.storage()).usedBytes;
-  const before = await stored();
-  expect(await homesOf(caller, keys(4, 'unused'))).toEqual(['', '', '', '']);
   await sim.advance(60_000);
   const executed = () => root.coordination.status().replica?.executed as number;
   const first = executed();
+  expect(await homesOf(caller, keys(4, 'unused'))).toEqual(['', '', '', '']);
   await add(caller, keys(4));
   await add(caller, keys(4));
   expect(executed()).toBe(first);
-  expect(await stored()).toBe(before);
+  await add(caller, ['new']);
+  expect(executed()).toBeGreaterThan(first);
 });
 
 it('leaves the agents that a kind has had in the root, awake or asleep', async () => {
