@@ -258,7 +258,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       network: this.#host.network,
       membership: this.membership,
       ensureConnected: (peer, signal) => this.membership.ensureConnected(peer, signal),
-      heads: registryHeads(this.#store, this.#replication, this.#registry),
+      heads: registryHeads(this.#store, this.#replication, this.#registry, this.#held),
       seek: this.#finds && ((target) => this.#finds?.seek(target)),
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, `messaging: ${reason}`),
     });

@@ -131,11 +131,14 @@ export function registryHeads<Custom>(
   store: FeedStore,
   replication: Replication,
   registry: ClusterRegistry<Custom>,
+  held: HeldPart | undefined,
 ): RegistryHeads {
   return {
     flush: () => replication.flushNow('registry'),
     head: () => store.head(store.self, 'registry'),
     reached(node, head, signal) {
+      // The host of an unlisted agent is called without its feed.
+      if (held?.holds(node, 'registry') === false) return undefined;
       if (replication.has(node, 'registry', head)) return registry.caughtUp(node, signal);
       return replication.waitFor(node, 'registry', head, signal).then(() => registry.caughtUp(node, signal));
     },

@@ -125,6 +125,22 @@ describe('an agent with a home', () => {
     await expect(one.sold()).rejects.toMatchObject({ data: { reason: 'rate-limited' } });
   });
 
+  it('is found for a team, and gets the messages of an outbox once', async () => {
+    await using all = await regions({ mode: 'hybrid', zone: 'shop' });
+    const { sim, us } = all;
+    const one = us.agents.get(till, 'eu/1');
+    await one.sell();
+    await using team = await all.office.agents.team('sellers', {
+      roles: { seller: { find: { capabilities: 'sell' } } },
+    });
+    expect(await team.members()).toEqual({ seller: [one.id] });
+    for (const _ of [1, 2]) {
+      await sim.nodes[5]?.outbox.cast(one.id, undefined, { method: 'sell' });
+      await sim.advance(15_000);
+    }
+    expect(await one.sold()).toBe(3);
+  });
+
   it('gets an error for calls that wait for each other', async () => {
     await using all = await regions();
     const cycle = all.office.agents.get(till, 'eu/1').relay(['us/1', 'eu/2', 'us/2', 'eu/1']);
@@ -175,6 +191,8 @@ describe('an agent with a home', () => {
   it('is reached from a node that replicates only its zone', async () => {
     await using all = await regions({ mode: 'hybrid', zone: 'van', replicate: 'zone' });
     const van = all.sim.nodes[5] as Mesh;
+    // The hosts then have feeds, for which a reply must not wait.
+    for (const host of all.eu()) await host.registry.register(host.id, () => undefined);
     expect(await van.call('till/eu/1', undefined, { method: 'sell' })).toBe(1);
     const began = all.sim.now;
     expect(await van.call('till/eu/1', undefined, { method: 'sold' })).toBe(1);
