@@ -3,6 +3,7 @@
  * handle looks for the home, and then goes to the handle of that home.
  */
 import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
 import { checked } from '../../base/checks/arguments.ts';
 import { closable, endsNormally } from '../../base/runtime/closable.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
@@ -53,7 +54,11 @@ export class Homed<Handle> {
 
   /** Yields what is stored now. */
   iterate<T>(options: OrderingOptions | undefined, open: Open<Handle, T>): AsyncIterable<T> {
-    const find = (signal: AbortSignal) => this.use('find', { ...options, signal }, async (handle) => handle);
+    // The handle decides whether an abort ends its loop quietly, so it also gets one that comes during the question.
+    const find = (signal: AbortSignal): Promise<Handle> =>
+      this.use('find', { ...options, signal }, async (handle) => handle).catch(
+        (error: unknown) => ignoring(() => signal.aborted)(error) ?? this.#at(this.#homes.root),
+      );
     return closable(options?.signal, async function* (signal) {
       yield* open(await find(signal), signal);
     });

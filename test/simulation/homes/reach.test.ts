@@ -42,6 +42,10 @@ describe.each(rules)("with home: '%s'", (rule) => {
     const attached = office.agents.get(till, 'east/1').sell.attach('first');
     await expect(attached.status()).rejects.toMatchObject({ code: 'NOT_FOUND' });
     expect(await office.streams.get('till/east/1/display').info()).toBeUndefined();
+    for (const live of [true, false]) {
+      const aborted = office.streams.get('till/east/1/display').read({ live, signal: AbortSignal.abort() });
+      expect(await Array.fromAsync(aborted)).toEqual([]);
+    }
     // None of those reads has given a spread name its home.
     expect(await office.homes.of(early.id)).toBe(rule === 'zone' ? 'east' : '');
 
