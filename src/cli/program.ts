@@ -148,10 +148,8 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
   program.configureHelp({
     ...wrapping,
     subcommandTerm: (command) => command.name(),
-    // The list of commands fits a screen only if the usage names the two options.
-    commandUsage: () => 'quorate <command> [options] | --help | --version',
-    formatHelp: (command, help) =>
-      Help.prototype.formatHelp.call(help, command, help).replace(/^Options:.*?\n\n/ms, ''),
+    // The list of commands fits a screen only without the blank line after the usage.
+    formatHelp: (command, help) => Help.prototype.formatHelp.call(help, command, help).replace('\n\n', '\n'),
   });
   return program;
 }
