@@ -32,8 +32,8 @@ export const demo = command({
   summary: 'agents that survive kill -9 (npm start)',
   help: `
 Without arguments, durable agents on three processes find each other, bid, vote,
-tune a variable and meet at a barrier. The processes are killed on the way, and
-the demo checks that no outcome changes.
+tune a variable and meet at a barrier. Then a shop sells without a link. The
+processes are killed on the way, and the demo checks that no outcome changes.
 
 With a folder or any option, a second demo runs instead: supervised agents
 index the folder, and one of their processes is killed halfway through.`,

@@ -4,7 +4,6 @@ import * as v from 'valibot';
 import { invalid } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import type { StrongMap } from '../../protocols/coordination/primitives/atoms/atoms.ts';
 import { argument, flag, json, type Kind, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { isFields } from '../json-form.ts';
@@ -40,7 +39,7 @@ function missing(name: string, wanted: string): never {
 }
 
 /** Without `inHome`, the root keeps the maps of a zone that has no validators. One process stands for all homes. */
-function mapOf(mesh: Mesh, name: string, isInHome: boolean | undefined): StrongMap {
+function mapOf(mesh: Mesh, name: string, isInHome: boolean | undefined): ReturnType<Mesh['coordination']['map']> {
   if (!isInHome) return mesh.coordination.map(name);
   const home = /^zone\/([^/]+)\//.exec(name)?.[1];
   if (home === undefined) throw invalid('The map is in no home', { map: 'must be named zone/HOME/NAME' });
