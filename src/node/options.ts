@@ -44,7 +44,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   /**
    * The location of this node, such as `eu-west-1a`. Its agents inherit it. Calls by criteria prefer an agent on this
    * node, then one in this zone, then the nearest. Zones do not change which nodes monitor each other.
-   * @defaultValue `home`. Without it `'default'`, or the host name in `hybrid` mode
+   * @defaultValue `'default'`, or the node's `home`, or the host name in `hybrid` mode
    */
   readonly zone?: string;
   /**

@@ -9,8 +9,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { otherZone, scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
-import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
-import { announcedSeats } from '../../protocols/store/group/announcements.ts';
+import { announcedSeats, validatorsKey } from '../../protocols/store/group/announcements.ts';
 import { defineGroup, idOf, nameOfGroup } from '../../protocols/store/group/definition.ts';
 import type { ListedAddress } from '../../protocols/store/group/founding.ts';
 import { GroupNetworks } from '../../protocols/store/group/group-networks.ts';
@@ -64,7 +63,7 @@ export function clusterCoordination<Custom>(
     other === home || hasHadMember(other) || parts.directory.isListed?.(other) ? at(other).coordination : undefined;
   const checkZone = (name: string, other: string): void => {
     if (options.mode === 'hybrid') throw otherZone(name, zone);
-    const validators = entriesOf(parts, other).of(entryKeys.validators).keys();
+    const validators = entriesOf(parts, other).of(validatorsKey).keys();
     if (!validators.some((node) => parts.entries.zoneOf(node) === other)) return;
     const message = `Zone '${other}' has validators of its own, since it has nodes with mode: 'hybrid' or with that home. Only those nodes can use its scope.`;
     throw new QuorateError('NOT_PERMITTED', message, { zone: other });

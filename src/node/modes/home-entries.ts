@@ -4,7 +4,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import { type EntryKey, entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
+import { type GroupEntries, validatorsKey } from '../../protocols/store/group/announcements.ts';
 import { mayBelongTo } from '../../protocols/store/group/group-networks.ts';
 
 export interface Announcers {
@@ -33,14 +33,14 @@ export function entriesOf({ entries, membership }: Announcers, home: string): Gr
 export function announcedHomes({ entries, membership }: Announcers): string[] {
   const homes = membership
     .members()
-    .flatMap(({ id, home }) => (home && entries.of(keyIn(home, entryKeys.validators)).has(id) ? [home] : []));
+    .flatMap(({ id, home }) => (home && entries.of(keyIn(home, validatorsKey)).has(id) ? [home] : []));
   return [...new Set(homes)].sort();
 }
 
 /** Calls the listener when the result of `announcedHomes` may have changed. */
 export function onAnnouncement(entries: SharedEntries, listener: () => void): () => void {
   return entries.onAnyKey((key) => {
-    if (key.startsWith(entryKeys.zone.prefix) && key.endsWith(`/${entryKeys.validators}`)) listener();
+    if (key.startsWith(entryKeys.zone.prefix) && key.endsWith(`/${validatorsKey}`)) listener();
   });
 }
 

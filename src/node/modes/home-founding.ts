@@ -10,8 +10,8 @@ import { homesPage } from '../../agents/homes/commands.ts';
 import { ignoring, whenSettled } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { delay } from '../../base/runtime/clock.ts';
-import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
+import { validatorsKey } from '../../protocols/store/group/announcements.ts';
 import { nameOfGroup } from '../../protocols/store/group/definition.ts';
 import { mayBelongTo } from '../../protocols/store/group/group-networks.ts';
 import { type CommandClient, isExpected } from '../../protocols/store/store.ts';
@@ -114,7 +114,7 @@ export class HomeFounding<Custom> {
   /** Returns why the home must have had a group before, if it must. */
   async #formerValidators(): Promise<string | undefined> {
     const { entries, membership, root } = this.#parts;
-    const key = keyIn(this.#home, entryKeys.validators);
+    const key = keyIn(this.#home, validatorsKey);
     const isSilent = ([node]: readonly [NodeId, unknown]): boolean => entries.livenessOf(node) === 'silent';
     const [validator] = [...entries.of(key), ...[...entries.hiddenOf(key)].filter(isSilent)][0] ?? [];
     if (validator !== undefined)

@@ -12,7 +12,7 @@ import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
 import { maxValidators, quorum, resilienceProblem } from '../../pbft/quorum.ts';
-import { entryKeys } from '../../sharing/entry-keys.ts';
+import { type EntryKey, entryKeys } from '../../sharing/entry-keys.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import { bytesOf, integer } from '../machine/shapes.ts';
 
@@ -36,7 +36,8 @@ export interface SplitBrain {
   readonly givesWay: boolean;
 }
 
-const entriesKey = entryKeys.validators;
+/** The key under which a validator announces its group. */
+export const validatorsKey: EntryKey = entryKeys.validators;
 /** A group gives way for this long after its rival was last seen, so that a flapping link does not let both groups order. */
 const holdMs = 60_000;
 
@@ -77,7 +78,7 @@ export function announcedSeats(entries: Pick<GroupEntries, 'of'>): {
   readonly present: readonly NodeId[];
   readonly quorum: number;
 } {
-  const claims = [...entries.of(entriesKey)].flatMap(([author, entry]) => {
+  const claims = [...entries.of(validatorsKey)].flatMap(([author, entry]) => {
     const { success, output } = v.safeParse(claimSchema, entry);
     const isValid = success && output.v.includes(author) && resilienceProblem(output.v.length, output.f) === undefined;
     return isValid ? [{ author, ...output, g: Buffer.from(output.g).toString('hex') }] : [];
@@ -122,11 +123,11 @@ export class GroupAnnouncements {
 
   constructor(parts: AnnouncementsParts) {
     this.#parts = parts;
-    this.#unsubscribe = parts.entries.onKey(entriesKey, () => {
+    this.#unsubscribe = parts.entries.onKey(validatorsKey, () => {
       this.#announced = undefined;
       this.#present = undefined;
       this.judge();
-      parts.onEntries(parts.entries.of(entriesKey).keys());
+      parts.onEntries(parts.entries.of(validatorsKey).keys());
     });
   }
 
@@ -136,18 +137,18 @@ export class GroupAnnouncements {
 
   /** The groups that a quorum announces, in order of precedence. */
   get present(): readonly PresentGroup[] {
-    this.#present ??= presentGroups(this.#parts.entries.of(entriesKey));
+    this.#present ??= presentGroups(this.#parts.entries.of(validatorsKey));
     return this.#present;
   }
 
   get authors(): NodeId[] {
-    return [...this.#parts.entries.of(entriesKey).keys()];
+    return [...this.#parts.entries.of(validatorsKey).keys()];
   }
 
   /** Returns the group for which a live node announces that it validates, if it does. */
   groupOf(node: NodeId): string | undefined {
     this.#announced ??= new Map(
-      [...this.#parts.entries.of(entriesKey)].flatMap(([author, entry]) => {
+      [...this.#parts.entries.of(validatorsKey)].flatMap(([author, entry]) => {
         const { success, output } = v.safeParse(claimSchema, entry);
         return success ? [[author, Buffer.from(output.g).toString('hex')] as const] : [];
       }),
@@ -157,12 +158,12 @@ export class GroupAnnouncements {
 
   claim({ group, validators, f, since, isBlank }: PresentGroup): void {
     const g = new Uint8Array(Buffer.from(group, 'hex'));
-    this.#parts.entries.set(entriesKey, { g, v: validators, f, s: since, b: isBlank });
+    this.#parts.entries.set(validatorsKey, { g, v: validators, f, s: since, b: isBlank });
     this.#supersede(JSON.stringify([group, validators, f, since, isBlank]));
   }
 
   withdraw(): void {
-    this.#parts.entries.delete(entriesKey);
+    this.#parts.entries.delete(validatorsKey);
     this.#supersede(undefined);
   }
 
