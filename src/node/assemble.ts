@@ -265,7 +265,8 @@ export async function assemble<Custom>(
   const workflows: HomeWorkflows = new HomeWorkflows(homes, runStoreOf, (text) =>
     of('coordination').options.logger.warn(text),
   );
-  if (homes.own !== undefined) homes.whenUsed(() => defineStandIn(homes, workflows));
+  // Any node may have to end the stand-in of a home that is gone.
+  if (options.mode !== 'local' && options.replicate !== 'zone') homes.whenUsed(() => defineStandIn(homes, workflows));
   const warn = warnOnce(of('coordination').options.logger);
   const warnOfAgents = warnOnce(of('agents').options.logger);
   const supervised =

@@ -2,6 +2,7 @@
  * What a node knows of homes when it cannot ask the root, or when a restored root has lost it. Each node writes these
  * *facts* into its entries. So they are on its disk, and reach the nodes that it meets.
  */
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
@@ -26,6 +27,8 @@ export type Fact = readonly [sort: Sort, name: string];
 
 /** The facts are dealt into this many entries. So the most of them fit, and a new one rewrites few others. */
 const parts = 16;
+/** Many homes enrol at the same moment, and every node would tell every other of each. Milliseconds. */
+const gatherMs = 2_000;
 const partOf = (text: string): number => [...text].reduce((sum, letter) => sum + letter.charCodeAt(0), 0) % parts;
 const isFactsKey = (key: string): boolean => key.startsWith(entryKeys.homes.prefix);
 
@@ -37,8 +40,18 @@ export class Facts {
   /** Entries are immutable, so each is read once. */
   readonly #read = new WeakSet<object>();
 
-  constructor(entries: SharedEntries) {
+  readonly #clock: Clock;
+  #wanted: readonly Fact[] = [];
+  #writtenRules = '';
+  #gathering: Timer | undefined;
+
+  constructor(entries: SharedEntries, clock: Clock) {
     this.#entries = entries;
+    this.#clock = clock;
+  }
+
+  stop(): void {
+    this.#gathering?.cancel();
   }
 
   /** Reads the disk and the live nodes, and calls the listener when they bring news later. */
@@ -70,9 +83,19 @@ export class Facts {
     this.#heard.get(sort)?.delete(name);
   }
 
-  /** Replaces this node's entries. */
+  /** Replaces this node's entries: at once for a new rule, and a moment later for new homes. */
   write(facts: readonly Fact[]): void {
-    const dealt = Map.groupBy(facts.map((fact) => fact.join(' ')).sort(), partOf);
+    const rules = facts.filter(([sort]) => sort !== 'home' && sort !== 'shard').join();
+    this.#wanted = facts;
+    if (rules === this.#writtenRules) this.#gathering ??= this.#clock.after(gatherMs, () => this.#flush());
+    else this.#flush();
+    this.#writtenRules = rules;
+  }
+
+  #flush(): void {
+    this.#gathering?.cancel();
+    this.#gathering = undefined;
+    const dealt = Map.groupBy(this.#wanted.map((fact) => fact.join(' ')).sort(), partOf);
     for (let part = 0; part < parts; part++) {
       const [key, texts] = [entryKeys.homes(part.toString(16)), dealt.get(part)];
       if (texts !== undefined) this.#entries.set(key, texts);

@@ -73,7 +73,7 @@ export class KnownHomes implements Homes {
     this.root = root;
     this.own = own;
     this.#events = new Emitter((error) => onError(error, 'applying the homes of kinds'));
-    this.#facts = new Facts(entries);
+    this.#facts = new Facts(entries, parts.clock);
     const cache = new PinCache({
       all: () => registry.query({ node: entries.self }),
       has: ({ id, claimedAt }) => registry.lookup(id)?.claimedAt === claimedAt,
@@ -124,6 +124,7 @@ export class KnownHomes implements Homes {
     this.#phase = 'stopped';
     for (const unsubscribe of this.#unsubscribes) unsubscribe();
     for (const timer of this.#doubts.values()) timer.cancel();
+    this.#facts.stop();
     this.directory.stop();
     this.enrolment?.stop();
     this.#nextUpdate.resolve();
@@ -372,6 +373,10 @@ export class KnownHomes implements Homes {
   listed(): readonly ListedHome[] {
     const names = this.#rules.size === 0 || this.#parts.groups.isAlone ? [] : [...this.#facts.of('home')].sort();
     return names.map((name) => ({ name, isEdge: !this.#facts.of('shard').has(name) }));
+  }
+
+  isForgotten(name: string): boolean {
+    return this.directory.homes.get(name)?.isForgotten === true;
   }
 
   async forget(name: string, options?: OrderingOptions): Promise<void> {

@@ -18,7 +18,7 @@ export class HeldUp implements Disposable {
   readonly #clock: Clock;
   readonly #over = new AbortController();
   /** Aborts if the step is no longer wanted on this node while the call waits. */
-  readonly signal = this.#over.signal;
+  readonly signal: AbortSignal = this.#over.signal;
 
   /** Returns undefined outside of a step. */
   static inStep(clock: Clock, queues: SendQueues, agent: AgentId): HeldUp | undefined {

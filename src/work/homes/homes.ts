@@ -68,6 +68,8 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at'> {
    * `NOT_FOUND`, and with `CONFLICT` while its validators run.
    */
   forget(name: string, options?: OrderingOptions): Promise<void>;
+  /** Whether the root has said that the home was given up. */
+  isForgotten(name: string): boolean;
   /** Returns the homes that may have agents of a kind, or all homes. Some may be cut off. The root comes first. */
   all(kind?: string): readonly Home[];
   /** Calls the listener when a rule or a home has become known, or has gone. */

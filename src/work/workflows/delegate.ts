@@ -1,14 +1,20 @@
 /** The side of the run that needs a stand-in. */
-import { ignoring } from '../../base/catching.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { delay } from '../../base/runtime/clock.ts';
 import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
+import { isRetryable } from '../../protocols/store/store.ts';
 import type { Claim } from './claims.ts';
+import { heldUp } from './delays.ts';
 import { failureIn } from './failures.ts';
 import type { FlowServices } from './flow-services.ts';
 import { refusalError } from './journal/refusals.ts';
 import { outcomeOf, type StandInRequest, standInWorkflow } from './stand-in-requests.ts';
-import type { Tenure } from './tenure.ts';
+import { inRun, type Tenure } from './tenure.ts';
 import type { Wait, WaitSpec } from './waits.ts';
+
+/** The time for one attempt to reach the root, and the pause before the next. Milliseconds. */
+const askMs = 2_000;
 
 type Patience = Partial<Pick<WaitSpec, 'timeoutMs' | 'signal'>>;
 
@@ -35,16 +41,26 @@ export function delegate(
   request: Pick<StandInRequest, 'what' | 'name' | 'options'>,
   patience: Patience,
 ): Delegated {
-  const { home, zone, services } = coordinator.tenure.run.store;
+  const { home, zone, services, clock } = coordinator.tenure.run.store;
   // A dry run has no services, but begins no step either.
   const workflows = (): ReturnType<FlowServices['workflows']> => (services as FlowServices).workflows();
   const idAt = (call: number): string => `${standInWorkflow}-${coordinator.hashOf(call, label).slice(0, 32)}`;
   const command = (call: number) => ({ kind: 'standIns.hold', id: idAt(call) });
   const wait = coordinator.hold(label, { command, errorOf: (refusal) => refusalError(refusal, {}) }, patience);
   const asking = coordinator.whileOpen(wait, `ask the mesh for ${request.name}`, async (signal) => {
-    const starting = workflows().start(standInWorkflow, { ...request, home, zone }, { id: idAt(wait.call), signal });
-    // An earlier attempt may have run in another zone.
-    await starting.catch(ignoring('ALREADY_EXISTS', () => signal.aborted));
+    const options = { id: idAt(wait.call), signal, timeoutMs: askMs };
+    for (; !signal.aborted; await delay(clock, askMs, signal)) {
+      try {
+        await workflows().start(standInWorkflow, { ...request, home, zone }, options);
+        return;
+      } catch (error) {
+        // An earlier attempt may have run in another zone.
+        if (signal.aborted || isQuorateError(error, 'ALREADY_EXISTS')) return;
+        if (!isRetryable(error)) throw error;
+        const text = `The validators of the whole mesh do not answer. To use those of the home '${home}', pass scope: 'zone'.`;
+        inRun.getStore()?.step?.holdUp(new QuorateError('NO_QUORUM', text, { reason: heldUp }));
+      }
+    }
   });
   const answer = wait.outcome.finally(() => asking);
   return {

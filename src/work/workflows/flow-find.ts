@@ -17,6 +17,7 @@ import { inRun, type RunStore, zoneOfRun } from './tenure.ts';
 
 const findArguments = v.object({
   first: v.optional(wholeFrom(1, maxFound)),
+  partial: v.optional(v.boolean('must be true or false'), false),
   scope: v.optional(oneOf('cluster', 'zone')),
 });
 /** With pauses that grow to a minute, these outlast the indexing of a million agents, or an upgrade of the validators. */
@@ -28,11 +29,12 @@ export async function flowFind(
   { id, store }: { readonly id: string; readonly store: RunStore },
   ...[given, options]: Parameters<MeshFlow['find']>
 ): Promise<readonly FoundAgent[]> {
-  const { first, scope } = checkCall('flow.find', findArguments, options);
+  const { first, scope, partial } = checkCall('flow.find', findArguments, options);
   const home = scope === 'zone' ? zoneOfRun(store, id) : undefined;
   const criteria = defensiveCopy(given);
   compileCriteria(criteria); // A mistake is thrown at once, and not retried.
-  const run = ({ signal }: { readonly signal?: AbortSignal }) => search(store, criteria, first, { home, signal });
+  const run = ({ signal }: { readonly signal?: AbortSignal }) =>
+    search(store, criteria, first, partial, { home, signal });
   const found = await (inRun.getStore()?.step === undefined ? flow.step('find agents', run, { retries }) : run({}));
   if (found !== undefined) return found;
   const text = `More than ${maxFound} agents match the criteria of flow.find. Narrow them, ask for some with { first: 10 }, or read the pages of agents.find in steps.`;
@@ -44,6 +46,7 @@ async function search(
   store: RunStore,
   criteria: Criteria,
   first: number | undefined,
+  isPartial: boolean,
   within: Pick<FindOptions, 'home' | 'signal'>,
 ): Promise<FoundAgent[] | undefined> {
   const wanted = first ?? maxFound + 1;
@@ -51,7 +54,7 @@ async function search(
   let after: string | undefined;
   do {
     const limit = Math.min(wanted - found.length, maxFound);
-    const page: FoundAgents = await wholePage(store, criteria, { limit, after, ...within });
+    const page: FoundAgents = await pageOf(store, criteria, isPartial, { limit, after, ...within });
     const [kind] = page.indexing;
     // The journal would keep a wrong result for good.
     if (kind !== undefined) {
@@ -64,18 +67,19 @@ async function search(
   return found.length > maxFound ? undefined : found;
 }
 
-/** Waits for absent homes, however long that takes, and lets the run's status name them. */
-async function wholePage(
+/** Unless a part is enough, waits for absent homes, however long that takes, and lets the run's status name them. */
+async function pageOf(
   { services, clock }: RunStore,
   criteria: Criteria,
+  isPartial: boolean,
   options: FindOptions,
 ): Promise<FoundAgents> {
   for (; ; await pause(clock, againMs, options.signal)) {
     // A dry run has no services, but begins no step either.
     const page = await (services as FlowServices).find(criteria, options).catch(finalIfForbidden);
     const { absent } = page;
-    if (absent === undefined) return page;
-    const text = `The validators of ${homesInWords(absent)} do not answer. To search without them, narrow the criteria, or pass scope: 'zone'.`;
+    if (absent === undefined || isPartial) return page;
+    const text = `The validators of ${homesInWords(absent)} do not answer. To search without them, pass partial: true, or narrow the criteria.`;
     inRun.getStore()?.step?.holdUp(new QuorateError('NO_QUORUM', text, { absent, reason: heldUp }));
   }
 }

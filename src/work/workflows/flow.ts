@@ -8,7 +8,8 @@ import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import { encodeInput, givenName, type Store, signalArguments } from '../../protocols/store/store.ts';
-import { unitOf } from '../homes/names.ts';
+import { rootName, unitOf } from '../homes/names.ts';
+import { kindAbove } from '../host-rules.ts';
 import type { Undo } from './attempts.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
 import { Coordinator } from './coordinating.ts';
@@ -258,13 +259,13 @@ function child(execution: Execution, workflow: string, given: unknown, options: 
   });
 }
 
-/** A parent and its child are in one journal. The names decide, so that a single process refuses what a mesh would. */
+/** A parent and its child are in one journal. An agent that a spread kind has left in the root keeps its freedom. */
 function requireSameHome({ id, tenure }: Execution, childId: string): void {
   const { store } = tenure.run;
-  if (unitOf(id) === unitOf(childId) || !(hasHome(store, id) || hasHome(store, childId))) return;
-  const problem = hasHome(store, id)
-    ? `must begin with '${unitOf(id)}/', which says where this run lives`
-    : 'names another home';
+  // A single process has only the root, and still refuses what a site would.
+  const isAway = store.home !== rootName || store.services?.homes.ruleOf(kindAbove(id)) === 'zone';
+  if (unitOf(id) === unitOf(childId) || !(isAway || hasHome(store, childId))) return;
+  const problem = isAway ? `must begin with '${unitOf(id)}/', which says where this run lives` : 'names another home';
   throw invalid(`The child '${childId}' cannot be started`, {
     id: `${problem}. Or start it with workflows.start in a step`,
   });

@@ -15,7 +15,8 @@ import type { Flow, WaitOptions } from './calls.ts';
  * The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have.
  *
  * Locks, barriers, votes and auctions are those of the whole mesh, wherever the run lives. In the calls of a kind with
- * `home: 'zone'`, `scope: 'zone'` takes those of its home, which also work while that is cut off.
+ * `home: 'zone'`, `scope: 'zone'` takes those of its home, which also work while that is cut off. Otherwise the call
+ * waits for the link, and the deadline of a vote or auction begins only then.
  */
 export interface MeshFlow extends Flow {
   patched(name: string): boolean;
@@ -26,13 +27,15 @@ export interface MeshFlow extends Flow {
    *
    * @remarks
    * It also waits while a home that may have matches does not answer, because the journal would keep a partial answer
-   * for good. A site that must go on alone passes `scope: 'zone'`, which searches only the agents of its home, or names
-   * the `kind` and the `zone` in the criteria.
+   * for good. `partial` leaves such homes out. `scope: 'zone'` searches only the agents of the caller's home.
    *
    * @example
    * const team = await flow.find({ capabilities: 'review', custom: { language: 'ts' } });
    */
-  find(criteria: Criteria, options?: { readonly first?: number } & InScope): Promise<readonly FoundAgent[]>;
+  find(
+    criteria: Criteria,
+    options?: { readonly first?: number; readonly partial?: boolean } & InScope,
+  ): Promise<readonly FoundAgent[]>;
   /**
    * Opens a vote, wakes the agents that take part, and resolves with the decision. That stays in the journal with its
    * certificate. If this run ends or is cancelled first, the proposal is withdrawn. It rejects like `coordination.propose`.

@@ -1,11 +1,13 @@
 /**
  * A lock, barrier, vote or auction of the whole mesh is in the root, and no command spans two homes. So a run in another
  * home has a *stand-in*: a run in the root that takes the thing for it, and ends when the first run frees its holding.
- * While that home is cut off, the stand-in keeps what it has, because the run may still rely on it.
+ * While that home is cut off, the stand-in keeps what it has, because the run may still rely on it. It also ends
+ * when an operator gives that home up.
  */
 import * as v from 'valibot';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
+import { firstOf } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import { isExpected, parseReply, unwrap } from '../../protocols/store/store.ts';
 import type { Homes } from '../homes/homes.ts';
@@ -26,11 +28,17 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
   const code = async (flow: MeshFlow, request: StandInRequest): Promise<StandInOutcome | undefined> => {
     const { coordinator } = partsOfFlow(flow);
     const { client } = homes.at(request.home).store;
+    const over = new AbortController();
+    const freed = flow.event('freed').then(() => over.abort()) as Promise<undefined>;
     const answer = (token?: number): Promise<void> =>
-      coordinator.step('answer', async (signal) => {
-        unwrap(await client.repeat({ kind: 'standIns.answer', id: flow.id, token }, { ...resendForever, signal }));
+      coordinator.step('answer', async (stopping) => {
+        const signal = firstOf(stopping, over.signal);
+        const sending = client.repeat({ kind: 'standIns.answer', id: flow.id, token }, { ...resendForever, signal });
+        await sending.then(
+          unwrap,
+          ignoring(() => over.signal.aborted),
+        );
       });
-    const freed = flow.event('freed').then(() => undefined);
     const work = async (): Promise<StandInOutcome | undefined> => {
       const outcome = await take(coordinator, request).catch((error: unknown) => ({ failure: encodeFailure(error) }));
       await answer(typeof outcome === 'number' ? outcome : undefined);
@@ -44,17 +52,23 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
   function signalWhenFreed({ tenure }: Coordinator, id: string, { home }: StandInRequest): void {
     if (tenure.run.onVerdict !== undefined) return;
     const { client, onError } = homes.at(home).store;
+    const end = (): Promise<unknown> => workflows.get(id).signal('freed').catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'));
     const following = client.follow({
       topics: [freedTopic],
       key: id,
       everyMs: readMs,
       async read(signal) {
-        if (parseReply(v.boolean(), unwrap(await client.query({ kind: 'standIns.isHeld', id }, { signal })))) return;
-        await workflows.get(id).signal('freed', undefined, { signal }).catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'));
+        const isHeld = async (): Promise<boolean> =>
+          parseReply(v.boolean(), unwrap(await client.query({ kind: 'standIns.isHeld', id }, { signal })));
+        if (homes.isForgotten(home) || !(await isHeld())) await end();
       },
       onError: reportUnless(onError, `the stand-in '${id}'`, isExpected),
     });
-    tenure.over.listen(() => following.stop());
+    const unsubscribe = homes.onChange(() => homes.isForgotten(home) && following.read());
+    tenure.over.listen(() => {
+      following.stop();
+      unsubscribe();
+    });
   }
 
   workflows.define(standInWorkflow, code, { concurrency: 10_000, namedKeys: true });

@@ -92,13 +92,34 @@ describe('a lock of the mesh that a run in a home takes', () => {
     expect([await all.isFree('gpu'), await all.office.workflows.list({ open: true })]).toEqual([true, []]);
   });
 
+  it.each(['forgets its home', 'cancels its stand-in'])(
+    'is freed when the shop is lost and the office %s',
+    async (how) => {
+      await using all = await chain({ hold });
+      const { sim, office } = all;
+      await all.till('1').act.start('hold');
+      await sim.advance(1_000);
+      sim.crash(sim.nodes[1]);
+      await sim.advance(60_000);
+      expect(await all.isFree('gpu')).toBe(false);
+      const open = () => office.workflows.list({ open: true, onAbsent: () => undefined });
+      const [standIn] = await open();
+      await (how === 'forgets its home'
+        ? office.homes.forget('shop')
+        : office.workflows.get(`${standIn?.id}`).cancel());
+      await sim.advance(15_000);
+      expect([await all.isFree('gpu'), await open()]).toEqual([true, []]);
+    },
+  );
+
   it('is waited for across a cut, and the status says so', async () => {
     await using all = await chain({ take: async (flow) => (await flow.lock('gpu')).name });
     all.sim.partition([all.sim.nodes[1]]);
+    await all.sim.advance(30_000);
     const run = await all.till('1').act.start('take');
     await all.sim.advance(60_000);
     expect((await run.status()).delay).toMatchObject({
-      message: expect.stringMatching(/ask the mesh for gpu.*validator/),
+      message: expect.stringMatching(/ask the mesh for gpu.*scope: 'zone'/),
     });
     all.sim.heal();
     expect(await run.result()).toBe('gpu');
@@ -207,4 +228,26 @@ it('a child with a chosen id stays in the home of its parent', async () => {
   expect(await all.till('1').act('own')).toBe('wrapped');
   await expect(all.till('1').act('other')).rejects.toThrow("must begin with 'till/shop/'");
   await expect(all.clerk('1').act('own')).rejects.toThrow('names another home');
+});
+
+it('an agent that a spread kind has left in the root keeps its children with any id', async () => {
+  await using all = await chain({});
+  const actions = { wrap: ({ flow }: { flow: MeshFlow }, id: string) => flow.child('wrap', 1, { id }) };
+  all.office.workflows.define('wrap', () => 'wrapped');
+  await all.office.agents
+    .host(defineAgent({ name: 'old', actions }))
+    .get('ada')
+    .wrap('first');
+  const spread = all.office.agents.host(defineAgent({ name: 'old', home: 'spread', actions }), { replace: true });
+  expect(await spread.get('ada').wrap('second')).toBe('wrapped');
+});
+
+it('a search goes on without a shop that is cut off, if a part is enough', async () => {
+  const find: Script = async (flow) => (await flow.find({}, { partial: true })).map(({ id }) => id);
+  await using all = await chain({ find });
+  await all.till('1').act('find');
+  expect(await all.clerk('1').act('find')).toEqual(['clerk/1', 'till/shop/1']);
+  all.sim.partition([all.sim.nodes[1]]);
+  await all.sim.advance(30_000);
+  expect(await all.clerk('1').act('find')).toEqual(['clerk/1']);
 });
