@@ -17,7 +17,7 @@ export function otherHomesIn(machine: CoordinationMachine): { otherHomes?: strin
   let after: string | undefined;
   do {
     const answer = askMachine(machine, { kind: 'homes.page', after });
-    // A state of an earlier format refuses the query.
+    // A state that refuses the query can have no homes.
     const page = answer.ok ? parseReply(homesPage, answer.value) : undefined;
     for (const { name, isForgotten } of page?.homes ?? []) if (!isForgotten) otherHomes.push(name);
     after = page?.next;
