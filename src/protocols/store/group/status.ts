@@ -82,7 +82,7 @@ export function requireReach(
       : `${reached.length} of ${validators.length} validators of the mesh, and ${needed} must agree`;
   throw new QuorateError(
     'NO_QUORUM',
-    `This node reaches ${whom}. To wait for them, pass timeoutMs. For operations that must work without them, use scope: 'zone'.`,
+    `This node reaches ${whom}. To wait for them, pass timeoutMs. To work without them, use scope: 'zone' where the operation has it, or an agent with home: 'zone' and its alarms.`,
     { reached, needed },
   );
 }
