@@ -21,6 +21,8 @@ export interface Host {
   readonly files: ValidatorFiles;
   /** The storage for the group of this node's home. Default: in memory. */
   readonly homeFiles?: ValidatorFiles | undefined;
+  /** The node is a simulation of a single process, so the root keeps the agents of all homes. */
+  readonly isAlone?: boolean | undefined;
   /** Persists the feeds of all nodes. Undefined if the node persists nothing. */
   readonly journal?: FeedJournal | undefined;
   /** Undefined unless the options name an archive. */

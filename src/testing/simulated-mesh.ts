@@ -288,6 +288,7 @@ class Simulation implements SimulatedMesh {
       network,
       files,
       homeFiles,
+      isAlone: this.#persistentNodes.length === 1 && options.home === undefined,
       journal,
       admission: files.admission,
       openStates: async () => files.states,

@@ -73,7 +73,7 @@ export function clusterCoordination<Custom>(
     groups: {
       root: root.home,
       own: own?.home,
-      isAlone: false,
+      isAlone: host.isAlone === true,
       at,
       announced: () => announcedHomes(parts),
       seatsOf: (name) => announcedSeats(entriesOf(parts, name)),
