@@ -436,6 +436,7 @@ export type ErrorCode =
    * - A `strict` rate limit is already in use with a different rate or burst.
    * - A durable stream cannot be used in this way. `reason` is `is-topic`, `has-writer`, `closed` or `restart`.
    * - A document that you want to forget is still open, or one node refuses another's changes to it.
+   * - An agent cannot wake, because the mesh refuses its `home`. `reason` is `home`, and the message says what to do.
    * - Two nodes have monitors with the same id and different options. This is only logged.
    *
    * What to do: Read the current state, and decide again.

@@ -1,11 +1,13 @@
 /** Checks the code of this process against the open runs and the stored states of a mesh. It only reads. */
 
 import { Semaphore } from '../../base/runtime/semaphore.ts';
+import { done } from '../../protocols/store/declare.ts';
 import { isRetryable, type StateReader, type Store } from '../../protocols/store/store.ts';
 import { reportAbsent } from '../../work/homes/listing.ts';
 import { rootName } from '../../work/homes/names.ts';
 import { dryStallMs, openRuns, type Replayer, readingStore } from '../../work/workflows/dry-run.ts';
 import { standInWorkflow } from '../../work/workflows/stand-in-requests.ts';
+import { whyRefused } from '../homes/commands.ts';
 import { AgentRecords } from '../states/agent-records.ts';
 import type { AgentReplayer } from './agent-replayer.ts';
 import type { DeployCheckOptions, DeployProblem, DeployReport } from './report.ts';
@@ -36,14 +38,26 @@ export async function check(
   const problems: DeployProblem[] = [];
   const skipped = new Map<string, number>();
 
+  function report(problem: DeployProblem): void {
+    counts.broken += 1;
+    if (problems.length < maxListedProblems) problems.push(problem);
+    onProblem?.(problem);
+  }
+
   function count(sort: 'runs' | 'states', { id, name }: Omit<DeployProblem, 'message'>, message: string | undefined) {
     counts[sort] += 1;
-    if (message !== undefined) {
-      counts.broken += 1;
-      if (problems.length < maxListedProblems) problems.push({ id, name, message });
-      onProblem?.({ id, name, message });
-    }
+    if (message !== undefined) report({ id, name, message });
     onProgress?.({ ...counts });
+  }
+
+  async function checkRules(root: StateReader): Promise<void> {
+    for (const [name, { config }] of agents.kinds) {
+      if (config.home === undefined) continue;
+      const answer = await root.query({ kind: 'homes.check', of: name, rule: config.home });
+      if (answer.ok) continue;
+      const message = `Hosts with home: '${config.home}' would run no agents of the kind '${name}'. ${whyRefused(answer)}`;
+      report({ id: name, name, message });
+    }
   }
 
   async function checkHome(source: StateReader): Promise<void> {
@@ -51,6 +65,7 @@ export async function check(
     const signal = AbortSignal.any([failed.signal, ...(options.signal ? [options.signal] : [])]);
     const reader = paced(source, signal);
     const reading = readingStore(store, reader);
+    if (only === undefined && (source.home ?? rootName) === rootName) await checkRules(reader);
     await forEach(openRuns(reading.client, only), failed, signal, async (run) => {
       const { id, workflow: name } = run;
       // Its code is the library's, and no deploy changes it.
@@ -109,3 +124,9 @@ function paced(reader: StateReader, signal: AbortSignal): StateReader {
     load: (stored) => inTurn(() => reader.load(stored)),
   };
 }
+
+/** The one store of a single process keeps the agents of all homes, so no rule hides any. */
+export const takingAnyHome = (reader: StateReader): StateReader => ({
+  ...reader,
+  query: async (query) => (query.kind === 'homes.check' ? done() : reader.query(query)),
+});

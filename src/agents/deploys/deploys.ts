@@ -20,7 +20,7 @@ import type { WorkflowWorker } from '../../work/workflows/workflow-worker.ts';
 import type { AgentFeatures } from '../context.ts';
 import type { SleepingKinds } from '../sleep/kinds.ts';
 import { AgentReplayer, type KindCode } from './agent-replayer.ts';
-import { type CheckParts, check } from './check.ts';
+import { type CheckParts, check, takingAnyHome } from './check.ts';
 import type { DeployCheckOptions, DeployProblem, DeployReport } from './report.ts';
 
 interface DeploysParts {
@@ -131,7 +131,8 @@ export class Deploys implements DeployControl {
   #readerOf(name: string): StateReader {
     const home = this.#parts.homes.all().find((one) => one.name === name);
     if (home === undefined) throw new QuorateError('NOT_FOUND', `There is no home '${name}'.`, { home: name });
-    return readerOf(home.store);
+    const reader = readerOf(home.store);
+    return this.#parts.homes.isAlone ? takingAnyHome(reader) : reader;
   }
 
   /** A parked call meets new code only when it wakes, perhaps weeks after the deploy. So its hosts try it now. */

@@ -2,7 +2,7 @@
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 
 export interface DeployProblem {
-  /** The id of the run, or that of the agent whose state cannot be opened. */
+  /** The id of the run, that of the agent whose state cannot be opened, or the kind whose `home` the mesh refuses. */
   readonly id: string;
   /** The workflow, `KIND.ACTION`, or the kind. */
   readonly name: string;
@@ -15,7 +15,7 @@ export interface DeployProgress {
   readonly runs: number;
   /** How many stored states of agents were opened and migrated. */
   readonly states: number;
-  /** How many of both would break. */
+  /** How many of both would break. A kind whose `home` the mesh refuses counts once more. */
   readonly broken: number;
 }
 

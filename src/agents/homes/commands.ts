@@ -1,7 +1,7 @@
 /** The requests about homes, and their answers. `docs/protocol/homes.md` describes them. */
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { name, whole } from '../../protocols/store/declare.ts';
+import { type Answer, name, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';
 import { unitOf } from '../../work/homes/names.ts';
 
@@ -59,6 +59,8 @@ export const homesCommands = v.variant('kind', [
     isLast: v.boolean(),
   }),
   v.strictObject({ kind: v.literal('homes.forget'), home }),
+  /** Says whether the sender's home keeps agents of a kind whose rule `zone` the root has refused. */
+  v.strictObject({ kind: v.literal('homes.strand'), home, of: kind, isStranded: v.boolean() }),
   /** Pins a unit to `home`, unless it has a home already. Answered with a `grant`. */
   v.strictObject({ kind: v.literal('homes.pin'), term: whole(1), name, home: v.optional(homeOrRoot) }),
 
@@ -73,6 +75,8 @@ export const homesQueries = v.variant('kind', [
   // To the root. The page is undefined if `version` is still the current one.
   v.strictObject({ kind: v.literal('homes.page'), version: v.optional(whole()), after: v.optional(home) }),
   v.strictObject({ kind: v.literal('homes.locate'), name }),
+  /** Is refused as `homes.declare` would be. A home has no rules, so it refuses `zone` if it keeps anything of the kind. */
+  v.strictObject({ kind: v.literal('homes.check'), of: kind, rule }),
 
   // To a home.
   v.strictObject({ kind: v.literal('homes.has'), hash: hashed }),
@@ -93,6 +97,8 @@ const listing = v.object({
   owesAfter: v.optional(whole()),
   /** How many of its units the root had pinned elsewhere when it learnt of them. */
   conflicts: whole(),
+  /** The kinds whose agents it keeps, although the root has refused their rule `zone`. */
+  stranded: v.array(v.string()),
 });
 export type Listing = Readonly<v.InferOutput<typeof listing>>;
 
@@ -122,8 +128,23 @@ export const { accepted, refused, tooMany, refusalError } = defineRefusals({
     'has-agents': 'the root has agents, runs, streams or documents of that kind',
     'has-hosts': 'the kind has hosts',
     'other-rule': 'the kind has another home',
+    'has-stranded': 'a home keeps agents of that kind',
     'other-group': 'another group of validators is listed under that name',
     forgotten: 'that home has been forgotten',
     behind: 'the list of homes has changed',
   },
 });
+
+/** Returns why the root refuses the rule of a kind, and what to do. */
+export function whyRefused(refusal: Answer & { readonly ok: false }): string {
+  const { reason, sort, name, rule, home } = refusal.data as Record<string, string>;
+  const kept =
+    sort === 'agents' ? 'agents of that kind' : sort === 'alarm' ? `an alarm of '${name}'` : `the ${sort} '${name}'`;
+  const why: Record<string, string> = {
+    'has-agents': `The root keeps ${kept}, which cannot move. Delete what the root keeps of the kind, give the kind another name, or use home: 'spread'.`,
+    'has-hosts': "The kind has hosts, which only the root can enforce. Leave out home, or first deploy hosts: 'any'.",
+    'has-stranded': `The home '${home}' keeps agents of that kind from home: 'zone'. 'quorate doctor' says how to get at them.`,
+    'other-rule': `The kind has home: '${rule}', which never changes. Correct the definition, or give the kind another name.`,
+  };
+  return why[`${reason}`] ?? refusalError(refusal, {}).message;
+}

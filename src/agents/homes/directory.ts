@@ -3,17 +3,35 @@
  * lacks. That declares a new kind, and also gives a restored root back what it has lost.
  */
 import * as v from 'valibot';
+import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import { type CommandClient, type Following, isExpected, parseReply } from '../../protocols/store/store.ts';
+import {
+  type CommandClient,
+  type Following,
+  isExpected,
+  isRetryable,
+  parseReply,
+} from '../../protocols/store/store.ts';
+import type { Home } from '../../work/homes/homes.ts';
 import type { HomeRule } from '../../work/homes/names.ts';
-import { accepted, changedTopic, homesPage, type Listing, numbersPerMs, pageSize, refusalError } from './commands.ts';
+import {
+  accepted,
+  changedTopic,
+  homesPage,
+  type Listing,
+  numbersPerMs,
+  pageSize,
+  refusalError,
+  whyRefused,
+} from './commands.ts';
 import type { Facts } from './facts.ts';
 
 export interface DirectoryParts {
   readonly clock: Clock;
   readonly client: CommandClient;
+  readonly own: Home | undefined;
   readonly facts: Facts;
   /** Returns the rule of this node's own definition of a kind. */
   readonly definedAs: (kind: string) => HomeRule | undefined;
@@ -29,6 +47,8 @@ export interface WantedRule {
 
 /** The interval of reads that make up for a lost event. Milliseconds. */
 export const readMs = 10_000;
+/** A home that is slower does not hold up the reads of the root. Milliseconds. */
+const askOwnMs = 1_000;
 const bothRules = ['zone', 'spread'] as const;
 
 export class Directory {
@@ -36,6 +56,8 @@ export class Directory {
   term: number | undefined;
   rules: ReadonlyMap<string, HomeRule> = new Map();
   homes: ReadonlyMap<string, Listing> = new Map();
+  /** For each kind whose rule `zone` the root has refused, the homes that keep agents of it. */
+  stranded: ReadonlyMap<string, readonly string[]> = new Map();
   /** Why the root keeps no rules, or lists no further home. */
   problem: string | undefined;
   /** The root's format has no homes. */
@@ -79,7 +101,8 @@ export class Directory {
   }
 
   refusalOf(kind: string, rule: HomeRule): string | undefined {
-    return this.#refusals.get(`${rule} ${kind}`);
+    const isStranded = rule === 'zone' && this.stranded.has(kind);
+    return this.#refusals.get(`${rule} ${kind}`) ?? (isStranded ? 'The root has refused that rule.' : undefined);
   }
 
   /** Returns the rules that this node has heard of and the root lacks, the most trusted first. */
@@ -123,6 +146,10 @@ export class Directory {
     Object.assign(this, { term: first.term, isTooOld: false, problem: undefined });
     this.rules = new Map(first.rules);
     this.homes = new Map(read.flatMap((page) => page?.homes ?? []).map((listing) => [listing.name, listing]));
+    const stranded = new Map<string, string[]>();
+    for (const { name, stranded: kinds } of this.homes.values())
+      for (const kind of kinds) stranded.set(kind, [...(stranded.get(kind) ?? []), name]);
+    this.stranded = stranded;
     this.#parts.onChange();
   }
 
@@ -141,15 +168,21 @@ export class Directory {
     }
     for (const wanted of this.unconfirmed()) {
       const { of, rule } = wanted;
-      // The obstacle may have been removed. The nodes with that definition find out, and the others see the new rule.
-      if (this.refusalOf(of, rule) !== undefined && definedAs(of) !== rule) continue;
-      const answer = await client.repeat({ kind: 'homes.declare', ...wanted }, { signal });
-      if (answer.ok) this.#refusals.delete(`${rule} ${of}`);
+      const key = `${rule} ${of}`;
+      const isRepeated = this.#refusals.has(key);
+      // The obstacle may have been removed. The nodes that it concerns find out, and the others see the new rule.
+      if (isRepeated && definedAs(of) !== rule && !this.stranded.has(of)) continue;
+      const checked =
+        isRepeated && !wanted.isRecalled
+          ? await client.query({ kind: 'homes.check', of, rule }, { signal })
+          : undefined;
+      const answer =
+        checked?.ok === false ? checked : await client.repeat({ kind: 'homes.declare', ...wanted }, { signal });
+      if (answer.ok) this.#refusals.delete(key);
       else {
-        this.#refusals.set(
-          `${rule} ${of}`,
-          messageOf(refusalError(answer, { CONFLICT: ({ reason }) => why[`${reason}`] })),
-        );
+        // This comes first. Otherwise the root would answer for the agents of this home meanwhile.
+        if (answer.data['reason'] === 'has-agents') await this.#tellStranded(of, signal);
+        this.#refusals.set(key, whyRefused(answer));
         onChange();
       }
       hasChanged ||= answer.ok;
@@ -157,20 +190,26 @@ export class Directory {
     return hasChanged;
   }
 
+  /** A home may have used the rule `zone` while it was cut off. Without a quorum, it tells the root later. */
+  async #tellStranded(of: string, signal: AbortSignal): Promise<void> {
+    const { own, client } = this.#parts;
+    const asking = own?.store.client.query({ kind: 'homes.check', of, rule: 'zone' }, { signal, timeoutMs: askOwnMs });
+    const answer = await asking?.catch(ignoring(isRetryable, 'TIMED_OUT', 'WRONG_VERSION'));
+    if (own === undefined || answer === undefined) return;
+    const isStranded = !answer.ok && answer.data['reason'] === 'has-agents';
+    if (isStranded === (this.stranded.get(of)?.includes(own.name) === true)) return;
+    const told = await client.repeat({ kind: 'homes.strand', home: own.name, of, isStranded }, { signal });
+    if (told.ok) await this.#load({ signal });
+  }
+
   /** Such a root cannot keep the rule `zone`. But it can say whether that would hide agents of its own. */
   async #checkInOldFormat(signal: AbortSignal): Promise<void> {
+    const hasAgents = whyRefused({ ok: false, code: 'CONFLICT', data: { reason: 'has-agents', sort: 'agents' } });
     for (const { of, rule } of this.unconfirmed()) {
       if (rule !== 'zone') continue;
       const answer = await this.#parts.client.query({ kind: 'states.count', of }, { signal });
-      if (parseReply(v.number(), accepted(answer)) > 0) this.#refusals.set(`zone ${of}`, why['has-agents'] as string);
+      if (parseReply(v.number(), accepted(answer)) > 0) this.#refusals.set(`zone ${of}`, hasAgents);
       else this.#refusals.delete(`zone ${of}`);
     }
   }
 }
-
-const why: Readonly<Record<string, string>> = {
-  'has-agents':
-    "The root keeps agents, runs, streams or documents of that kind, and they cannot move. Give the kind another name, or use home: 'spread'.",
-  'has-hosts': "The kind has hosts, which only the root can enforce. Leave out home, or first deploy hosts: 'any'.",
-  'other-rule': 'The kind has another home, which never changes. Give the kind another name.',
-};

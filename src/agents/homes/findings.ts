@@ -6,12 +6,21 @@ import type { KnownHomes } from './known-homes.ts';
 const check = 'home rules';
 
 export const homesFindings = (homes: KnownHomes): Finding[] =>
-  worstOf([...ofOwnHome(homes), ...ofDefinitions(homes), ...ofRoot(homes)]);
+  worstOf([...ofStranded(homes), ...ofOwnHome(homes), ...ofDefinitions(homes), ...ofRoot(homes)]);
 
 /** An obstacle is a reason, and then the advice. */
 function failed(what: string, obstacle: string): Finding {
   const [reason, ...advice] = obstacle.split('. ');
   return fail(check, `${what}: ${reason}`, `${advice.join('. ')}.`);
+}
+
+function* ofStranded(homes: KnownHomes): Generator<Finding> {
+  for (const [kind, names] of homes.directory.stranded) {
+    for (const name of names) {
+      const conflict = homes.strandingOf(`${kind}/${name}`);
+      if (conflict !== undefined) yield failed(`calls to '${kind}/${name}/…' fail`, conflict);
+    }
+  }
 }
 
 function* ofOwnHome({ own, enrolment }: KnownHomes): Generator<Finding> {

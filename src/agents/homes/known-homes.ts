@@ -45,6 +45,7 @@ const againMs = 500;
 export class KnownHomes implements Homes {
   readonly root: Home;
   readonly own: Home | undefined;
+  readonly isAlone: boolean;
   readonly directory: Directory;
   readonly enrolment: Enrolment | undefined;
   /** The kinds that this node hosts, each with the rule of its definition. */
@@ -72,6 +73,7 @@ export class KnownHomes implements Homes {
     this.#parts = parts;
     this.root = root;
     this.own = own;
+    this.isAlone = groups.isAlone;
     this.#events = new Emitter((error) => onError(error, 'applying the homes of kinds'));
     this.#facts = new Facts(entries, parts.clock);
     const cache = new PinCache({
@@ -81,6 +83,7 @@ export class KnownHomes implements Homes {
     const directory = new Directory({
       clock: parts.clock,
       client: root.store.client,
+      own,
       facts: this.#facts,
       definedAs: (kind) => this.definitions.get(kind)?.rule,
       onChange: () => this.#update(),
@@ -161,7 +164,7 @@ export class KnownHomes implements Homes {
 
   #onNews(): void {
     this.#update();
-    if (this.#usedAt !== undefined && this.#phase === 'started' && !this.#parts.groups.isAlone) this.directory.read();
+    if (this.#usedAt !== undefined && this.#phase === 'started' && !this.isAlone) this.directory.read();
   }
 
   /** Derives the rules from all sources, and remembers what is known. */
@@ -182,6 +185,8 @@ export class KnownHomes implements Homes {
       rules.set(of, rule);
       kept.push([isRecalled ? rule : `${rule}?`, of]);
     }
+    // After a restart, this makes the node ask the root before it wakes such an agent.
+    for (const kind of directory.stranded.keys()) kept.push(['zone?', kind]);
     for (const [kind, timer] of this.#doubts) {
       if (rules.has(kind) && !directory.rules.has(kind) && !directory.isTooOld) continue;
       timer.cancel();
@@ -210,6 +215,7 @@ export class KnownHomes implements Homes {
       for (const sort of ['zone', 'spread', 'zone?', 'spread?'] as const) facts.delete(sort, kind);
       facts.add(rule, kind);
     }
+    for (const kind of this.directory.stranded.keys()) facts.add('zone?', kind);
     for (const name of facts.of('shard')) facts.add('home', name);
     const standings = new Map([[rootName, `${term}`]]);
     for (const { name, isShard, isForgotten, conflicts } of homes.values()) {
@@ -244,7 +250,7 @@ export class KnownHomes implements Homes {
   }
 
   known(name: string): Home | undefined {
-    if (this.#rules.size === 0 || this.#parts.groups.isAlone) return this.root;
+    if (this.#rules.size === 0 || this.isAlone) return this.root;
     const kind = kindAbove(name);
     const rule = this.#rules.get(kind);
     if (rule === undefined) return this.root;
@@ -329,10 +335,25 @@ export class KnownHomes implements Homes {
     throw new QuorateError('NO_VALIDATORS', text, { home });
   }
 
-  /** Returns why this node's definition of a kind does not fit the mesh, and what to do. */
+  strandingOf(id: string): string | undefined {
+    const { directory } = this;
+    if (directory.stranded.size === 0) return undefined;
+    const [kind, home] = [kindAbove(id), zoneIn(id)];
+    if (!directory.stranded.get(kind)?.includes(home) || this.#parts.rules.hostsOf(kind) !== undefined)
+      return undefined;
+    const inTheWay = directory.refusalOf(kind, 'zone')?.replace(/, which cannot move.*|\.$/, '');
+    return [
+      `the home '${home}' keeps agents of the kind '${kind}' from a time when it was cut off, and the root refuses home: 'zone'`,
+      inTheWay,
+      'Delete what the root keeps of the kind, and those of the home are back',
+      "To keep the root's instead, restart the home's nodes cut off from the root, and read and delete their agents there",
+      `If the home is gone for good, run 'quorate homes forget ${home}'`,
+    ].join('. ');
+  }
+
   conflictOf(kind: string): string | undefined {
     const [defined, rule] = [this.definitions.get(kind)?.rule, this.ruleOf(kind)];
-    if (defined === undefined || defined === rule || this.#parts.groups.isAlone) return undefined;
+    if (defined === undefined || defined === rule || this.isAlone) return undefined;
     const refusal = rule === undefined ? this.directory.refusalOf(kind, defined)?.slice(0, -1) : undefined;
     const instead = rule === undefined ? 'none' : `home: '${rule}', which never changes`;
     const advice = refusal ?? 'Correct the definition, or give the kind another name';
@@ -360,8 +381,7 @@ export class KnownHomes implements Homes {
 
   all(kind?: string): readonly Home[] {
     const rule = kind === undefined ? undefined : this.ruleOf(kind);
-    if ((kind === undefined ? this.#rules.size === 0 : rule === undefined) || this.#parts.groups.isAlone)
-      return [this.root];
+    if ((kind === undefined ? this.#rules.size === 0 : rule === undefined) || this.isAlone) return [this.root];
     const shards = this.#facts.of('shard');
     // A node that has not heard from a root yet cannot tell which homes are shards.
     const isSure = this.directory.term !== undefined || shards.size > 0;
@@ -371,7 +391,7 @@ export class KnownHomes implements Homes {
   }
 
   listed(): readonly ListedHome[] {
-    const names = this.#rules.size === 0 || this.#parts.groups.isAlone ? [] : [...this.#facts.of('home')].sort();
+    const names = this.#rules.size === 0 || this.isAlone ? [] : [...this.#facts.of('home')].sort();
     return names.map((name) => ({ name, isEdge: !this.#facts.of('shard').has(name) }));
   }
 

@@ -38,7 +38,7 @@ import {
   refused,
   tooMany,
 } from './commands.ts';
-import { hasKind, hasUnit, homeRules, listings, pinOf, pins } from './rows.ts';
+import { hasUnit, homeRules, keptOfKind, listings, pinOf, pins, stranded } from './rows.ts';
 
 interface Head {
   readonly term: number;
@@ -82,6 +82,8 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         return enrol(command, context);
       case 'homes.forget':
         return forget(command, context);
+      case 'homes.strand':
+        return strand(command, context);
       case 'homes.pin':
         return pin(command, context);
       case 'homes.fence':
@@ -102,6 +104,8 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         const awaited = rows.first(debts, [])?.[0][0];
         return done({ term: termOf(rows), home, isPinned: pinned !== undefined, awaited });
       }
+      case 'homes.check':
+        return refusalOf({ ...query, isRecalled: false }, rows) ?? done();
       case 'homes.has':
         return done(rows.has(units, [query.hash]));
       case 'homes.units': {
@@ -149,14 +153,48 @@ function changed(context: RowContext, added: Partial<Pick<Head, 'rules' | 'homes
 }
 
 /** A recalled rule has agents in the homes. What a restored root keeps of that kind was deleted before they began. */
-function declare({ of, rule, isRecalled }: CommandOf<'declare'>, context: RowContext): Answer {
-  const { rows } = context;
+function refusalOf({ of, rule, isRecalled }: Omit<CommandOf<'declare'>, 'kind'>, rows: RowReader): Answer | undefined {
   const before = rows.get(homeRules, [of]);
-  if (before !== undefined) return before === rule ? done() : refused('CONFLICT', { reason: 'other-rule' });
+  if (before !== undefined)
+    return before === rule ? undefined : refused('CONFLICT', { reason: 'other-rule', rule: before });
   if (hostsOfKind(rows, of) !== undefined) return refused('CONFLICT', { reason: 'has-hosts' });
-  if (rule === 'zone' && !isRecalled && hasKind(rows, of)) return refused('CONFLICT', { reason: 'has-agents' });
+  if (isRecalled) return undefined;
+  if (rule === 'zone') {
+    const kept = keptOfKind(rows, of);
+    return kept && refused('CONFLICT', { reason: 'has-agents', ...kept });
+  }
+  const [home] = homesStranding(rows, of);
+  return home === undefined ? undefined : refused('CONFLICT', { reason: 'has-stranded', home });
+}
+
+const homesStranding = (rows: RowReader, of: string): string[] => [
+  ...rows.range(stranded, []).flatMap(([[home, kind]]) => (kind === of ? [home] : [])),
+];
+
+const kindsStranded = (rows: RowReader, home: string): string[] => [
+  ...rows.range(stranded, [home]).map(([[, kind]]) => kind),
+];
+
+function declare(command: CommandOf<'declare'>, context: RowContext): Answer {
+  const { of, rule } = command;
+  const { rows } = context;
+  const refusal = refusalOf(command, rows);
+  if (refusal !== undefined || rows.has(homeRules, [of])) return refusal ?? done();
   rows.put(homeRules, [of], rule, ofMesh);
+  for (const home of homesStranding(rows, of)) rows.delete(stranded, [home, of]);
   return changed(context, { rules: 1 }) ?? done();
+}
+
+/** Only a kind that may still become `zone` is noted, because that or an emptied home ends the conflict. */
+function strand({ home, of, isStranded }: CommandOf<'strand'>, context: RowContext): Answer {
+  const { rows } = context;
+  if (rows.get(listings, [home])?.isForgotten !== false) return refused('NOT_FOUND', { home });
+  if (rows.has(stranded, [home, of]) === isStranded) return done();
+  if (!isStranded) rows.delete(stranded, [home, of]);
+  else if (rows.has(homeRules, [of]) || hostsOfKind(rows, of) !== undefined) return done();
+  else if (kindsStranded(rows, home).length >= maxHomeRules) return tooMany('home-rules', maxHomeRules);
+  else rows.put(stranded, [home, of], true, ofMesh);
+  return changed(context) ?? done();
 }
 
 function mention({ homes }: CommandOf<'mention'>, context: RowContext): Answer {
@@ -217,6 +255,7 @@ function forget({ home }: CommandOf<'forget'>, context: RowContext): Answer {
   if (before.isForgotten) return done();
   rows.put(listings, [home], { ...before, isForgotten: true }, ofMesh);
   rows.delete(debts, [home]);
+  for (const kind of kindsStranded(rows, home)) rows.delete(stranded, [home, kind]);
   return changed(context, { homes: -1 }) ?? done();
 }
 
@@ -261,7 +300,14 @@ function page({ version: known, after }: HomesQuery & { kind: 'homes.page' }, ro
   const { term = 0, version = 0 } = rows.get(head, []) ?? {};
   if (version === known) return undefined;
   const range = rows.range(listings, [], { after: after === undefined ? undefined : [after] }).take(pageSize);
-  const homes = [...range.map(([key, listing]) => ({ ...listing, name: key[0], owesAfter: rows.get(debts, key) }))];
+  const homes = [
+    ...range.map(([key, listing]) => ({
+      ...listing,
+      name: key[0],
+      owesAfter: rows.get(debts, key),
+      stranded: kindsStranded(rows, key[0]),
+    })),
+  ];
   const rules = after === undefined ? [...rows.range(homeRules, []).map(([[kind], rule]) => [kind, rule])] : [];
   return { term, version, rules, homes, next: homes.length === pageSize ? homes.at(-1)?.name : undefined };
 }

@@ -3,7 +3,7 @@ import { type RowReader, type Table, table } from '../../protocols/store/declare
 import { validHoldOf } from '../../work/holds.ts';
 import { type HomeRule, isCutShort, rootName, unitOf } from '../../work/homes/names.ts';
 import { kindAbove } from '../../work/host-rules.ts';
-import { alarmsOf, alarmsUnder } from '../../work/schedules/alarm-names.ts';
+import { agentsOfAlarms, alarmsOf, alarmsUnder } from '../../work/schedules/alarm-names.ts';
 import { schedules } from '../../work/schedules/store.ts';
 import { heads as streams } from '../../work/streams/store.ts';
 import { numbers as runs } from '../../work/workflows/journal/tables.ts';
@@ -12,7 +12,9 @@ import { countOf, firstIdFrom, savesOf } from '../states/saves.ts';
 import { hashOfUnit, type Listing } from './commands.ts';
 
 export const homeRules = table<[kind: string], HomeRule>('homes.rule');
-export const listings = table<[home: string], Omit<Listing, 'name' | 'owesAfter'>>('homes.listing');
+export const listings = table<[home: string], Omit<Listing, 'name' | 'owesAfter' | 'stranded'>>('homes.listing');
+/** The kinds whose agents a home keeps, although the root has refused their rule `zone`. */
+export const stranded = table<[home: string, kind: string]>('homes.stranded');
 export const pins = table<[hash: string], readonly [home: string, grant: number]>('homes.pin');
 
 /** The pins of a forgotten home are void. */
@@ -21,17 +23,32 @@ export function pinOf(rows: RowReader, hash: string): readonly [home: string, gr
   return pin && rows.get(listings, [pin[0]])?.isForgotten === true ? undefined : pin;
 }
 
-export const hasNameWith = (rows: RowReader, names: Table<[name: string], unknown>, prefix: string): boolean =>
-  rows.first(names, [], { from: [prefix] })?.[0][0].startsWith(prefix) === true;
+type Names = Table<[name: string], unknown>;
 
-const belongings = [runs, streams, documents];
+function nameWith(rows: RowReader, names: Names, prefix: string): string | undefined {
+  const name = rows.first(names, [], { from: [prefix] })?.[0][0];
+  return name?.startsWith(prefix) ? name : undefined;
+}
 
-const hasBelongingsWith = (rows: RowReader, prefix: string): boolean =>
-  belongings.some((names) => hasNameWith(rows, names, prefix)) || hasNameWith(rows, schedules, alarmsUnder(prefix));
+export const hasNameWith = (rows: RowReader, names: Names, prefix: string): boolean =>
+  nameWith(rows, names, prefix) !== undefined;
 
-/** Returns whether this group keeps anything whose name begins with `KIND/`. */
-export const hasKind = (rows: RowReader, kind: string): boolean =>
-  countOf(rows, kind) > 0 || hasBelongingsWith(rows, `${kind}/`);
+const belongings = { run: runs, stream: streams, document: documents };
+
+type Kept = { readonly sort: string; readonly name: string };
+
+function belongingWith(rows: RowReader, prefix: string): Kept | undefined {
+  for (const [sort, names] of Object.entries(belongings)) {
+    const name = nameWith(rows, names, prefix);
+    if (name !== undefined) return { sort, name };
+  }
+  const alarm = nameWith(rows, schedules, alarmsUnder(prefix));
+  return alarm === undefined ? undefined : { sort: 'alarm', name: agentsOfAlarms(alarm).slice(0, -1) };
+}
+
+/** Returns the first thing that this group keeps under `KIND/`. For an alarm, `name` is its agent. */
+export const keptOfKind = (rows: RowReader, kind: string): Kept | undefined =>
+  countOf(rows, kind) > 0 ? { sort: 'agents', name: kind } : belongingWith(rows, `${kind}/`);
 
 /** Returns whether this group keeps anything in the unit of a name. */
 export function hasUnit(rows: RowReader, name: string): boolean {
@@ -40,10 +57,10 @@ export function hasUnit(rows: RowReader, name: string): boolean {
   return (
     savesOf(rows, unit).length > 0 ||
     validHoldOf(rows, unit) !== undefined ||
-    belongings.some((names) => rows.has(names, [unit])) ||
+    Object.values(belongings).some((names) => rows.has(names, [unit])) ||
     hasNameWith(rows, schedules, alarmsOf(unit)) ||
     firstIdFrom(rows, below)?.startsWith(below) === true ||
-    hasBelongingsWith(rows, below)
+    belongingWith(rows, below) !== undefined
   );
 }
 

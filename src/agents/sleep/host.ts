@@ -43,7 +43,7 @@ export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'host' | 'usage' | 'late' | 'unlisted' | 'lookup'>;
   readonly records: Records;
-  readonly homes: Pick<Homes, 'ruleOf'>;
+  readonly homes: Pick<Homes, 'ruleOf' | 'conflictOf' | 'strandingOf'>;
   readonly placer: WakePlacer;
   /** The kinds with `idleMs` that this node hosts. */
   readonly hosted: ReadonlyMap<string, SleepingKind>;
@@ -197,6 +197,9 @@ export class Host {
     const backoff = this.#backoffs.get(id);
     const waitMs = (backoff?.until ?? 0) - this.#parts.clock.now();
     if (backoff !== undefined && waitMs > maxWaitMs) return backoff.last;
+    const { homes } = this.#parts;
+    const conflict = homes.strandingOf(id) ?? homes.conflictOf(kind.config.name);
+    if (conflict !== undefined) return { is: 'refused', why: conflict, isConflict: true };
     const why = this.#parts.obstacle(id) ?? this.#lackOfRoom(id, kind.config.name);
     if (why !== undefined) return refused(why);
     const unasked = request.isOrphan ? new AbortController() : undefined;

@@ -86,7 +86,9 @@ export class Orphans {
       const isWanted = (): boolean => !this.#hasStopped && clock.now() < lastAt;
       await waker.find(id, { refused: undefined, why: undefined, isWanted }, { isOrphan: true });
     } catch (error) {
-      if (isQuorateError(error, 'ARCHIVE_UNAVAILABLE')) await pause(clock, archiveWaitMs);
+      // Health reports both, and neither ends soon.
+      if (isQuorateError(error, 'ARCHIVE_UNAVAILABLE') || isQuorateError(error, 'CONFLICT'))
+        await pause(clock, archiveWaitMs);
       // Its host has reported that.
       else if (!isQuorateError(error, 'AGENT_FAILED')) this.#report(error);
     } finally {

@@ -47,10 +47,13 @@ export class Reach {
     });
   }
 
-  /** Returns undefined if only the root can tell. A key names its zone also while this node has not heard of that. */
+  /**
+   * Returns undefined if only the root can tell. A key names its zone also while this node has not heard of that. An
+   * empty zone does not mean the root.
+   */
   homeOf(id: AgentId): string | undefined {
     const { homes } = this.#parts;
-    return homes.known(id)?.name ?? (homes.ruleOf(kindOfId(id)) === 'zone' ? zoneIn(id) : undefined);
+    return homes.known(id)?.name ?? (homes.ruleOf(kindOfId(id)) === 'zone' ? zoneIn(id) || undefined : undefined);
   }
 
   /** Whether the agents of a home may run on this node. */

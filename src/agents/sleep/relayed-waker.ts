@@ -93,7 +93,7 @@ export class RelayedWaker implements Waker {
         if (isQuorateError(error, 'STOPPED') || !isOneOf(error, QuorateError, v.ValiError)) throw error;
         if (
           isQuorateError(error, 'HANDLER_FAILED') &&
-          isOneOf(error.cause, 'AGENT_FAILED', 'ARCHIVE_UNAVAILABLE', 'NO_VALIDATORS')
+          isOneOf(error.cause, 'AGENT_FAILED', 'ARCHIVE_UNAVAILABLE', 'CONFLICT', 'NO_VALIDATORS')
         )
           throw error.cause;
         search.why = 'no node that knows the whole mesh answers';

@@ -49,6 +49,8 @@ export const wakeAnswer = v.variant('is', [
     isTooOld: v.optional(v.boolean()),
     /** What it needs is only in the archive, which is unavailable. */
     isCold: v.optional(v.boolean()),
+    /** The `home` of its definition does not fit the mesh, so waiting for this host does not help. */
+    isConflict: v.optional(v.boolean()),
   }),
   v.object({ is: v.literal('absent') }),
   v.object({ is: v.literal('failed'), why: v.string(), failure: v.unknown() }),

@@ -96,7 +96,8 @@ export class MeshWaker implements Waker {
   }
 
   addressOf(id: AgentId): AgentAddress | undefined {
-    const { registry, kinds, entries, admits } = this.#parts;
+    const { registry, kinds, entries, admits, homes } = this.#parts;
+    if (homes.strandingOf(id) !== undefined) return undefined;
     const record = registry.lookup(id) ?? this.#told(id);
     // Until this node has read the rules, a registration may be that of a node which may not host the agent.
     if (record === undefined || this.#lacksRules(kindOfId(id))) return undefined;
@@ -129,6 +130,8 @@ export class MeshWaker implements Waker {
     const { clock, failures, homes } = this.#parts;
     let { refused } = search;
     for (let retries = 0; search.isWanted(); retries++) {
+      const stranding = homes.strandingOf(id);
+      if (stranding !== undefined) throw conflict(id, stranding);
       // The registry may still show an orphan on the lost node.
       const known = options.isOrphan ? undefined : this.addressOf(id);
       if (known !== undefined && !isSame(known, refused)) return known;
@@ -199,6 +202,8 @@ export class MeshWaker implements Waker {
       const found = await homes.find(id, options);
       return (found === homes.root ? await homes.settle(id, options) : found).name;
     } catch (error) {
+      // The key names no home.
+      if (isQuorateError(error, 'NO_VALIDATORS') && homes.ruleOf(kindOfId(id)) === 'zone') throw error;
       if (!isRetryable(error) && !isQuorateError(error, 'TIMED_OUT')) throw error;
       search.why = messageOf(error);
       if (isCutOff) search.onCutOff?.(cutOff(id, rootName));
@@ -226,6 +231,7 @@ export class MeshWaker implements Waker {
     const kind = kindOfId(id);
     const asked: NodeId[] = [];
     const tooOld: NodeId[] = [];
+    const unfit: NodeId[] = [];
     let next = first !== undefined && kinds.wakesAt(first, kind) ? first : undefined;
     for (let hops = 0; hops < mostHops && search.isWanted(); hops++) {
       const node = next ?? placer.choose(id, kind, home, asked);
@@ -251,6 +257,11 @@ export class MeshWaker implements Waker {
         tooOld.push(node);
         if (kinds.hosts.serving(kind, home).every((host) => tooOld.includes(host.node)))
           failures.note(id, 'tooNew', answer.why);
+      }
+      if (answer.is === 'refused' && answer.isConflict) {
+        hops -= 1;
+        unfit.push(node);
+        if (kinds.hosts.serving(kind, home).every((host) => unfit.includes(host.node))) throw conflict(id, answer.why);
       }
       if (answer.is === 'refused') search.why = `${entries.nameOf(node)} has not woken it: ${answer.why}`;
       else {
@@ -335,6 +346,13 @@ export class MeshWaker implements Waker {
 }
 
 const withoutStop = (text: string): string => text.replace(/\.$/, '');
+
+const conflict = (id: AgentId, why: string): QuorateError =>
+  new QuorateError('CONFLICT', `Agent '${id}' cannot wake: ${withoutStop(printable(why))}.`, {
+    id,
+    kind: kindOfId(id),
+    reason: 'home',
+  });
 
 function failed(id: AgentId, error: string, failure: unknown): QuorateError {
   const cause = reviveThrown(thrownIn(failure as Value));

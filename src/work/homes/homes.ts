@@ -41,7 +41,7 @@ export interface ListedHome {
   readonly isEdge: boolean;
 }
 
-export interface Homes extends Pick<Groups, 'root' | 'own' | 'at'> {
+export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   /** Returns undefined for a kind that lives in the root. */
   ruleOf(kind: string): HomeRule | undefined;
   /** Returns the kinds that have a rule. */
@@ -59,6 +59,10 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at'> {
   settle(name: string, options?: OrderingOptions): Promise<Home>;
   /** Like `find`, but waits until a spread name has a home. It pins nothing. */
   whenSettled(name: string, options?: Pick<OrderingOptions, 'signal'>): Promise<Home>;
+  /** Returns why this node's definition of a kind does not fit the mesh, and what to do. */
+  conflictOf(kind: string): string | undefined;
+  /** Returns why no node may wake an agent, and what to do, if a site may keep a state of it that the root hides. */
+  strandingOf(id: string): string | undefined;
   /** Returns why this node may not wake the agents of a kind in a home now. The default is a `zone` kind's own home. */
   obstacle(kind: string, home?: string): string | undefined;
   /** Returns the homes other than the root, also absent ones, by name. It is empty while no kind has a rule. */

@@ -169,8 +169,7 @@ export class Delivery {
         const last = String(error.data['node']);
         sending.reached = [...new Set([...former, isNodeId(last) ? last : node])];
       }
-      const isNotReached =
-        isQuorateError(error, 'NOT_DELIVERED') || isQuorateError(error, 'ARCHIVE_UNAVAILABLE') || isHeldBack(error);
+      const isNotReached = isQuorateError(error, 'NOT_DELIVERED') || cannotWakeYet(error) || isHeldBack(error);
       if (isUnknown || isNotReached || invitesRetry(error, false)) return false;
       throw error;
     }
@@ -180,6 +179,11 @@ export class Delivery {
     return reportUnless(this.#parts.store.onError, 'sending from the outbox', ...expected);
   }
 }
+
+/** Returns whether the receiver sleeps until an operator has mended its archive or its `home`. */
+const cannotWakeYet = (error: unknown): boolean =>
+  isQuorateError(error, 'ARCHIVE_UNAVAILABLE') ||
+  (isQuorateError(error, 'CONFLICT') && error.data['reason'] === 'home');
 
 /** Returns whether a breaker or a rate limit of this node stopped the call. The receiver has refused nothing then. */
 const isHeldBack = (error: unknown): boolean =>

@@ -122,7 +122,10 @@ describe('a rule', () => {
       for (const command of creations(id)) {
         const root = new Group();
         expect(root.send(command), JSON.stringify(command)).toHaveLength(1);
-        expect(root.declare('zone')).toEqual(['CONFLICT', { reason: 'has-agents' }]);
+        expect(root.declare('zone')).toEqual([
+          'CONFLICT',
+          { reason: 'has-agents', sort: expect.any(String), name: expect.stringMatching(/^chat/) },
+        ]);
         root.declare('spread');
         root.send(root.enrolment('eu', new Group()));
         expect([root.homeOf(id), root.homeOf('chat/ab'), root.homeOf('chat/')]).toEqual(['', undefined, undefined]);
@@ -135,7 +138,7 @@ describe('a rule', () => {
   it('never changes, and excludes hosts', () => {
     const [root, guarded] = [new Group(), new Group()];
     root.declare('spread');
-    expect(root.declare('zone', true)).toEqual(['CONFLICT', { reason: 'other-rule' }]);
+    expect(root.declare('zone', true)).toEqual(['CONFLICT', { reason: 'other-rule', rule: 'spread' }]);
     expect(root.send({ kind: 'hosts.set', of: 'chat', nodes: ['a'] })).toEqual(['CONFLICT', { reason: 'has-home' }]);
     guarded.send({ kind: 'hosts.set', of: 'chat', nodes: ['a'] });
     expect(guarded.declare('spread', true)).toEqual(['CONFLICT', { reason: 'has-hosts' }]);

@@ -45,14 +45,17 @@ it('that a site has used offline is reported, and hides no agent of the root', a
   await sim.advance(5_000);
   sim.partition([shop]);
   await sim.advance(30_000);
-  const ofOffice = office.agents.host(till()).get('shop/1');
+  const ofOffice = office.agents.host(till()).get('office/1');
   expect([await ofOffice.sell(), await ofOffice.sell()]).toEqual([1, 2]);
   expect(await shop.agents.host(inZones).get('shop/1').sell()).toBe(1);
   sim.heal();
   await sim.advance(120_000);
   expect(await ofOffice.sell()).toBe(3);
-  expect(findingOf(shop)).toMatchObject({ level: 'fail', advice: expect.stringMatching(/cannot move/) });
-  expect(findingOf(office)).toBeUndefined();
+  expect(findingOf(shop)).toMatchObject({
+    level: 'fail',
+    advice: expect.stringMatching(/root keeps agents of that kind/),
+  });
+  expect(findingOf(office)).toMatchObject({ level: 'fail' });
 });
 
 it('outlasts a rollback to code without it, and another rule does not replace it', async () => {
