@@ -144,6 +144,8 @@ it('keeps few links among many holders, and passes changes on', { tags: ['large'
 });
 
 it('shows a newcomer more awareness states than its channel holds, and sends each once', async () => {
+  // Yjs renews each state after 15 s of real time, which a busy machine can take for this.
+  using _renewals = vi.spyOn(globalThis, 'setInterval').mockReturnValue(0 as never);
   await using mesh = await simulateMesh({ nodes: nodesOf(2), seed: 1 });
   const [a, b] = mesh.nodes as [Mesh, Mesh];
   for (let client = 0; client < 100; client++)
