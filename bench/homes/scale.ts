@@ -55,13 +55,18 @@ export async function scaleAt4(calls: number): Promise<number> {
   const validators = [await start('root', 'validator', { listen: [address], bootstrap: [] })];
   await using mesh = await createMesh({ ...common, listen: ['/ip4/127.0.0.1/tcp/0'], dataDir: join(folder, 'caller') });
 
-  const addHome = async (home: string): Promise<void> => {
+  /** Resolves with the process of its host. */
+  const addHome = async (home: string): Promise<ChildProcess> => {
     const options = {
       home,
       coordination: { ...coordination, zoneValidators: [await ensureNodeKey(join(folder, home))] },
     };
-    const [validator] = await Promise.all([start(home, 'validator', options), start(`${home}-host`, 'host', options)]);
+    const [validator, host] = await Promise.all([
+      start(home, 'validator', options),
+      start(`${home}-host`, 'host', options),
+    ]);
     validators.push(validator);
+    return host;
   };
   const usedMs = (): Promise<number[]> =>
     Promise.all(
@@ -97,8 +102,11 @@ export async function scaleAt4(calls: number): Promise<number> {
     return Math.max(...used);
   }
 
-  await addHome('shard-0');
+  const firstHost = await addHome('shard-0');
   const withOne = await busiestMs(1);
-  for (const home of ['shard-1', 'shard-2', 'shard-3']) await addHome(home);
+  // The four groups begin empty, as the single one did. A group without a host gets no new keys.
+  firstHost.kill('SIGKILL');
+  validators.pop();
+  for (const home of ['shard-1', 'shard-2', 'shard-3', 'shard-4']) await addHome(home);
   return withOne / (await busiestMs(4));
 }
