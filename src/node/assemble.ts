@@ -218,7 +218,7 @@ export async function assemble<Custom>(
     onError: of('agents').onError,
   });
   messaging.dispatcher.confirm = (agent, from) => confirmAlarm(homes, agent, from);
-  messaging.dispatcher.waiting = assembly.load && new WaitingCalls(assembly.load);
+  messaging.dispatcher.waiting = assembly.load && new WaitingCalls(assembly.load, messaging.dispatcher.clock);
   await documents.start();
   await platform.join();
   lifecycle.add('sealed bids', revealWhileNamed(rules, coordination.store));

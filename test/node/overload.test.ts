@@ -76,17 +76,40 @@ it('refuses users before anything is stored, says so, and recovers', async () =>
   expect(slices.mock.calls.length).toBeGreaterThan(50);
 });
 
-it("lets a program's calls wait in order, and drops one that is cancelled", async () => {
-  const { mesh, pass, untilQueued, one } = await busyNode(1_000);
+it("lets a program's calls wait in order, and carries on with those that it has given up", async () => {
+  const { mesh, pass, untilQueued, one } = await busyNode(200);
+  await one.items();
   const cancel = new AbortController();
-  const calls = [one.add(1), one.add(2, { signal: cancel.signal }), one.add(3)];
+  const givenUp = Promise.allSettled([one.add(1, { timeoutMs: 500 }), one.add(2, { signal: cancel.signal })]);
+  const last = one.add(3);
   await untilQueued(3);
-  expect(await mesh.workflows.list()).toEqual([]);
   cancel.abort();
-  await expect(calls[1]).rejects.toMatchObject({ code: 'NOT_DELIVERED' });
+  const mayRun = { reason: { code: 'UNKNOWN_OUTCOME' } };
+  expect(await givenUp).toMatchObject([mayRun, mayRun]);
+  expect(await mesh.workflows.list()).toEqual([]);
   pass(10_000);
-  await calls[2];
-  expect(await one.items()).toEqual([1, 3]);
+  await last;
+  expect(await one.items()).toEqual([1, 2, 3]);
+});
+
+it("refuses a user's call before it times out, and drops one whose request has ended", async () => {
+  const { pass, untilQueued, one } = await busyNode(200);
+  await one.items();
+  const [subject, cancel] = ['ann', new AbortController()];
+  const ended = Promise.allSettled([
+    one.add(1, { subject, timeoutMs: 500 }),
+    one.add(2, { subject, signal: cancel.signal }),
+  ]);
+  const last = one.add(3, { subject });
+  await untilQueued(3);
+  cancel.abort();
+  expect(await ended).toMatchObject([
+    { reason: { code: 'REJECTED', data: { reason: 'overloaded', retryAfterMs: expect.any(Number) } } },
+    { reason: { code: 'NOT_DELIVERED' } },
+  ]);
+  pass(10_000);
+  await last;
+  expect(await one.items()).toEqual([3]);
 });
 
 it('lets the call of a run pass, with the earlier calls of its agent', async () => {

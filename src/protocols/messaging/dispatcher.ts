@@ -163,7 +163,7 @@ export class Dispatcher implements RunHost {
     invocation.arm();
     try {
       for (let check = this.#nextCheck(invocation); check !== undefined; check = this.#nextCheck(invocation)) {
-        if (!(await check) || invocation.answered) return;
+        if (!(await check) || !invocation.isWanted) return;
       }
       this.counters.invocations += 1;
       await answerDurably(this.durable as DurableRuns, invocation, method, invocation.confirmedSender, this.#results);

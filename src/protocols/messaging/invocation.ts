@@ -161,6 +161,11 @@ export abstract class Invocation implements CallContext, MailboxItem {
     return this.#mesh;
   }
 
+  /** False if its caller was told that it has not run. */
+  get isWanted(): boolean {
+    return !this.answered || this.phase === 'running';
+  }
+
   get abortedWith(): QuorateError | undefined {
     return this.#abortedWith;
   }

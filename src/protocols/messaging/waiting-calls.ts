@@ -1,8 +1,14 @@
-/** The durable calls that wait for their node to admit them. Nothing of them is stored yet. */
+/**
+ * The durable calls that wait for their node to admit them. Nothing of them is stored yet.
+ *
+ * A program's call counts as running, so it carries on when its caller gives up, as a stored call does. A subject's call
+ * must not outlive its request, because a revocation finds only stored work. It is refused before it can time out.
+ */
 import type { QuorateError } from '../../base/errors.ts';
 import { type Begin, userPatienceMs } from '../../base/load/admission.ts';
 import type { LoadControl } from '../../base/load/load-control.ts';
 import { overloaded } from '../../base/load/overloaded.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Invocation } from './invocation.ts';
 
@@ -10,12 +16,17 @@ import type { Invocation } from './invocation.ts';
 const isNewWork = ({ hasBegun, nested, callerAgent, expectsReply, method }: Invocation): boolean =>
   expectsReply && !hasBegun && !nested && callerAgent === undefined && !method.startsWith('$');
 
+/** A subject's call waits for at most this part of its timeout, so that its refusal arrives in time. */
+const longestShare = 0.9;
+
 export class WaitingCalls {
   readonly #load: LoadControl;
+  readonly #clock: Clock;
   readonly #byAgent = new Map<AgentId, Map<Invocation, Begin>>();
 
-  constructor(load: LoadControl) {
+  constructor(load: LoadControl, clock: Clock) {
     this.#load = load;
+    this.#clock = clock;
   }
 
   has(agent: AgentId): boolean {
@@ -33,10 +44,14 @@ export class WaitingCalls {
     const retryAfterMs = this.#load.retryAfterMs(patienceMs);
     if (retryAfterMs !== undefined) return overloaded(agent, retryAfterMs);
     const calls = this.#byAgent.get(agent) ?? new Map<Invocation, Begin>();
+    if (subject === undefined) invocation.phase = 'running';
+    const refusing = subject === undefined ? undefined : this.#refuseInTime(invocation);
     const begin = (): boolean => {
+      refusing?.cancel();
       calls.delete(invocation);
       if (calls.size === 0) this.#byAgent.delete(agent);
-      const isWanted = !invocation.answered;
+      const { isWanted } = invocation;
+      invocation.disarm();
       if (isWanted) run();
       else invocation.end();
       return isWanted;
@@ -47,7 +62,13 @@ export class WaitingCalls {
     return undefined;
   }
 
-  /** Ends the wait of an agent's calls. They run, unless `answer` has answered them. */
+  #refuseInTime(invocation: Invocation): Timer | undefined {
+    const waitMs = Math.ceil(longestShare * invocation.remainingMs());
+    const refuse = (): void => invocation.fail(overloaded(invocation.agent, Math.min(waitMs, userPatienceMs)));
+    return Number.isFinite(waitMs) ? this.#clock.after(waitMs, refuse) : undefined;
+  }
+
+  /** Ends the wait of an agent's calls. They run, unless `answer` has ended them. */
   release(agent: AgentId, answer?: (invocation: Invocation) => void): void {
     for (const [invocation, begin] of [...(this.#byAgent.get(agent) ?? [])]) {
       this.#load.withdraw(begin);
