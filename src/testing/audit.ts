@@ -4,8 +4,8 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { StateReader } from '../protocols/store/store.ts';
+import { defaultStallMs } from '../work/workflows/delivery.ts';
 import type { Audit, Replayed, Replayer } from '../work/workflows/dry-run.ts';
-import { defaultStallMs } from '../work/workflows/execution.ts';
 import { decoded, failureIn } from '../work/workflows/failures.ts';
 import { later } from './later.ts';
 

@@ -4,18 +4,13 @@
  * to the journal before the code receives it, except as `optimism.ts` and `lookahead.ts` allow. If the name or the
  * question of a call differs from the journal's entry for that number, the code has changed, and the run stops before
  * it has had any effect (`replay.ts`).
- *
- * The code receives its outcomes one at a time, in journal order, and reacts to each before it receives the next. Each
- * replay therefore makes the same calls under the same numbers, even with concurrent calls.
  */
 
 import { whenSettled } from '../../base/catching.ts';
 import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
-import { isSameStored } from '../../base/encoding/same-value.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { HostLost, type RecalledCall, type RunControl } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { Alarm } from '../../base/runtime/alarm.ts';
 import { delay, pause } from '../../base/runtime/clock.ts';
 import type { OwnContext } from '../../base/runtime/own-context.ts';
 import type { Value } from '../../base/value.ts';
@@ -24,6 +19,7 @@ import { type AttemptParts, Attempts, type Step } from './attempts.ts';
 import { Children, type ChildrenParts } from './children.ts';
 import { ClientCode } from './client-control.ts';
 import { CrashIsolation, lossNote } from './crash-isolation.ts';
+import { Delivery, type DeliveryParts, isUndoing } from './delivery.ts';
 import {
   calledInStep,
   causeIn,
@@ -39,11 +35,11 @@ import {
   tooManyCalls,
 } from './failures.ts';
 import { Jobs, type RunParts } from './jobs.ts';
-import { type Entry, isNote, maxAwaited, maxCalls, type Written } from './journal/commands.ts';
+import { type Entry, maxAwaited, maxCalls, type Written } from './journal/commands.ts';
 import { Lookahead } from './lookahead.ts';
 import { Marks } from './marks.ts';
-import { type Call, isOutcome, OpenCalls } from './open-calls.ts';
-import { type EarlyOutcome, Optimism, type OptimismParts } from './optimism.ts';
+import { type Call, OpenCalls } from './open-calls.ts';
+import { Optimism, type OptimismParts } from './optimism.ts';
 import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
 import { nextRecorded, recall } from './recall.ts';
 import { Replay } from './replay.ts';
@@ -56,6 +52,7 @@ export interface ExecutionParts
     ChildrenParts,
     RunParts,
     KeyScheme,
+    Pick<DeliveryParts, 'stall'>,
     Pick<OwnJournalParts, 'sendEnd'> {
   readonly code: (execution: Execution, input: Value) => unknown;
   readonly optimistic: boolean;
@@ -68,26 +65,15 @@ export interface ExecutionParts
   readonly onEntry?: ((entry: Entry) => void) | undefined;
   /** Called when the code has returned or continues as new. If it throws, the run fails. */
   readonly beforeEnd?: ((end: Written) => Promise<void> | undefined) | undefined;
-  /** Replaces `defaultStallMs`. The time begins anew if the code `isExcused` at its end. */
-  readonly stall?: { readonly ms: number; isExcused(): boolean } | undefined;
 }
 
-/** Time for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take time. */
-export const defaultStallMs = 30_000;
-
 const maxThrownLength = 300;
-
-const isUndoing = ({ kind }: Entry): boolean => kind === 'cancel' || kind === 'failing';
 
 export class Execution implements RunControl {
   readonly id: string;
   readonly calls = new OpenCalls();
   readonly keys: StepKeys;
   readonly tenure: Tenure;
-  /** The number of journal entries that the code has received. */
-  delivered = 0;
-  /** The agreed time at which the latest call ended. It is 0 before the code runs. */
-  now = 0;
   readonly #parts: ExecutionParts;
   /** Aborts with the end of the tenure, or earlier when the run starts to be undone. No more steps start then. */
   readonly #ending = new WideAbort();
@@ -97,21 +83,9 @@ export class Execution implements RunControl {
   readonly #jobs: Jobs;
   readonly #replay: Replay;
   readonly #marks: Marks;
-  /** Rings if the code does not make the call whose outcome is next in the journal. */
-  readonly #stall: Alarm;
+  readonly #delivery: Delivery;
   #children: Children | undefined;
   #client: ClientCode | undefined;
-  /** Sleeps count from this time: `now`, or the later time at which the run got an owner again. */
-  #resumedAt = 0;
-  /** The index of the last outcome that the code has received. */
-  #lastOutcome = 0;
-  #isDelivering = false;
-  /** When set, the code receives no more outcomes. */
-  #isFrozen = false;
-  /** Resolves when code that runs in a client has reacted to its last outcome. */
-  #reaction: Promise<void> | undefined;
-  /** An outcome that the code receives before it is stored. Its entry then finds no open call. */
-  #early: EarlyOutcome | undefined;
   #leaving: Promise<void> | undefined;
   /** When set, the code can make no more calls, and its result does not count. */
   #isClosed = false;
@@ -131,10 +105,7 @@ export class Execution implements RunControl {
     const early: OptimismParts = {
       calls,
       now: () => Math.max(this.now, Math.floor(parts.agreedNow())),
-      deliver: (outcome) => {
-        this.#early = outcome;
-        void this.#deliver();
-      },
+      deliver: (outcome) => this.#delivery.offerEarly(outcome),
     };
     const optimism = parts.optimistic ? new Optimism(early) : undefined;
     const lookahead = parts.mayLookAhead && new Lookahead(early, parts.mayLookAhead);
@@ -147,7 +118,7 @@ export class Execution implements RunControl {
       token: parts.token,
       over,
       onEntry: (entry, index) => this.#onEntry(entry, index),
-      onNews: () => void this.#deliver(),
+      onNews: () => void this.#delivery.deliver(),
       sendEnd: parts.sendEnd,
       lookahead,
       isUndoing: () => this.#ending.aborted,
@@ -161,10 +132,30 @@ export class Execution implements RunControl {
     const refuse = (why: StuckReason): void => this.#refuse(why);
     const marks = new Marks(journal);
     this.#jobs = new Jobs(parts, { journal, attempts, isolation, calls, keys, marks, replay, refuse }, this.tenure);
-    this.#stall = new Alarm(parts.store.clock, () =>
-      parts.stall?.isExcused() ? void this.#deliver() : this.#refuseNext(),
-    );
+    this.#delivery = new Delivery({
+      clock: parts.store.clock,
+      turns: parts.turns,
+      stall: parts.stall,
+      journal,
+      calls,
+      replay,
+      isolation,
+      tenure: this.tenure,
+      ending: this.#ending,
+      refuse,
+      onStall: () => this.#refuseNext(),
+      onUndoing: (entry, value) => void parts.context.run(this.#undo, this, entry, value),
+      onRest: (isAtEnd) => this.#onRest(isAtEnd),
+    });
     [this.#journal, this.#attempts, this.#isolation, this.#marks] = [journal, attempts, isolation, marks];
+  }
+
+  get delivered(): number {
+    return this.#delivery.count;
+  }
+
+  get now(): number {
+    return this.#delivery.now;
   }
 
   get children(): Children {
@@ -175,8 +166,8 @@ export class Execution implements RunControl {
   get client(): ClientCode {
     this.#client ??= new ClientCode({
       ...{ calls: this.calls, keys: this.keys, marks: this.#marks, replay: this.#replay, attempts: this.#attempts },
-      isUnhindered: () => !this.#isFrozen && this.calls.made < maxCalls && this.#isolation.crashes.count === 0,
-      wasLostHere: () => this.#replay.wasLostAfter(this.#lastOutcome),
+      isUnhindered: () => !this.#delivery.isFrozen && this.calls.made < maxCalls && this.#isolation.crashes.count === 0,
+      wasLostHere: () => this.#replay.wasLostAfter(this.#delivery.lastOutcome),
       refuse: (why) => this.#refuse(why),
     });
     return this.#client;
@@ -210,7 +201,7 @@ export class Execution implements RunControl {
 
   /** Whether the run keeps its agent awake. One that is over, or can be parked, does not. */
   get isWorking(): boolean {
-    return !this.isOver && (this.#isDelivering || this.#isClosed || this.#ending.aborted || !this.#canPark);
+    return !this.isOver && (this.#delivery.isBusy || this.#isClosed || this.#ending.aborted || !this.#canPark);
   }
 
   /** Whether the code has received every entry, and only waits for signals, timers, children or the end of a pause. */
@@ -256,10 +247,9 @@ export class Execution implements RunControl {
     // The code may be what has ended a process, before the result of its step was sent.
     if (this.#replay.wasLostAfter(0)) this.tenure.lookahead?.disable();
     if (this.#ending.aborted) this.#replay.finish();
-    this.now = first.at;
-    this.#resumedAt = this.calls.heardAt(0, first);
+    this.#delivery.begin(first);
     void this.#parts.context.run(this.#run, this, input);
-    void this.#deliver();
+    void this.#delivery.deliver();
   }
 
   /** Reads new entries until the local journal has `length` entries. */
@@ -296,9 +286,7 @@ export class Execution implements RunControl {
   }
 
   waitFor(reaction: Promise<void>): void {
-    this.#reaction = reaction;
-    this.#stall.cancel();
-    void this.#deliver();
+    this.#delivery.waitFor(reaction);
   }
 
   /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
@@ -308,7 +296,7 @@ export class Execution implements RunControl {
     this.#attempts.stop(reason);
     this.#endSteps(reason);
     this.#isolation.end();
-    this.#stall.cancel();
+    this.#delivery.stop();
     const { locks, endedAs, lookahead } = this.tenure;
     lookahead?.stop(endedAs !== undefined);
     // A step that still runs may rely on its lock.
@@ -345,7 +333,7 @@ export class Execution implements RunControl {
     this.assertOutsideOfSteps(name);
     const number = this.#vacant ?? this.calls.made;
     const written = this.calls.ahead.get(number);
-    if (this.#isFrozen || this.#isClosed || this.isOver) return;
+    if (this.#delivery.isFrozen || this.#isClosed || this.isOver) return;
     if (number >= maxCalls) throw tooManyCalls(this.id);
     // A step that had only begun has nothing to undo, so it does not keep the others from being undone.
     if (written !== undefined && written.name !== name && !(written.phase === 'begun' && this.#ending.aborted)) {
@@ -358,7 +346,7 @@ export class Execution implements RunControl {
     } else this.calls.fill(number, call);
     this.#vacant = undefined;
     if (call.undo !== undefined) this.#jobs.undos.set(number, call.undo(number));
-    if (written !== undefined) void this.#deliver();
+    if (written !== undefined) void this.#delivery.deliver();
     else if (!this.#ending.aborted) this.#noteFirst(number, name, call);
     const mayHaveBegun = call.isChild || this.#attempts.isEager(number);
     if (written?.phase !== 'settled' && (!this.#ending.aborted || mayHaveBegun)) call.begin(number);
@@ -371,7 +359,7 @@ export class Execution implements RunControl {
   async recall(last?: string): Promise<RecalledCall[]> {
     if (this.calls.ahead.size === 0) return [];
     const recalled = recall(this, this.#journal, last);
-    void this.#deliver();
+    void this.#delivery.deliver();
     return recalled;
   }
 
@@ -391,7 +379,10 @@ export class Execution implements RunControl {
   patched(name: string): boolean {
     this.assertOutsideOfSteps('patched');
     // A lost owner may have begun a step of the old path unrecorded. Before one of the new path, it stores the patch.
-    return this.#replay.patched(name, this.calls.ahead.size > 0 || this.#replay.wasLostAfter(this.#lastOutcome));
+    return this.#replay.patched(
+      name,
+      this.calls.ahead.size > 0 || this.#replay.wasLostAfter(this.#delivery.lastOutcome),
+    );
   }
 
   /** Stores a call before it begins, if it is the first on the new path of a patch, or its marks are due. */
@@ -400,7 +391,7 @@ export class Execution implements RunControl {
     if (notes === undefined && !this.#client?.isNoteDue) return;
     for (const note of notes ?? []) void this.#replay.hold(() => this.write(note));
     const noted = Promise.resolve(this.#jobs.note(number, name, { ...shown?.(number), agoMs: 0 }));
-    this.#replay.awaitNotes(noted.then(() => !this.#isFrozen || this.#ending.aborted));
+    this.#replay.awaitNotes(noted.then(() => !this.#delivery.isFrozen || this.#ending.aborted));
   }
 
   /** Refuses a call inside a step, because a replay skips the step and would number the later calls differently. */
@@ -414,8 +405,8 @@ export class Execution implements RunControl {
   }
 
   sleep(number: number, ms: number): void {
-    this.#jobs.noteSleep(number, ms, this.#resumedAt + ms);
-    this.at(number, this.#resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
+    this.#jobs.noteSleep(number, ms, this.#delivery.resumedAt + ms);
+    this.at(number, this.#delivery.resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
   }
 
   /** Writes the outcome of a call at the given agreed time, unless the call or the run is ending by then. */
@@ -457,7 +448,7 @@ export class Execution implements RunControl {
       if (!this.isOver) this.#parts.store.onThrown?.(error, `Run '${this.id}'`);
       this.#end = { kind: 'failing', value: encodeFailure(error) };
     }
-    void this.#deliver();
+    void this.#delivery.deliver();
   }
 
   async #run(input: Uint8Array | undefined): Promise<void> {
@@ -470,99 +461,18 @@ export class Execution implements RunControl {
     });
   }
 
-  /** Gives the code all outcomes that it can receive now. A value is not kept once the code has received it. */
-  async #deliver(): Promise<void> {
-    const { store, turns } = this.#parts;
-    const { over } = this.tenure;
-    const journal = this.#journal;
-    if (this.#isDelivering || this.now === 0 || over.aborted) return;
-    this.#isDelivering = true;
-    await settled();
-    for (;;) {
-      while (this.#reaction !== undefined) await this.#react();
-      if (this.#deliverEarly()) {
-        await settled();
-        continue;
-      }
-      const next = this.#next();
-      if (next === undefined || over.aborted) break;
-      // The last outcome may be what makes the code end its process, and undoing does not need it.
-      this.#isFrozen ||= this.#isolation.crashes.isOnCode && this.#ending.aborted && this.calls.ahead.size === 0;
-      const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen) || this.#isQuestionToCheck(next);
-      const found = isNeeded ? journal.valueAt(this.delivered) : undefined;
-      const value = found instanceof Promise ? await found : found;
-      for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
-      if (over.aborted) break;
-      journal.release(this.delivered);
-      this.#deliverEntry(next, value, this.delivered++);
-      if (this.#replay.isRetracedBy(this.delivered) && !this.#isFrozen) this.#replay.finish();
-      if (isOutcome(next) || isUndoing(next)) await settled();
-    }
-    this.#isDelivering = false;
-    const isAtEnd = this.delivered === journal.entries.length;
-    if (isAtEnd || over.aborted) this.#stall.cancel();
-    else this.#stall.setBy(store.clock.now() + (this.#parts.stall?.ms ?? defaultStallMs));
-    this.#onRest(isAtEnd);
-    this.tenure.lookahead?.onRest();
-  }
-
   #refuseNext(): void {
-    const next = this.#journal.entries[this.delivered];
-    if (next === undefined || this.#next() !== undefined) return;
+    const next = this.#delivery.unclaimed;
+    if (next === undefined) return;
     const end = this.#end;
     const threw = end?.kind === 'failing' && { threw: failureIn(end.value).message.slice(0, maxThrownLength) };
     this.#refuse({ call: (next.call ?? 0) + 1, was: next.name ?? '', ...threw });
   }
 
-  async #react(): Promise<void> {
-    const reaction = this.#reaction;
-    this.#reaction = undefined;
-    await reaction;
-    await settled();
-  }
-
-  /** Returns the next entry, unless it belongs to a call that the code has not made yet. */
-  #next(): Entry | undefined {
-    const entry = this.#journal.entries[this.delivered];
-    if (entry === undefined || this.#isFrozen || (entry.call ?? -1) < this.calls.made) return entry;
-    return isNote(entry) && this.#ending.aborted ? entry : undefined;
-  }
-
-  #isQuestionToCheck({ kind, call = -1 }: Entry): boolean {
-    const isReplay = this.#replay.isOn || this.#ending.aborted;
-    return kind === 'waits' && isReplay && !this.#isFrozen && this.calls.questionOf(call) !== undefined;
-  }
-
-  #deliverEarly(): boolean {
-    const outcome = this.#early;
-    this.#early = undefined;
-    if (outcome === undefined || this.#isFrozen || this.#ending.aborted) return false;
-    this.now = outcome.at;
-    this.#resumedAt = outcome.at;
-    this.calls.settle(outcome, outcome.value, -1); // Only waits use the index.
-    return true;
-  }
-
-  #deliverEntry(entry: Entry, value: Uint8Array | undefined, index: number): void {
-    this.tenure.lookahead?.onDelivered(entry);
-    if (isUndoing(entry)) {
-      this.#isFrozen = true;
-      void this.#parts.context.run(this.#undo, this, entry, value);
-    }
-    const { call = -1, name: was = '' } = entry;
-    if (this.#isQuestionToCheck(entry) && value && !isSameStored(value, this.calls.questionOf(call) as Uint8Array))
-      this.#refuse({ call: call + 1, was, is: was, asksOther: true });
-    if (this.#isFrozen || !isOutcome(entry) || !this.calls.has(call)) return;
-    this.#lastOutcome = index;
-    this.now = entry.at;
-    this.#resumedAt = this.calls.heardAt(index, entry);
-    this.calls.settle(entry, value, index);
-  }
-
   #onRest(isAtEnd: boolean): void {
     if (isAtEnd && this.#isolation.isOn) void this.#noteIfWaiting();
     const { onVerdict } = this.#parts;
-    if (this.#isFrozen || this.isOver) return;
+    if (this.#delivery.isFrozen || this.isOver) return;
     if (this.#end === undefined) {
       if (isAtEnd && this.calls.size > 0 && !this.#isClosed) onVerdict?.({});
     } else if (!isAtEnd) this.#refuseNext();
@@ -578,9 +488,9 @@ export class Execution implements RunControl {
     const [attempts, isolation, calls] = [this.#attempts, this.#isolation, this.calls];
     // A rejection that nobody handles ends the process only after this tick.
     await pause(clock, 0);
-    if (this.#isDelivering) return;
+    if (this.#delivery.isBusy) return;
     if (this.#ending.aborted) {
-      if (this.#isFrozen && attempts.isWithChildren) isolation.onChild();
+      if (this.#delivery.isFrozen && attempts.isWithChildren) isolation.onChild();
       return;
     }
     // Without an open call, the code is still at work, even if it awaits something.
@@ -588,7 +498,7 @@ export class Execution implements RunControl {
     const { made } = calls;
     if (attempts.isResting) isolation.onRest();
     await delay(clock, graceMs, this.signal);
-    if (this.#isDelivering || this.#ending.aborted || calls.made !== made) return;
+    if (this.#delivery.isBusy || this.#ending.aborted || calls.made !== made) return;
     if (attempts.isResting) isolation.onIdle();
     else if (!attempts.hasSlot) isolation.onQueued();
   }
@@ -618,14 +528,14 @@ export class Execution implements RunControl {
 
   /** Marks the run as stuck until it is resumed. */
   #refuse(found: StuckReason): void {
-    if (this.#isFrozen) return;
-    this.#isFrozen = true;
+    if (this.#delivery.isFrozen) return;
+    this.#delivery.freeze();
     this.#replay.fail();
     const patch = found.cause === undefined ? this.#replay.unknownPatch(found.call - 1) : undefined;
     const why = { ...found, ...(patch !== undefined && { patch }), ...(this.#client && { isServed: true as const }) };
     if (this.#parts.onVerdict !== undefined) this.#parts.onVerdict({ differs: why });
     // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
-    else if (this.#ending.aborted) void this.#deliver();
+    else if (this.#ending.aborted) void this.#delivery.deliver();
     else {
       const holds = why.cause?.what === 'storage' && { holds: true as const };
       const refusal = { kind: 'refused', value: encodeValue(why), ...holds } as const;
@@ -658,6 +568,3 @@ export class Execution implements RunControl {
 
 /** All runs share this error, because creating its stack would take a good part of a short run's time. */
 const hasEnded = new Error('This run has ended here.');
-
-/** Resolves when the microtask queue has drained. Must be called from a microtask. */
-const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
