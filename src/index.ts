@@ -27,28 +27,19 @@
  * @packageDocumentation
  */
 
-// These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
 export type {
-  AgentContext,
   AgentDefinition,
   AgentDetails,
   AgentError,
-  AgentFactory,
   AgentKind,
-  AgentKindOptions,
   Agents,
-  AnyApi,
   DeleteAgentOptions,
   FailedAgent,
-  HostOptions,
   InspectOptions,
   KeyedAgent,
   KeyRange,
   KindCount,
-  RunContext,
   SavedAgent,
-  StartedAgent,
-  StartOptions,
 } from './agents/agents.ts';
 export type { AgentAlarms, AlarmOptions, AlarmStatus, AlarmTiming } from './agents/alarms/alarms.ts';
 export { defineAgent } from './agents/definition/define-agent.ts';
@@ -62,8 +53,12 @@ export type {
   QueryContext,
 } from './agents/definition/definition.ts';
 export { type DurableCalls, type DurableMethod, durable, type StartCallOptions } from './agents/durable/durable.ts';
+// These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
+export type { AgentContext, AgentFactory, RunContext } from './agents/factory.ts';
 export type { AgentList, AgentLists } from './agents/lists/lists.ts';
+export type { AgentKindOptions, HostOptions } from './agents/options.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
+export type { AnyApi, StartedAgent, StartOptions } from './agents/starting.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
 export type {
   AccessGrant,

@@ -2,7 +2,7 @@
 
 import type { Value } from '../base/value.ts';
 import type { OwnedResources } from '../work/owned-resources.ts';
-import type { AgentContext, RunContext } from './agents.ts';
+import type { AgentContext, RunContext } from './factory.ts';
 
 /** What every instance has, before the features add to it. */
 export type PlainContext = RunContext & Pick<AgentContext, 'keepAwake' | 'lists'>;

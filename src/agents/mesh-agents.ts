@@ -24,14 +24,10 @@ import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
 import type {
   AgentDefinition,
   AgentDetails,
-  AgentFactory,
   AgentKind,
-  AgentKindOptions,
   AgentStatus,
   Agents,
-  AnyApi,
   DeleteAgentOptions,
-  HostOptions,
   InspectOptions,
   KeyedAgent,
   KeyedMessaging,
@@ -39,8 +35,6 @@ import type {
   KindCount,
   RebalanceOptions,
   SavedAgent,
-  StartedAgent,
-  StartOptions,
   StuckAgents,
 } from './agents.ts';
 import {
@@ -64,9 +58,11 @@ import { Deploys } from './deploys/deploys.ts';
 import { CallCycles } from './durable/call-cycles.ts';
 import { DurableHost } from './durable/durable-host.ts';
 import { invitedMethods } from './durable/invited.ts';
+import type { AgentFactory } from './factory.ts';
 import type { KnownHomes } from './homes/known-homes.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
 import { type HostedKind, kindConfig } from './kind-options.ts';
+import type { AgentKindOptions, HostOptions } from './options.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { byId } from './placement/residents.ts';
@@ -74,6 +70,7 @@ import { AgentSearch } from './search/agent-search.ts';
 import { kindOfId, type SleepingKinds } from './sleep/kinds.ts';
 import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
+import type { AnyApi, StartedAgent, StartOptions } from './starting.ts';
 import { OrderedStates, type OrderedStatesParts } from './states/ordered-states.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
 import type { KindHosts } from './supervision/kind-hosts.ts';

@@ -1,7 +1,9 @@
 /** The cases of the conformance suite for `Agents` that are about alarms. */
 import assert from 'node:assert/strict';
-import type { AgentContext, AgentKindOptions, Agents } from '../agents/agents.ts';
+import type { Agents } from '../agents/agents.ts';
 import type { AgentAlarms, AlarmOptions } from '../agents/alarms/alarms.ts';
+import type { AgentContext } from '../agents/factory.ts';
+import type { AgentKindOptions } from '../agents/options.ts';
 import { type AgentNode, eventually, failure, type MeshSubject, three } from './suite.ts';
 
 type Subject = MeshSubject<AgentNode & { readonly agents: Agents }>;

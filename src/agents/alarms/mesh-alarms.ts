@@ -13,7 +13,7 @@ import { accepted, maxAlarmDelayMs, maxAttempts } from '../../work/schedules/com
 import { leastAt, storedForm } from '../../work/schedules/definition.ts';
 import { MeshSchedules } from '../../work/schedules/mesh-schedules.ts';
 import type { ScheduleDefinition } from '../../work/schedules/schedules.ts';
-import type { RunContext } from '../agents.ts';
+import type { RunContext } from '../factory.ts';
 import type { AgentAlarms, AlarmOptions, AlarmStatus } from './alarms.ts';
 
 type Owner = Pick<RunContext, 'id' | 'signal' | 'token'>;

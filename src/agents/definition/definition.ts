@@ -5,10 +5,12 @@ import type { MethodMetadata } from '../../crdt/registry/record.ts';
 import type { AuctionState, Ballot, Proposal } from '../../protocols/coordination/coordination.ts';
 import type { ListStreamsOptions, Stream, StreamStatus } from '../../work/streams/streams.ts';
 import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
-import type { AgentContext, AgentKindOptions, Agents, HostOptions } from '../agents.ts';
+import type { Agents } from '../agents.ts';
 import type { AgentAlarms } from '../alarms/alarms.ts';
 import type { DurableMethod } from '../durable/durable.ts';
+import type { AgentContext } from '../factory.ts';
 import type { AgentList } from '../lists/lists.ts';
+import type { AgentKindOptions, HostOptions } from '../options.ts';
 
 /** `T`, read-only at every depth. */
 export type Frozen<T> = T extends string | number | bigint | boolean | null | undefined | Date | Uint8Array

@@ -12,18 +12,13 @@ import type { AgentHandler, CallContext, MethodHandler } from '../../protocols/m
 import { callNames } from '../../protocols/messaging/outgoing.ts';
 import type { Flow } from '../../work/workflows/calls.ts';
 import { inRun } from '../../work/workflows/tenure.ts';
-import {
-  type AgentContext,
-  type AgentDefinition,
-  type AgentKindOptions,
-  type Agents,
-  definitionMark,
-  type HostOptions,
-} from '../agents.ts';
+import { type AgentDefinition, type Agents, definitionMark } from '../agents.ts';
 import type { AgentAlarms } from '../alarms/alarms.ts';
 import { durable } from '../durable/durable.ts';
 import { type Invited, invitedMethods } from '../durable/invited.ts';
+import type { AgentContext } from '../factory.ts';
 import { lostChange } from '../lost-changes.ts';
+import type { AgentKindOptions, HostOptions } from '../options.ts';
 import type { KindFacts } from '../sleep/kinds.ts';
 
 type Code = (context: object, message?: unknown) => unknown;

@@ -22,10 +22,10 @@ import {
   readingStore,
 } from '../../work/workflows/dry-run.ts';
 import type { Execution } from '../../work/workflows/execution.ts';
-import type { AgentContext } from '../agents.ts';
 import type { AgentAlarms } from '../alarms/alarms.ts';
 import type { AgentFeatures, PlainContext } from '../context.ts';
 import { changesIn, newDraft } from '../durable/drafts.ts';
+import type { AgentContext } from '../factory.ts';
 import type { KindConfig } from '../kind-options.ts';
 import { drafts, Memory } from '../memory.ts';
 import { kindOfId } from '../sleep/kinds.ts';

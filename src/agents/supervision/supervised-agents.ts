@@ -13,7 +13,8 @@ import { type AgentManager, resendMs } from '../../protocols/messaging/managed-a
 import { isUndelivered, notBack, notDelivered } from '../../protocols/messaging/outcome.ts';
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
-import type { AgentStatus, Agents, StartOptions, StuckAgents } from '../agents.ts';
+import type { AgentStatus, Agents, StuckAgents } from '../agents.ts';
+import type { StartOptions } from '../starting.ts';
 import { inlineOf } from '../states/inline.ts';
 import type { Placer } from './placer.ts';
 import type { Spec } from './spec.ts';

@@ -18,7 +18,8 @@ import { firstGood, type JointAnswer } from '../../protocols/messaging/answers.t
 import type { Answers, CallContext, Messaging } from '../../protocols/messaging/messaging.ts';
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
-import type { AgentContext, Agents } from '../agents.ts';
+import type { Agents } from '../agents.ts';
+import type { AgentContext } from '../factory.ts';
 import type { AgentSearch } from '../search/agent-search.ts';
 import type { SleepingKinds } from '../sleep/kinds.ts';
 import type { AskAllOptions, Team, TeamOptions, TeamRole } from './team.ts';
