@@ -1,13 +1,12 @@
 /** The files of `deploy` start nodes that meet, say that they are ready, and keep their identity: here without systemd, containers or Kubernetes around them. */
 import { execFile, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
+import { freePort } from '../ports.ts';
 import { QuorateProcess, quorate } from './quorate-process.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -24,14 +23,6 @@ afterEach(async () => {
   await Promise.all(processes.map((one) => one.destroy()));
   rmSync(folder, { recursive: true, force: true });
 });
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  return port;
-}
 
 /** Ports of this machine that stand for those of the hosts in the files: `node-1:4700`. */
 class Ports {

@@ -22,6 +22,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { isAlive } from '../../src/control/shell/process-state.ts';
 import { Background } from '../../src/integrations/repo/background.ts';
 import { caller } from '../../src/integrations/repo/hook-script.ts';
+import { freePort } from '../ports.ts';
 import { cli } from '../programs.ts';
 import { releasedPackage } from '../releases/releases.ts';
 import { QuorateProcess } from './quorate-process.ts';
@@ -77,14 +78,6 @@ async function quorate(cwd: string, args: readonly string[], more: NodeJS.Proces
 }
 
 const repo = (at: string, ...args: string[]): Promise<string> => quorate(at, ['repo', ...args]);
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  return port;
-}
 
 /** All files and folders of the user, but for what git does itself. */
 function everything(): Record<string, string> {

@@ -1,11 +1,9 @@
-/** Nodes of one machine that are told nothing: they find each other, decide together, and go on where they ended. */
-import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { lockDataDir } from '../../src/storage/data-dir.ts';
+import { freePort } from '../ports.ts';
 import { invocation } from '../programs.ts';
 import { QuorateProcess } from './quorate-process.ts';
 
@@ -24,14 +22,6 @@ afterEach(async () => {
 const startOn = (machine: string, ...args: string[]): QuorateProcess =>
   new QuorateProcess(args, join(folder, 'run'), { QUORATE_STATE_DIR: join(folder, machine) });
 const start = (...args: string[]): QuorateProcess => startOn('state', ...args);
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  return port;
-}
 
 /** What `up` calls its node. */
 const nameOf = async (node: QuorateProcess): Promise<unknown> => (await node.json({ event: 'ready' }))['name'];

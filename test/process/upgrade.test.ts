@@ -1,12 +1,10 @@
-/** Validators are replaced by those of a later version, one after the other, while others work with them. */
-import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ensureNodeKey } from '../../src/admin.ts';
 import { createMesh } from '../../src/index.ts';
+import { freePort } from '../ports.ts';
 import { cliSource } from '../programs.ts';
 import { QuorateProcess } from './quorate-process.ts';
 
@@ -28,14 +26,6 @@ function up(args: readonly string[], env: NodeJS.ProcessEnv = {}): QuorateProces
   const node = new QuorateProcess(['up', '--json', '--mesh', 'upgrade', ...args], join(folder, 'run'), env, cliSource);
   processes.push(node);
   return node;
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  return port;
 }
 
 test('no command fails while three validators are upgraded one after the other', async () => {

@@ -1,15 +1,14 @@
 /** Runs SeaweedFS, a real S3 server, on loopback. It does not import vitest, so benchmarks can use it. */
 import { spawn } from 'node:child_process';
-import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { CreateBucketCommand, DeleteObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { ignoring } from '../../../src/base/catching.ts';
+import { freePort } from '../../ports.ts';
 import { accessKey, s3Env, secretKey } from './s3-env.ts';
 
 const isInstalled = (process.env['PATH'] ?? '').split(delimiter).some((path) => existsSync(join(path, 'weed')));
@@ -47,7 +46,7 @@ export async function startSeaweed(): Promise<Seaweed> {
 
 async function start(): Promise<Seaweed> {
   const names = ['s3', 'master', 'volume', 'filer'].flatMap((name) => [`${name}.port`, `${name}.port.grpc`]);
-  const ports = await freePorts(names.length);
+  const ports = await Promise.all(names.map(freePort));
   const directory = await mkdtemp(join(tmpdir(), 'quorate-weed-'));
   const identity = { name: 'test', credentials: [{ accessKey, secretKey }], actions: ['Admin'] };
   await writeFile(join(directory, 's3.json'), JSON.stringify({ identities: [identity] }));
@@ -107,17 +106,4 @@ async function writeOnce(client: S3Client): Promise<void> {
   await client.send(new CreateBucketCommand({ Bucket: bucket }), options).catch(ignoring(exists));
   await client.send(new PutObjectCommand({ Bucket: bucket, Key: 'ready', Body: new Uint8Array(300_000) }), options);
   await client.send(new DeleteObjectCommand({ Bucket: bucket, Key: 'ready' }), options);
-}
-
-/** They lie below those that the system hands out, so the connections of other tests do not take them. */
-async function freePorts(count: number): Promise<number[]> {
-  const ports = new Set<number>();
-  while (ports.size < count) {
-    const port = randomInt(20_000, 32_000);
-    const server = createServer().listen(port, '127.0.0.1');
-    if (!(await once(server, 'listening').catch(ignoring('EADDRINUSE')))) continue;
-    await once(server.close(), 'close');
-    ports.add(port);
-  }
-  return [...ports];
 }
