@@ -89,7 +89,7 @@ def test_values_from_typescript():
     [
         ({"items": [{"count": "2"}]}, Page[Line] | None, "items[0].count must be int, but is '2'"),
         ({}, Line, "count is missing"),
-        ({"count": 1, "sise": "s"}, Line, "sise is no field of Line"),
+        ({"count": 1, "sise": "s"}, Line, "sise is not a field of Line"),
         ({"count": 1, "size": "x"}, Line, "size must be one of ['s']"),
         ([{"lines": [{}]}], list[Order], "[0].lines[0].count is not valid"),
         (0, Annotated[int, Field(gt=0)], "greater than 0"),

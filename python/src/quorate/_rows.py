@@ -70,7 +70,7 @@ class Rows(Map[Any]):
 
 def check_home(home: object) -> None:
     if home not in (None, "zone"):
-        raise InvalidArgumentError(f"{home!r} is no value of home. Pass 'zone', and name the home in each id.")
+        raise InvalidArgumentError(f"home cannot be {home!r}. Pass 'zone', and name the home in each id.")
 
 
 def rows_in_home(mesh: Mesh | sync.Mesh, name: str, id: str) -> Rows:

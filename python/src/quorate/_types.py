@@ -301,7 +301,7 @@ def _record(value: dict[Any, Any], kind: Any, fields: dict[str, _Field], unknown
         return {name: given[name] if name in given else _convert(part, Any, unknown) for name, part in value.items()}
     others = {name: part for name, part in value.items() if name not in fields}
     if others and not unknown:
-        raise Refusal(f"is no field of {kind.__name__}, which has {', '.join(fields)}").at(next(iter(others)))
+        raise Refusal(f"is not a field of {kind.__name__}, which has {', '.join(fields)}").at(next(iter(others)))
     record = _built(kind, **given)
     if unknown:
         unknown.keep(record, others)

@@ -141,7 +141,7 @@ class Access:
     async def ban(self, subject: str, *, work: Literal["cancel", "keep"] = "cancel") -> None:
         """End all tokens of a subject, and refuse new ones until `unban`."""
         if work not in ("cancel", "keep"):
-            raise ValueError(f"{work!r} is no value of work. Pass 'cancel' or 'keep'.")
+            raise ValueError(f"work cannot be {work!r}. Pass 'cancel' or 'keep'.")
         await self._requests.ask("access/ban", {"subject": subject, "keepWork": work == "keep"})
 
     async def unban(self, subject: str) -> None:

@@ -123,7 +123,7 @@ def check_agent(name: str, options: AgentOptions, *lists: Sequence[str]) -> None
     check_name(name)
     refuse_unknown("agent", options, AgentOptions)
     if (home := options.get("home")) not in (None, "zone", "spread"):
-        raise ValueError(f"{home!r} is no value of home. Pass 'zone' or 'spread', and name the home in the key.")
+        raise ValueError(f"home cannot be {home!r}. Pass 'zone' or 'spread', and name the home in the key.")
     for names in (*lists, *map(options.get, ("capabilities", "publish", "metadata"))):
         if isinstance(names, str):
             raise TypeError(f"An option that takes several names got '{names}'. Put the name into a list.")
