@@ -10,6 +10,11 @@ import { keepAliveMs, responseOf } from '../../../src/integrations/ai-sdk/respon
 import { Live } from '../../../src/integrations/flow-steps.ts';
 
 const text = (delta: string, id = 'a'): UIMessageChunk => ({ type: 'text-delta', id, delta });
+const input = (inputTextDelta: string, toolCallId = 'a'): UIMessageChunk => ({
+  type: 'tool-input-delta',
+  toolCallId,
+  inputTextDelta,
+});
 
 function merged(chunks: readonly UIMessageChunk[]): UIMessageChunk[] {
   const all: UIMessageChunk[] = [];
@@ -17,8 +22,10 @@ function merged(chunks: readonly UIMessageChunk[]): UIMessageChunk[] {
   return all;
 }
 
+const delta = fc.tuple(fc.constantFrom('', 'x', 'yz', '\ud83d', '😀'), fc.constantFrom(...'aab'));
 const move = fc.oneof(
-  fc.tuple(fc.constantFrom('', 'x', 'yz', '\ud83d', '😀'), fc.constantFrom(...'aab')).map((one) => text(...one)),
+  delta.map((one) => text(...one)),
+  delta.map((one) => input(...one)),
   fc.constantFrom<UIMessageChunk>({ type: 'start-step' }, { type: 'data-note', data: 1 }, text('word')),
   fc.constantFrom('store', 'entry', 'entry', 'piece', 'piece', 'piece', 'break'),
 );
@@ -54,6 +61,29 @@ it('gives each chunk once and in order, however the stream and the tail overtake
       expect(merged((await read).flat() as UIMessageChunk[])).toEqual(merged(written));
     }),
   ));
+
+it('merges the input of each tool call, like text', () => {
+  const chunks = [text('a'), text('b'), input('c'), input('d'), input('e', 'other')];
+  expect(merged(chunks)).toEqual([text('ab'), input('cd'), input('e', 'other')]);
+});
+
+it.each([
+  ['at once if it has worked', ['[0,[]]'], 10],
+  ['less and less often if it is refused', [], 3],
+])('opens a lost tail again %s', async (_, pieces, expected) => {
+  async function* entries(): AsyncGenerator<StreamEntry<string>> {
+    for (const chunk of [{ type: 'start', tail: 'id' }, ...Array(9).fill(text('a'))]) {
+      yield { type: 'item', offset: '', at: 0, value: JSON.stringify([chunk]) };
+      await setImmediate();
+    }
+  }
+  const open = vi.fn(async function* () {
+    yield* pieces;
+    throw new QuorateError('UNKNOWN_OUTCOME', 'The connection was lost.');
+  });
+  await Array.fromAsync(joined(entries(), open));
+  expect(open).toHaveBeenCalledTimes(expected);
+});
 
 it('keeps nothing that is stored for a slow reader, and sends nothing that a page acts on', async () => {
   const tail = new Tail();

@@ -9,6 +9,7 @@ import {
   type UIMessage,
   type UIMessageChunk,
 } from 'ai';
+import { blockOf, deltaOf, withDelta } from './deltas.ts';
 
 /** A tool may return what JSON lacks. That must not fail later, when the turn is stored or sent. */
 export function asJson(chunk: UIMessageChunk): UIMessageChunk {
@@ -16,13 +17,16 @@ export function asJson(chunk: UIMessageChunk): UIMessageChunk {
   return JSON.parse(JSON.stringify(chunk, (_, value: unknown) => (typeof value === 'bigint' ? `${value}` : value)));
 }
 
-/** Joins the deltas of one block, each of which would take ten times the bytes of its text. */
+/**
+ * Joins the deltas of one block. Each would take ten times the bytes of its text, and the SDK parses a tool's whole
+ * input again for each.
+ */
 export function append(chunks: UIMessageChunk[], chunk: UIMessageChunk): void {
   const last = chunks.at(-1);
-  const goesOn = last?.type === chunk.type && 'delta' in last && 'delta' in chunk && last.id === chunk.id;
+  const goesOn = last?.type === chunk.type && blockOf(last) === blockOf(chunk);
   // An empty delta has a position of its own, which it would lose.
-  if (goesOn && last.delta !== '' && chunk.delta !== '')
-    chunks[chunks.length - 1] = { ...last, ...chunk, delta: last.delta + chunk.delta };
+  if (goesOn && deltaOf(last) && deltaOf(chunk))
+    chunks[chunks.length - 1] = withDelta({ ...last, ...chunk }, deltaOf(last) + deltaOf(chunk));
   else chunks.push(chunk);
 }
 

@@ -11,11 +11,12 @@ import type { UIMessageChunk } from 'ai';
 import { isQuorateError } from '../../../base/errors.ts';
 import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { StreamEntry } from '../../../index.ts';
+import { deltaOf, withDelta } from './deltas.ts';
 
 /** Chunks that follow a position of their attempt. */
 export type Piece = [at: number, chunks: UIMessageChunk[]];
 
-export const lengthOf = (chunk: UIMessageChunk): number => ('delta' in chunk && chunk.delta.length) || 1;
+export const lengthOf = (chunk: UIMessageChunk): number => deltaOf(chunk).length || 1;
 
 /** Opens the tail with this id. */
 export type OpenTail = (id: string, signal: AbortSignal) => AsyncIterable<unknown>;
@@ -64,7 +65,7 @@ class Attempt {
   #tail: { readonly pieces: Lookahead<unknown>; readonly left: AbortController } | undefined;
   /** It waits for the stream to bring what precedes it. */
   #held: Piece | undefined;
-  /** A failed tail is opened again after a number of stored items, which grows with each failure. */
+  /** A failed tail is opened again after a number of stored items, which grows with each failure in a row. */
   #pause = 0;
   #failures = 0;
 
@@ -106,6 +107,7 @@ class Attempt {
     try {
       const next = this.#tail?.pieces.take();
       if (next === undefined) return undefined;
+      this.#failures = 0;
       if (typeof next.value === 'string') return JSON.parse(next.value);
       // The attempt is over. If the chat has moved to a host of 0.2.0, that has replied with a view.
       this.#id = undefined;
@@ -123,7 +125,7 @@ class Attempt {
       const seen = this.#shown - at;
       at += lengthOf(chunk);
       if (at <= this.#shown) continue;
-      unseen.push(seen > 0 && 'delta' in chunk ? { ...chunk, delta: chunk.delta.slice(seen) } : chunk);
+      unseen.push(seen > 0 ? withDelta(chunk, deltaOf(chunk).slice(seen)) : chunk);
       this.#shown = at;
     }
     return unseen;
