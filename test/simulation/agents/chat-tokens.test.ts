@@ -51,3 +51,17 @@ it.each(seeds(8))('misses and doubles no token, with seed %i', async (seed) => {
   await Promise.all(tabs);
   expect(t.callers).toHaveLength(fault === 'link' ? 1 : 2);
 });
+
+it('tells a tab whose node stops to reload, which brings the whole answer', async () => {
+  await using sim = await simulateMesh({ nodes: 2, validators: 1 });
+  const [host, gateway] = [sim.nodes[0]!, sim.nodes[1]!];
+  const t = pacedWorld(sim, tokens);
+  t.host(host);
+  await sim.advance(15_000);
+  const tab = t.read(await t.ask(gateway));
+  await until(sim, () => t.callers.length === 1);
+  await gateway.stop();
+  expect((await tab).last).toEqual({ type: 'error', errorText: expect.stringMatching(/lost.*reload/) });
+  const { words, last } = await t.read(await t.resume(host));
+  expect([last?.type, words.length, t.callers.length]).toEqual(['finish', tokens, 1]);
+});

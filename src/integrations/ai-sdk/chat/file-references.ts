@@ -1,6 +1,6 @@
 /**
- * Reads the files of a chat, on a server or in a page. A file is the one item of a stream of its chat. So whoever may
- * read the chat may load it, and it is deleted with the chat. Messages have the stream's name in a URL.
+ * Reads the files of a chat, on a server or in a page. A file is the one item of a stream of its chat. So a grant to
+ * read the chat covers the file, and it is deleted with the chat. Messages have the stream's name in a URL.
  */
 import type { UIMessage } from 'ai';
 import type { ClientStream } from '../../../client.ts';

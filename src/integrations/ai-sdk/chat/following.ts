@@ -1,6 +1,6 @@
 /** Reads the answer of a turn, on a server or in a page. So it imports only types of the mesh and of `ai`. */
 import type { UIMessage, UIMessageChunk } from 'ai';
-import { ignoring } from '../../../base/catching.ts';
+import { ignoring, isOneOf } from '../../../base/catching.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import type { ClientRun, ClientStream } from '../../../client.ts';
 import type { StreamEntry } from '../../../index.ts';
@@ -111,12 +111,18 @@ export async function* follow(
       }
     }
     const [result] = await outcome;
-    const ending = result.status === 'fulfilled' ? result.value : incomplete;
+    const ending = result.status === 'fulfilled' ? result.value : endingFor(result.reason);
     yield isWhole || ending.type === 'error' ? ending : { type: 'error', errorText: outdated };
   } finally {
     ended.abort();
   }
 }
+
+/** A run goes on when its reader loses a node or a token. To ask again would then repeat the turn, with its tools. */
+const endingFor = (error: unknown): Ending =>
+  isOneOf(error, 'WORKFLOW_FAILED', 'DEFINITION_CONFLICT', 'LIMIT_EXCEEDED', 'NOT_FOUND')
+    ? incomplete
+    : { type: 'error', errorText: 'The connection to the chat was lost. Please reload the page.' };
 
 const begin = ({ before, tail: _tail, ...start }: Start, isResumed: boolean): UIMessageChunk[] =>
   isResumed ? [start, ...before] : [start];
