@@ -1,6 +1,7 @@
 /** A node whose admission runs on a clock of the test, so that it stays behind until the test lets it catch up. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { pacedModel } from '../../bench/chat/paced-model.ts';
+import { DurableHost } from '../../src/agents/durable/durable-host.ts';
 import { chatAgent } from '../../src/ai-sdk.ts';
 import { surroundings } from '../../src/base/forwarding.ts';
 import { LoadControl } from '../../src/base/load/load-control.ts';
@@ -10,6 +11,8 @@ import { assemble } from '../../src/node/assemble.ts';
 import { startNode } from '../../src/node/mesh.ts';
 import { localPlatform } from '../../src/node/modes/local.ts';
 import { resolveOptions } from '../../src/node/resolve-options.ts';
+import { crowd } from '../../src/protocols/messaging/result-waits.ts';
+import { LocalOrdering } from '../../src/protocols/store/client/local-ordering.ts';
 
 const list = defineAgent({
   name: 'list',
@@ -144,6 +147,83 @@ it('takes one task at a time until it has caught up, and lets its calls pass', a
   end.resolve();
   stop.abort();
   await working;
+});
+
+/** Holds back the commands of one kind, as slow validators would. */
+function holdCommands(kind: string) {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const held = { count: 0, release: resolve };
+  const { submit } = LocalOrdering.prototype;
+  const spy = vi.spyOn(LocalOrdering.prototype, 'submit');
+  spy.mockImplementation(async function (this: LocalOrdering, command, ...rest) {
+    if (Buffer.from(command).includes(kind)) {
+      held.count += 1;
+      await promise;
+    }
+    return submit.call(this, command, ...rest);
+  });
+  onTestFinished(() => {
+    resolve();
+    spy.mockRestore();
+  });
+  return held;
+}
+
+const overloaded = { code: 'REJECTED', data: { reason: 'overloaded', retryAfterMs: expect.any(Number) } };
+
+it('wakes a crowd at the pace of the validators, and refuses whoever would wait too long', {
+  timeout: 60_000,
+}, async () => {
+  const { mesh, load, pass, one } = await busyNode(0);
+  await one.add(1);
+  const takes = holdCommands('states.take');
+  const calls = Array.from({ length: 1_300 }, (_, key) => mesh.agents.get(list, `${key}`).items());
+  await eventually(() => expect(load.takes.backlogs()).toMatchObject([{ waiting: 1_024 - 128 }]));
+  expect(takes.count).toBe(128);
+  pass(3_000);
+  expect(load.overload).toMatchObject({ waiting: 1_300 - 1_024 });
+  await expect(mesh.agents.get(list, 'late').add(1, { subject: 'ann' })).rejects.toMatchObject(overloaded);
+  expect(await one.add(2, { subject: 'ann' })).toBe(2);
+  takes.release();
+  expect(await Promise.all(calls)).toEqual(calls.map(() => []));
+  expect(load.overload).toBeUndefined();
+});
+
+it('refuses calls that come faster than they are stored, but not those of others', { timeout: 60_000 }, async () => {
+  const { load, pass, one } = await busyNode(0);
+  pass(10_000);
+  const starts = holdCommands('journal.start');
+  const calls = Array.from({ length: 260 }, (_, n) => one.add(n, { subject: 'ann' }));
+  await eventually(() => expect(load.unstored.backlog?.waiting).toBe(260));
+  pass(3_000);
+  expect(load.overload).toMatchObject({ waiting: 260 });
+  await expect(one.add(0, { subject: 'ann' })).rejects.toMatchObject(overloaded);
+  calls.push(one.add(0, { subject: 'bob' }));
+  await eventually(() => expect(load.unstored.backlog?.waiting).toBe(261));
+  starts.release();
+  await Promise.all(calls);
+  expect(await one.items()).toHaveLength(261);
+  expect(load.overload).toBeUndefined();
+});
+
+it('does not poll for each of a crowd of calls with keys, and still answers a repeat', {
+  timeout: 60_000,
+}, async () => {
+  await using mesh = await createMesh();
+  const opened = Promise.withResolvers<void>();
+  const gate = defineAgent({
+    name: 'gate',
+    actions: { pass: ({ flow }, n: number) => flow.step('wait', () => (n < 0 ? n : opened.promise.then(() => n))) },
+  });
+  const one = mesh.agents.host(gate).get('one');
+  const call = (n: number) => one.pass(n, { idempotencyKey: `${n}` });
+  await call(-1);
+  using waits = vi.spyOn(DurableHost.prototype, 'result');
+  const calls = Array.from({ length: crowd + 20 }, (_, n) => call(n));
+  expect(await call(-1)).toBe(-1);
+  expect(waits).toHaveBeenCalledTimes(crowd + 1);
+  opened.resolve();
+  expect(await Promise.all(calls)).toEqual([...calls.keys()]);
 });
 
 it('wakes agents on a host that is not busy, and on any if all are', { timeout: 60_000 }, async () => {

@@ -14,11 +14,12 @@ import type { AgentHandler } from '../../protocols/messaging/messaging.ts';
 import { durableCodeOf, findMethod, hasDurableMethods } from '../../protocols/messaging/methods.ts';
 import { handlerFailed, rejected, unknownOutcome } from '../../protocols/messaging/outcome.ts';
 import type { Answer } from '../../protocols/store/declare.ts';
-import { encodeInput, newId, type Sent } from '../../protocols/store/store.ts';
+import { encodeInput, newId, parseReply, type Sent } from '../../protocols/store/store.ts';
 import { type Homes, PerHome } from '../../work/homes/homes.ts';
 import type { Execution } from '../../work/workflows/execution.ts';
 import { notOwner } from '../../work/workflows/failures.ts';
 import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
+import { foundSchema } from '../../work/workflows/journal/commands.ts';
 import { accepted } from '../../work/workflows/journal/refusals.ts';
 import type { Assignment, OwnedRuns } from '../../work/workflows/owned-runs.ts';
 import type { WorkflowWorker } from '../../work/workflows/workflow-worker.ts';
@@ -121,6 +122,11 @@ export class DurableHost implements DurableRuns {
     }
   }
 
+  async isQueued(agent: AgentId, run: string): Promise<boolean> {
+    // The wait for the result deals with whatever has failed.
+    return (await this.#runners.get(agent)?.isQueued(run).catch(ignoring(isQuorateError))) === true;
+  }
+
   async result(agent: AgentId, method: string, run: string, signal: AbortSignal): Promise<unknown> {
     try {
       return await this.#workflows.get(run).result({ signal });
@@ -194,6 +200,11 @@ export class AgentRunner {
       () => this.#startRun(id, input, call),
       this.#parts.config.order === 'turns' ? call.subject : undefined,
     );
+  }
+
+  async isQueued(id: string): Promise<boolean> {
+    const answer = await this.#parts.worker.store.client.query({ kind: 'journal.get', id });
+    return parseReply(foundSchema, accepted(answer)).head.state === 'waiting';
   }
 
   /** Returns undefined unless the call is an invitation. Resolves with the id of its run. */

@@ -69,6 +69,11 @@ const fallsAsleep = new QuorateError('STOPPED', 'The agent falls asleep.');
 const endsHere = new QuorateError('STOPPED', 'The agent ends on this node.');
 const isAskedFor = new Error('Somebody waits for the agent.');
 
+interface HomeRequest extends WakeRequest {
+  /** The name of the agent's home. */
+  readonly home: string;
+}
+
 interface Activation {
   /** The instance, once the agent's record is taken. */
   instance: AgentInstance | undefined;
@@ -125,7 +130,7 @@ export class Host {
     return this.#activations.get(id)?.instance;
   }
 
-  async wake(request: WakeRequest): Promise<WakeAnswer> {
+  async wake(request: HomeRequest): Promise<WakeAnswer> {
     const { id } = request;
     for (let hasBegun = false; ; ) {
       let activation = this.#activations.get(id);
@@ -193,7 +198,7 @@ export class Host {
     return (this.instanceOf(id)?.kind as SleepingKind | undefined)?.idle.get(id);
   }
 
-  #begin(request: WakeRequest): Activation | WakeAnswer {
+  #begin(request: HomeRequest): Activation | WakeAnswer {
     const { id } = request;
     const kind = this.#parts.hosted.get(kindOfId(id));
     if (kind === undefined) return refused('it no longer hosts the kind');
@@ -224,13 +229,13 @@ export class Host {
     return activation;
   }
 
-  async #start(activation: Activation, kind: SleepingKind, request: WakeRequest, waitMs: number) {
+  async #start(activation: Activation, kind: SleepingKind, request: HomeRequest, waitMs: number) {
     const { self, placer, clock } = this.#parts;
     using _reserved = placer.reserve(self, request.id, kind.config.name);
     this.#starting += 1;
     try {
       if (waitMs > 0) await pause(clock, waitMs);
-      const record = await this.#take(kind, request);
+      const record = await this.#takeInTurn(kind, request);
       if ('is' in record) return record;
       const instance = new AgentInstance(record.id, kind, this.#parts, this.#ownerOf(activation, record));
       activation.instance = instance;
@@ -265,6 +270,16 @@ export class Host {
       onStale: () => this.#stop(activation, { why: 'stale' }),
       onLost: () => this.#stop(activation, { why: 'lost' }),
     };
+  }
+
+  /** Agents wake at the pace of their validators, or the first lease of each would end in a queue. Orphans have work. */
+  async #takeInTurn(kind: SleepingKind, request: HomeRequest): Promise<FencedStore | WakeAnswer> {
+    const { homes, obstacle } = this.#parts;
+    const { load } = homes.root.store;
+    const take = (): Promise<FencedStore | WakeAnswer> => this.#take(kind, request);
+    if (load === undefined || request.isOrphan) return await take();
+    const taken = await load.takes.run(request.home, take, () => obstacle(request.id) === undefined);
+    return taken ?? refused(obstacle(request.id) ?? 'it is busy');
   }
 
   async #take({ config }: SleepingKind, { id, input, isOrphan }: WakeRequest): Promise<FencedStore | WakeAnswer> {

@@ -184,7 +184,7 @@ export class Sleep {
 
   /** A sender of 0.2.0 asks any host of the kind. */
   #wakeIn(home: string, request: WakeRequest): Promise<WakeAnswer> | WakeAnswer {
-    if (this.#reach.serves(home)) return this.#host.wake(request);
+    if (this.#reach.serves(home)) return this.#host.wake({ ...request, home });
     const node = this.#placer.choose(request.id, kindOfId(request.id), home, []);
     return typeof node === 'string'
       ? { is: 'elsewhere', node }

@@ -5,6 +5,8 @@ import { ignoring } from '../../base/catching.ts';
 import { decodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { patienceMsOf } from '../../base/load/admission.ts';
+import { overloaded } from '../../base/load/overloaded.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
@@ -13,6 +15,7 @@ import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { Outgoing } from '../../protocols/messaging/outgoing.ts';
 import type { AgentAddress, Obstacle, WakeAttempt, Waker } from '../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import { encodeEntry } from '../../protocols/registry/unlisted.ts';
@@ -77,6 +80,13 @@ const briefMs = 1_000;
 const maxHops = 4;
 /** A search asks for the home again after this many tries, because one that stays down may be given up. */
 const triesPerHome = 20;
+/** A search that fails so often goes to the end of its line, so that agents which cannot wake do not block it. */
+const triesPerSlot = 4;
+/** About the processor time of a try. Milliseconds. */
+const tryCostMs = 0.2;
+
+/** `absent` if the agent is no longer an orphan. */
+type Found = AgentAddress | 'absent' | undefined;
 
 const isSame = (a: AgentAddress, b: AgentAddress | undefined): boolean => a.node === b?.node && a.claim === b.claim;
 
@@ -121,15 +131,47 @@ export class MeshWaker implements Waker {
     return mayBeDurableMethod(this.#parts.kinds.factsOf(kindOfId(id)) ?? {}, method);
   }
 
+  refusalOf({ agent, subject, deadlineAt }: Outgoing): QuorateError | undefined {
+    const { clock, homes } = this.#parts;
+    const { load } = homes.root.store;
+    const patienceMs = patienceMsOf(deadlineAt - clock.now(), subject);
+    const retryAfterMs = load?.retryAfterMsIn(load.searches.backlogOf(this.#lineOf(agent)), patienceMs);
+    return retryAfterMs === undefined ? undefined : overloaded(agent, retryAfterMs);
+  }
+
+  /** A kind without hosts, or a home that is down, holds up no other. */
+  #lineOf(id: AgentId): string {
+    return `${kindOfId(id)}/${this.#parts.reach.homeOf(id) ?? ''}`;
+  }
+
   /** Also resolves with undefined if the agent is no longer an orphan. The default options are those of a message. */
   async find(
     id: AgentId,
     search: WakeAttempt,
-    { node: first, ...options }: WakeOptions = { takesEntry: true },
+    options: WakeOptions = { takesEntry: true },
   ): Promise<AgentAddress | undefined> {
+    const { load } = this.#parts.homes.root.store;
+    const isWanted = (): boolean => search.isWanted();
+    let found: Found;
+    for (let past = 0; found === undefined && isWanted(); past += triesPerSlot) {
+      const round = (): Promise<Found> => this.#round(id, search, options, past);
+      found = await (load && search.isForNewWork ? load.searches.run(this.#lineOf(id), round, isWanted) : round());
+    }
+    return found === 'absent' ? undefined : found;
+  }
+
+  /** Makes the next few tries of a search, after `past` others. */
+  async #round(
+    id: AgentId,
+    search: WakeAttempt,
+    { node: first, ...options }: WakeOptions,
+    past: number,
+  ): Promise<Found> {
     const { clock, failures, homes } = this.#parts;
-    let { refused } = search;
-    for (let retries = 0; search.isWanted(); retries++) {
+    let refused = past === 0 ? search.refused : undefined;
+    for (let retries = past; retries < past + triesPerSlot && search.isWanted(); retries++) {
+      const slice = retries === 0 ? undefined : homes.root.store.load?.nextSlice(false, tryCostMs);
+      if (slice !== undefined) await slice;
       const stranding = homes.strandingOf(id);
       if (stranding !== undefined) throw conflict(id, stranding);
       // The registry may still show an orphan on the lost node.
@@ -146,7 +188,7 @@ export class MeshWaker implements Waker {
       const guessing = retries === 0 && node === undefined ? this.#guess(request, search) : undefined;
       const found = (guessing && (await guessing)) ?? (await this.#try(request, node, search));
       if (found !== undefined) failures.onAwake(id);
-      if (found === 'absent') return undefined;
+      if (found === 'absent') return found;
       if (found !== undefined && !isSame(found, refused)) return found;
       if (search.isWanted()) await pause(clock, backoffDelay(retries, firstPauseMs, longestPauseMs));
       // Only the connection may have failed.
@@ -156,18 +198,14 @@ export class MeshWaker implements Waker {
   }
 
   /** Asks one host of the home that a spread agent probably has. That host finds out, and this node follows no group. */
-  #guess(request: WakeRequest, search: WakeAttempt): Promise<AgentAddress | 'absent' | undefined> | undefined {
+  #guess(request: WakeRequest, search: WakeAttempt): Promise<Found> | undefined {
     const { homes, reach } = this.#parts;
     const isWorthIt = reach.homeOf(request.id) === undefined && !request.isOrphan && !reach.isCutOffFromRoot;
     const home = isWorthIt ? homes.likely(request.id) : undefined;
     return home === undefined ? undefined : this.#askHosts(request, home, undefined, search, 1);
   }
 
-  async #try(
-    request: WakeRequest,
-    first: NodeId | undefined,
-    search: WakeAttempt,
-  ): Promise<AgentAddress | 'absent' | undefined> {
+  async #try(request: WakeRequest, first: NodeId | undefined, search: WakeAttempt): Promise<Found> {
     const { kinds, supervised, failures, reach } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
@@ -228,7 +266,7 @@ export class MeshWaker implements Waker {
     first: NodeId | undefined,
     search: WakeAttempt,
     mostHops = maxHops,
-  ): Promise<AgentAddress | 'absent' | undefined> {
+  ): Promise<Found> {
     const { kinds, placer, entries, failures } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
@@ -328,7 +366,11 @@ export class MeshWaker implements Waker {
     const home = reach.homeOf(id) ?? found ?? rootName;
     const hosts = kinds.hosts.serving(kind, home).length;
     const isNamed = homes.ruleOf(kind) !== undefined || reach.isOutsideRoot;
-    return { why: this.#whyLate(kind, home, why), data: { kind, hosts, ...(isNamed && { home }) } };
+    const isInLine = homes.root.store.load?.searches.backlogOf(this.#lineOf(id)) !== undefined;
+    const known =
+      why ??
+      (isInLine ? 'more agents are called than their hosts can wake. Call more slowly, or add hosts' : undefined);
+    return { why: this.#whyLate(kind, home, known), data: { kind, hosts, ...(isNamed && { home }) } };
   }
 
   #whyLate(

@@ -10,32 +10,28 @@
  * - Running work holds no permit, and the rate is never zero. So no wait depends on the end of other work.
  * - Below `maxWaiting`, only a long queue that has stood for seconds refuses. A burst or a blocked loop makes none.
  */
+import { leastRefusing, leastStandingMs, memoryMs, rateOf, retryAfterMsOf, trickle, waitMsOf } from './backlog.ts';
 
 /** Begins the work. Returns false if it is no longer wanted, and so has cost nothing. */
 export type Begin = () => boolean;
 
-/** The bound of the queue. A burst of half as many calls must fit with ease. */
-export const maxWaiting = 100_000;
 /** How long a person is asked to wait for work to begin, in milliseconds. */
 export const userPatienceMs = 8_000;
 
-/** Starts in a second: while the node is behind, and the least and the most while it is not. */
-const [trickle, leastRate, mostRate] = [2, 20, 50_000];
+/** A call with a subject comes from a person. */
+export const patienceMsOf = (remainingMs: number, subject: string | undefined): number =>
+  subject === undefined ? remainingMs : Math.min(remainingMs, userPatienceMs);
+
+/** Starts in a second while the node is not behind. */
+const [leastRate, mostRate] = [20, 50_000];
 /** The most starts between two ticks, which bounds a turn of the event loop. */
 const maxBurst = 512;
 const doublingMs = 1_000;
 const cut = 0.8;
 /** One sign of being behind counts for this long. */
 const behindMs = 100;
-/** The time constant of the measured rate, and the calm after which all is forgotten. */
-const memoryMs = 3_000;
 /** A tick counts for no more than this towards a standing queue. */
 const longestTickMs = 250;
-/** A queue that is shorter or younger refuses nothing. */
-const [leastRefusing, leastStandingMs] = [256, 2_000];
-/** The wait may take this part of a caller's patience. The work needs the rest. */
-const waitShare = 0.8;
-const longestRetryMs = 30_000;
 
 export class Admission {
   readonly #queue = new Set<Begin>();
@@ -62,16 +58,12 @@ export class Admission {
 
   /** How long work that arrives now would wait. */
   get waitMs(): number {
-    return (1_000 * this.#queue.size) / Math.max(trickle, this.#measuredRate);
+    return waitMsOf(this.#queue.size, this.#recent);
   }
 
   /** Whether ticks would change no decision. */
   get isAtRest(): boolean {
     return this.#queue.size === 0 && this.#rate === mostRate && this.#permits > maxBurst / 2;
-  }
-
-  get #measuredRate(): number {
-    return (1_000 * this.#recent) / memoryMs;
   }
 
   isBehind(now: number): boolean {
@@ -80,7 +72,7 @@ export class Admission {
 
   onBehind(now: number): void {
     if (!this.isBehind(now)) {
-      this.#rate = Math.max(leastRate, Math.min(cut * this.#rate, 2 * this.#measuredRate));
+      this.#rate = Math.max(leastRate, Math.min(cut * this.#rate, 2 * rateOf(this.#recent)));
       this.#permits = Math.min(this.#permits, 1);
     }
     this.#behindAt = now;
@@ -93,12 +85,9 @@ export class Admission {
     return true;
   }
 
-  /** Returns undefined if a caller with so much patience may queue, and otherwise when it should come back. */
   retryAfterMs(patienceMs: number): number | undefined {
     const { waiting, waitMs } = this;
-    const isStanding = waiting >= leastRefusing && this.#standingMs >= Math.max(leastStandingMs, patienceMs / 4);
-    const isRefused = waiting >= maxWaiting || (isStanding && waitMs > waitShare * patienceMs);
-    return isRefused ? Math.ceil(Math.min(waitMs, longestRetryMs)) : undefined;
+    return retryAfterMsOf({ waiting, waitMs, standingMs: this.#standingMs }, patienceMs);
   }
 
   enqueue(begin: Begin): void {

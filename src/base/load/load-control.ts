@@ -1,7 +1,9 @@
-/** Drives `Slices` for the running work of a node, and `Admission` for its new work. At rest it has no timer. */
+/** Drives `Slices` for the running work of a node, and `Admission` and `Lines` for new work. At rest it has no timer. */
 import { OwnContext } from '../runtime/own-context.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { Admission, type Begin } from './admission.ts';
+import { type Backlog, BacklogMeter, leastStandingMs, retryAfterMsOf } from './backlog.ts';
+import { Lines } from './lines.ts';
 import { Slices, type SlicesParts } from './slices.ts';
 
 export interface Overload {
@@ -14,8 +16,22 @@ type LoadParts = Pick<Runtime, 'clock' | 'rng'> & Pick<SlicesParts, 'defer'>;
 const tickMs = 10;
 /** A node is behind if work has waited this long, after so much other work. A slow machine alone causes only one. */
 const [lateMs, crowd] = [100, 32];
+/** Enough for factories that take seconds, and well below the calls that a node takes from one peer. */
+const searchSlots = 1_024;
+/** Enough to fill the validators' batches. Each wake puts a few commands before those of running work. */
+const takeSlots = 128;
+
+/** Many callers also keep a queue long, but then it moves quickly. */
+const isOverload = (backlog: Backlog | undefined): backlog is Backlog =>
+  backlog !== undefined && Math.min(backlog.standingMs, backlog.waitMs) >= leastStandingMs;
 
 export class LoadControl {
+  /** This node's searches for sleeping agents on behalf of new work. */
+  readonly searches: Lines;
+  /** The commands with which this node takes the records of waking agents. */
+  readonly takes: Lines;
+  /** The durable calls that are admitted, and wait to be stored. */
+  readonly unstored: BacklogMeter;
   readonly #parts: LoadParts;
   readonly #admission: Admission;
   readonly #slices: Slices;
@@ -27,6 +43,9 @@ export class LoadControl {
     this.#parts = parts;
     this.#admission = new Admission(parts.clock.now());
     this.#slices = new Slices(parts);
+    this.searches = new Lines(parts.clock, searchSlots);
+    this.takes = new Lines(parts.clock, takeSlots);
+    this.unstored = new BacklogMeter(parts.clock);
   }
 
   /** Whether work that another node could take should be left to it. */
@@ -35,8 +54,11 @@ export class LoadControl {
   }
 
   get overload(): Overload | undefined {
-    const { isOverloaded, waiting, waitMs } = this.#admission;
-    return isOverloaded ? { waiting, waitMs } : undefined;
+    const all: Overload[] = [...this.searches.backlogs(), this.unstored.backlog].filter(isOverload);
+    if (this.#admission.isOverloaded) all.push(this.#admission);
+    if (all.length === 0) return undefined;
+    const waiting = all.reduce((sum, one) => sum + one.waiting, 0);
+    return { waiting, waitMs: Math.max(...all.map(({ waitMs }) => waitMs)) };
   }
 
   /** Calls the listener once, when `isBusy` has ended. */
@@ -68,9 +90,18 @@ export class LoadControl {
     return this.#admission.tryBegin();
   }
 
-  /** As in `Admission`, with jitter, so that those who are refused together do not return together. */
+  /** As `retryAfterMsOf`, for the queue of `Admission`. */
   retryAfterMs(patienceMs: number): number | undefined {
-    const ms = this.#admission.retryAfterMs(patienceMs);
+    return this.#withJitter(this.#admission.retryAfterMs(patienceMs));
+  }
+
+  /** Likewise, for another queue. */
+  retryAfterMsIn(backlog: Backlog | undefined, patienceMs: number): number | undefined {
+    return backlog && this.#withJitter(retryAfterMsOf(backlog, patienceMs));
+  }
+
+  /** Those who are refused together must not return together. */
+  #withJitter(ms: number | undefined): number | undefined {
     return ms && Math.ceil(ms * (0.5 + this.#parts.rng.float()));
   }
 

@@ -166,7 +166,8 @@ export class Dispatcher implements RunHost {
         if (!(await check) || !invocation.isWanted) return;
       }
       this.counters.invocations += 1;
-      await answerDurably(this.durable as DurableRuns, invocation, method, invocation.confirmedSender, this.#results);
+      const parts = { runs: this.durable as DurableRuns, results: this.#results, waiting: this.waiting };
+      await answerDurably(parts, invocation, method, invocation.confirmedSender);
     } catch (error) {
       this.#refuse(invocation, handlerFailed(invocation.agent, method, error));
     } finally {

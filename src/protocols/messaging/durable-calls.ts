@@ -11,6 +11,7 @@ import type { AgentHandler, MethodHandler } from './messaging.ts';
 import { durableCodeOf, findMethod } from './methods.ts';
 import { readTicket } from './receipts.ts';
 import type { ResultWaits } from './result-waits.ts';
+import { laneOf, type WaitingCalls } from './waiting-calls.ts';
 
 /** Reports whether a key deduplicates calls of any method. An `offeredKey` counts only for durable methods. */
 export const isBindingKey = (key: string | undefined): boolean => key !== undefined && !/^\t[\da-f]{16,}$/.test(key);
@@ -37,6 +38,8 @@ export interface DurableRuns {
   /** Stores the call, and resolves with the id of its run. */
   accept(call: DurableCall): Promise<string>;
   result(agent: AgentId, method: string, run: string, signal: AbortSignal): Promise<unknown>;
+  /** Whether the run is known to wait behind another call of its agent. */
+  isQueued(agent: AgentId, run: string): Promise<boolean>;
   /**
    * Returns a promise while the end of a call is being stored. Others may hear of that end first, so no handler may
    * read the state meanwhile. It resolves with false if the agent has ended here.
@@ -55,22 +58,27 @@ export function durableNameIn(
   return name.endsWith(startSuffix) && durableCodeOf(findMethod(handler, started)) ? started : undefined;
 }
 
+interface AnswerParts {
+  readonly runs: DurableRuns;
+  readonly results: ResultWaits;
+  readonly waiting: WaitingCalls | undefined;
+}
+
 /**
  * Stores a call as a run, and replies with the run's result or id. `sender` serves as the key of a message that has
  * none, but is resent until it is answered.
  */
 export async function answerDurably(
-  runs: DurableRuns,
+  { runs, results, waiting }: AnswerParts,
   invocation: Invocation,
   method: string,
   sender: string | undefined,
-  results: ResultWaits,
 ): Promise<void> {
   const { agent, trace, subject, hasBegun } = invocation;
   const key = sender ?? keyOf(invocation);
   invocation.phase = 'running';
   try {
-    const run = await runs.accept({
+    const storing = runs.accept({
       agent,
       method,
       key,
@@ -79,14 +87,18 @@ export async function answerDurably(
       message: invocation.message,
       trace: trace?.traceparent,
     });
+    waiting?.onStoring(invocation, storing);
+    const run = await storing;
     invocation.dropMessage();
     const waits = method === invocation.method && (invocation.expectsReply || invocation.takesStream);
     if (!waits) return invocation.reply(run);
     const { signal } = invocation;
     const result = (): Promise<unknown> => runs.result(agent, method, run, signal);
     // The caller's own key may name a run that has long ended, and an invitation (`$`) runs beside other calls.
-    const isInOrder = !isBindingKey(key) && !method.startsWith('$');
-    invocation.reply(await (isInOrder ? results.inTurn(`${agent}\t${subject ?? ''}`, signal, result) : result()));
+    const isQueued = isBindingKey(key) ? () => runs.isQueued(agent, run) : undefined;
+    invocation.reply(
+      await (method.startsWith('$') ? result() : results.inTurn(laneOf(invocation), signal, result, isQueued)),
+    );
   } catch (error) {
     invocation.fail(error as QuorateError);
   }

@@ -29,6 +29,8 @@ export interface WakeAttempt {
   /** The registration that did not take the last message. */
   readonly refused: AgentAddress | undefined;
   isWanted(): boolean;
+  /** Whether only new work waits for the agent. Under overload, the search then waits for its turn. */
+  readonly isForNewWork?: boolean;
   /** The reason why the agent is not available yet. */
   why: string | undefined;
   /** The agent's home, if the search has had to ask for it. */
@@ -49,6 +51,8 @@ export interface Waker {
   forget(agent: AgentId): void;
   /** Whether a message to this method waits while the agent's home cannot be reached. */
   waitsForHome(agent: AgentId, method: string): boolean;
+  /** Returns an error if too many searches are waiting already for that of a new call to be in time. */
+  refusalOf?(outgoing: Outgoing): QuorateError | undefined;
   /** Wakes the agent if necessary. Resolves with undefined once it is not wanted. Rejects with `AGENT_FAILED`. */
   find(agent: AgentId, search: WakeAttempt): Promise<AgentAddress | undefined>;
   /** Returns why a search has not ended yet. */
@@ -91,12 +95,15 @@ interface SendQueue {
   /** The address to which the last message went. */
   address: AgentAddress | undefined;
   isFinding: boolean;
+  isForNewWork: boolean;
   /** The `seq` of the first message that `address` has refused. */
   refusedSeq: number;
   why: string | undefined;
   /** Called when a message has left the queue. */
   readonly watchers: Set<() => void>;
 }
+
+const isNewWork = ({ hasBegun, callerAgent }: Outgoing): boolean => !hasBegun && callerAgent === undefined;
 
 export class SendQueues {
   waker: Waker | undefined;
@@ -116,10 +123,14 @@ export class SendQueues {
   send(queued: QueuedMessage): void {
     const { outgoing } = queued;
     const { agent } = outgoing;
+    const mayBeRefused = outgoing.seq === 0 && queued.kind !== 'cast' && isNewWork(outgoing);
     outgoing.seq ||= ++this.#lastSeq;
     const queue = this.#queues.get(agent);
     const address = queue === undefined ? this.waker?.addressOf(agent) : queue.isFinding ? undefined : queue.address;
-    if (address === undefined) this.#wait(queued, undefined);
+    const needsSearch = address === undefined && queue === undefined;
+    const refusal = needsSearch && mayBeRefused ? this.waker?.refusalOf?.(outgoing) : undefined;
+    if (refusal !== undefined) queued.reject(refusal);
+    else if (address === undefined) this.#wait(queued, undefined);
     else this.#dispatch(queued, address);
   }
 
@@ -174,6 +185,7 @@ export class SendQueues {
         inFlight: new Set(),
         address: undefined,
         isFinding: false,
+        isForNewWork: true,
         refusedSeq: Number.POSITIVE_INFINITY,
         why: undefined,
         watchers: new Set(),
@@ -252,6 +264,7 @@ export class SendQueues {
       timer.cancel();
       unlink?.();
     });
+    queue.isForNewWork &&= isNewWork(outgoing);
     if (!queue.isFinding) void this.#find(agent, queue, refused);
   }
 

@@ -4,8 +4,9 @@
  * A program's call counts as running, so it carries on when its caller gives up, as a stored call does. A subject's call
  * must not outlive its request, because a revocation finds only stored work. It is refused before it can time out.
  */
+import { whenSettled } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';
-import { type Begin, userPatienceMs } from '../../base/load/admission.ts';
+import { type Begin, patienceMsOf, userPatienceMs } from '../../base/load/admission.ts';
 import type { LoadControl } from '../../base/load/load-control.ts';
 import { overloaded } from '../../base/load/overloaded.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
@@ -19,10 +20,15 @@ const isNewWork = ({ hasBegun, nested, callerAgent, expectsReply, method }: Invo
 /** A subject's call waits for at most this part of its timeout, so that its refusal arrives in time. */
 const longestShare = 0.9;
 
+/** The calls of a lane are stored, and end, one after the other. */
+export const laneOf = ({ agent, subject }: Invocation): string => `${agent}\t${subject ?? ''}`;
+
 export class WaitingCalls {
   readonly #load: LoadControl;
   readonly #clock: Clock;
   readonly #byAgent = new Map<AgentId, Map<Invocation, Begin>>();
+  /** The number of admitted calls in each lane that wait to be stored. */
+  readonly #unstored = new Map<string, number>();
 
   constructor(load: LoadControl, clock: Clock) {
     this.#load = load;
@@ -39,9 +45,10 @@ export class WaitingCalls {
     const isNew = isNewWork(invocation);
     // An agent gets its calls in the order of their arrival, so one that must not wait takes the earlier ones along.
     if (!isNew) this.release(agent);
+    const refusal = isNew ? this.#refusalOfLane(invocation) : undefined;
+    if (refusal !== undefined) return refusal;
     if (!isNew || this.#load.tryBegin()) return void run();
-    const patienceMs = Math.min(invocation.remainingMs(), subject === undefined ? Infinity : userPatienceMs);
-    const retryAfterMs = this.#load.retryAfterMs(patienceMs);
+    const retryAfterMs = this.#load.retryAfterMs(patienceMsOf(invocation.remainingMs(), subject));
     if (retryAfterMs !== undefined) return overloaded(agent, retryAfterMs);
     const calls = this.#byAgent.get(agent) ?? new Map<Invocation, Begin>();
     if (subject === undefined) invocation.phase = 'running';
@@ -60,6 +67,28 @@ export class WaitingCalls {
     this.#load.enqueue(begin);
     invocation.arm();
     return undefined;
+  }
+
+  /** Counts an admitted call until `storing` has settled. */
+  onStoring(invocation: Invocation, storing: Promise<unknown>): void {
+    const [lane, counts] = [laneOf(invocation), this.#unstored];
+    counts.set(lane, (counts.get(lane) ?? 0) + 1);
+    this.#load.unstored.onJoined();
+    const onSettled = (): void => {
+      const left = (counts.get(lane) ?? 0) - 1;
+      if (left > 0) counts.set(lane, left);
+      else counts.delete(lane);
+      this.#load.unstored.onServed();
+    };
+    void whenSettled(storing).then(onSettled);
+  }
+
+  /** If calls come faster than they are stored, only those that would queue are refused. So one agent locks no other out. */
+  #refusalOfLane(invocation: Invocation): QuorateError | undefined {
+    const { backlog } = this.#load.unstored;
+    if (backlog === undefined || !this.#unstored.has(laneOf(invocation))) return undefined;
+    const retryAfterMs = this.#load.retryAfterMsIn(backlog, patienceMsOf(invocation.remainingMs(), invocation.subject));
+    return retryAfterMs === undefined ? undefined : overloaded(invocation.agent, retryAfterMs);
   }
 
   #refuseInTime(invocation: Invocation): Timer | undefined {

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { Admission, maxWaiting, userPatienceMs } from '../../../src/base/load/admission.ts';
+import { Admission, userPatienceMs } from '../../../src/base/load/admission.ts';
+import { maxWaiting } from '../../../src/base/load/backlog.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { seeds } from '../../simulation/seeds.ts';
 
