@@ -2,6 +2,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { pacedModel } from '../../bench/chat/paced-model.ts';
 import { DurableHost } from '../../src/agents/durable/durable-host.ts';
+import { Host } from '../../src/agents/sleep/host.ts';
+import { MeshWaker } from '../../src/agents/sleep/waker.ts';
 import { chatAgent } from '../../src/ai-sdk.ts';
 import { surroundings } from '../../src/base/forwarding.ts';
 import { LoadControl } from '../../src/base/load/load-control.ts';
@@ -171,9 +173,7 @@ function holdCommands(kind: string) {
 
 const overloaded = { code: 'REJECTED', data: { reason: 'overloaded', retryAfterMs: expect.any(Number) } };
 
-it('wakes a crowd at the pace of the validators, and refuses whoever would wait too long', {
-  timeout: 60_000,
-}, async () => {
+it('wakes a crowd at the pace of the validators, and refuses whoever would wait too long', async () => {
   const { mesh, load, pass, one } = await busyNode(0);
   await one.add(1);
   const takes = holdCommands('states.take');
@@ -189,7 +189,7 @@ it('wakes a crowd at the pace of the validators, and refuses whoever would wait 
   expect(load.overload).toBeUndefined();
 });
 
-it('refuses calls that come faster than they are stored, but not those of others', { timeout: 60_000 }, async () => {
+it('refuses calls that come faster than they are stored, but not those of others', async () => {
   const { load, pass, one } = await busyNode(0);
   pass(10_000);
   const starts = holdCommands('journal.start');
@@ -206,9 +206,7 @@ it('refuses calls that come faster than they are stored, but not those of others
   expect(load.overload).toBeUndefined();
 });
 
-it('does not poll for each of a crowd of calls with keys, and still answers a repeat', {
-  timeout: 60_000,
-}, async () => {
+it('does not poll for each of a crowd of calls with keys, and still answers a repeat', async () => {
   await using mesh = await createMesh();
   const opened = Promise.withResolvers<void>();
   const gate = defineAgent({
@@ -226,7 +224,20 @@ it('does not poll for each of a crowd of calls with keys, and still answers a re
   expect(await Promise.all(calls)).toEqual([...calls.keys()]);
 });
 
-it('wakes agents on a host that is not busy, and on any if all are', { timeout: 60_000 }, async () => {
+it('wakes an agent again that has made room for others just after it was found', async () => {
+  await using mesh = await createMesh();
+  const one = mesh.agents.host(list).get('one');
+  using wake = vi.spyOn(Host.prototype, 'wake');
+  using find = vi.spyOn(MeshWaker.prototype, 'find');
+  find.mockImplementationOnce(async function (this: MeshWaker, ...search) {
+    const address = await this.find(...search);
+    void (wake.mock.contexts[0] as Host).end(one.id, { why: 'idle' });
+    return address;
+  });
+  expect(await Promise.all([one.add(1), one.add(2)])).toEqual([1, 2]);
+});
+
+it('wakes agents on a host that is not busy, and on any if all are', async () => {
   const options = { mode: 'cluster', listen: ['127.0.0.1:0'], discover: false } as const;
   await using first = await createMesh({ ...options, coordination: { validators: ['self'], durable: false } });
   await using second = await createMesh({ ...options, bootstrap: first.status().addresses });

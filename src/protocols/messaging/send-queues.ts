@@ -126,7 +126,9 @@ export class SendQueues {
     const mayBeRefused = outgoing.seq === 0 && queued.kind !== 'cast' && isNewWork(outgoing);
     outgoing.seq ||= ++this.#lastSeq;
     const queue = this.#queues.get(agent);
-    const address = queue === undefined ? this.waker?.addressOf(agent) : queue.isFinding ? undefined : queue.address;
+    // An agent of this process that has ended hands a message back at once, so its old address must not be used again.
+    const needsLookup = queue === undefined || queue.address?.node === this.#host.self;
+    const address = queue?.isFinding ? undefined : needsLookup ? this.waker?.addressOf(agent) : queue.address;
     const needsSearch = address === undefined && queue === undefined;
     const refusal = needsSearch && mayBeRefused ? this.waker?.refusalOf?.(outgoing) : undefined;
     if (refusal !== undefined) queued.reject(refusal);
@@ -303,7 +305,10 @@ export class SendQueues {
     queue.isFinding = false;
     queue.refusedSeq = Number.POSITIVE_INFINITY;
     queue.why = undefined;
-    for (const queued of inOrder) this.send(queued);
+    for (const queued of inOrder) {
+      if (!queue.isFinding && queue.address?.node === this.#host.self) this.#dispatch(queued, queue.address);
+      else this.send(queued);
+    }
     this.#onChange(agent, queue);
   }
 }
