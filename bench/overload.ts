@@ -1,28 +1,29 @@
 /**
  * Chats that arrive faster than one node can answer them. Arrivals do not wait for answers, and nobody tries again.
- * The node, its validator, the model and the readers share one thread.
+ * The node, its validator, the model and the readers share one thread. Further validators are processes.
  *
- *   npm run bench -- overload [--json] [--seconds 40 --factor 10 --tokens 100 --users 250]
+ *   npm run bench -- overload [--json] [--seconds 40 --factor 10 --tokens 100 --users 250 --validators 1]
  */
 import { randomUUID } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { chatAgent } from '../src/ai-sdk.ts';
 import { createMesh } from '../src/index.ts';
+import { startServer, validatorsIn } from './chat/paced.ts';
 import { dueTimesIn, pacedModel } from './chat/paced-model.ts';
 import { benchArguments, report, timed } from './harness.ts';
+import { Place } from './peers/place.ts';
 
-const { json, seconds, factor, tokens, users } = benchArguments({ seconds: 40, factor: 10, tokens: 100, users: 250 });
+const defaults = { seconds: 40, factor: 10, tokens: 100, users: 250, validators: 1 };
+const { json, seconds, factor, tokens, users, validators } = benchArguments(defaults);
 const gapMs = 20;
 const answerMs = tokens * gapMs;
 const seen = { modelCalls: 0, tokens: 0, finished: 0, broken: 0, refused: 0, open: 0 };
 
-const root = mkdtempSync(join(tmpdir(), 'quorate-overload-'));
-Object.assign(process.env, { QUORATE_STATE_DIR: root, QUORATE_RUNTIME_DIR: join(root, 'run') });
-const mesh = await createMesh({ mode: 'cluster', mesh: 'overload', listen: ['127.0.0.1:0'] });
+await using place = new Place();
+const [own, ...others] = await validatorsIn(place, validators);
+const starting = others.map((mesh) => startServer(place, { mesh, onlyValidates: true }));
+const [mesh] = await Promise.all([createMesh(own), ...starting]);
 const model = pacedModel({ tokens, gapMs }, () => seen.modelCalls++);
 // Each question has a new chat. If those stayed awake, memory would grow with the answers, and not with the load.
 const chats = chatAgent(mesh, 'chat', () => ({ model }), { idleMs: 1_000 });
@@ -113,4 +114,3 @@ const figures = {
 };
 report(`overload: ${factor} times the chats that a node can serve`, figures, json);
 await mesh.stop();
-rmSync(root, { recursive: true, force: true });

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { UIMessageChunk } from 'ai';
 import { ensureNodeKey } from '../../src/admin.ts';
 import { connect } from '../../src/client.ts';
+import type { MeshOptions } from '../../src/index.ts';
 import { chatTransport } from '../../src/react.ts';
 import { freePort } from '../harness.ts';
 import { Place } from '../peers/place.ts';
@@ -44,27 +45,33 @@ function order<Name extends keyof Orders>(server: ChildProcess, name: Name, load
   return replyOf(server) as Promise<Awaited<ReturnType<Orders[Name]>>>;
 }
 
-async function serverIn(place: Place, count: number): Promise<ChildProcess> {
-  async function start(config: ServerConfig): Promise<ChildProcess> {
-    const server = place.own(fork(join(import.meta.dirname, 'paced-server.ts'), [JSON.stringify(config)]));
-    await replyOf(server);
-    return server;
-  }
+export async function startServer(place: Place, config: ServerConfig): Promise<ChildProcess> {
+  const server = place.own(fork(join(import.meta.dirname, 'paced-server.ts'), [JSON.stringify(config)]));
+  await replyOf(server);
+  return server;
+}
+
+/** Returns the options of each validator of a new mesh. */
+export async function validatorsIn(place: Place, count: number): Promise<MeshOptions[]> {
   const folders = Array.from({ length: count }, (_, at) => join(place.folder, `${at}`));
   const validators = await Promise.all(folders.map((folder) => ensureNodeKey(folder)));
   const addresses = await Promise.all(folders.map(async () => `127.0.0.1:${await freePort()}`));
-  const starting = folders.map((dataDir, at) => {
+  return folders.map((dataDir, at) => {
     const network = { listen: addresses.slice(at, at + 1), bootstrap: addresses.toSpliced(at, 1) };
-    const mesh = {
+    return {
       mode: 'cluster',
       mesh: `paced-${process.pid}`,
       dataDir,
       coordination: { validators, f: 0 },
       ...network,
-    } as const;
-    return start({ mesh, onlyValidates: at > 0 });
+    };
   });
-  return (await Promise.all(starting))[0] ?? start({});
+}
+
+async function serverIn(place: Place, count: number): Promise<ChildProcess> {
+  const meshes = await validatorsIn(place, count);
+  const starting = meshes.map((mesh, at) => startServer(place, { mesh, onlyValidates: at > 0 }));
+  return (await Promise.all(starting))[0] ?? startServer(place, {});
 }
 
 /** The pages are in this process, each with its own connection. */
