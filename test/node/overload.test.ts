@@ -2,10 +2,12 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { pacedModel } from '../../bench/chat/paced-model.ts';
 import { DurableHost } from '../../src/agents/durable/durable-host.ts';
+import { Pacing } from '../../src/agents/durable/pacing.ts';
 import { Host } from '../../src/agents/sleep/host.ts';
 import { MeshWaker } from '../../src/agents/sleep/waker.ts';
 import { chatAgent } from '../../src/ai-sdk.ts';
 import { surroundings } from '../../src/base/forwarding.ts';
+import { maxWaiting } from '../../src/base/load/backlog.ts';
 import { LoadControl } from '../../src/base/load/load-control.ts';
 import { type Clock, realClock, realRng, seededRng } from '../../src/base/runtime/clock.ts';
 import { createMesh, defineAgent, type Mesh } from '../../src/index.ts';
@@ -173,7 +175,7 @@ function holdCommands(kind: string) {
 
 const overloaded = { code: 'REJECTED', data: { reason: 'overloaded', retryAfterMs: expect.any(Number) } };
 
-it('wakes a crowd at the pace of the validators, and refuses whoever would wait too long', async () => {
+it('wakes a crowd at the pace of the validators, and refuses calls that would wait too long', async () => {
   const { mesh, load, pass, one } = await busyNode(0);
   await one.add(1);
   const takes = holdCommands('states.take');
@@ -204,6 +206,42 @@ it('refuses calls that come faster than they are stored, but not those of others
   await Promise.all(calls);
   expect(await one.items()).toHaveLength(261);
   expect(load.overload).toBeUndefined();
+});
+
+it('paces a backlog of awaited calls, but neither a few nor starts', async () => {
+  await using mesh = await createMesh();
+  const one = mesh.agents.host(list).get('one');
+  using pause = vi.spyOn(Pacing.prototype, 'pause');
+  const numbers = Array.from({ length: 620 }, (_, n) => n);
+  await Promise.all(numbers.slice(0, 300).map((n) => one.add.start(n)));
+  await Promise.all(numbers.slice(300, 320).map((n) => one.add(n)));
+  expect(pause).not.toHaveBeenCalled();
+  const starts = holdCommands('journal.start');
+  const calls = numbers.slice(320).map((n) => one.add(n));
+  await eventually(() => expect(Reflect.get(mesh.agents, surroundings).load.unstored.waiting).toBe(300));
+  starts.release();
+  await Promise.all(calls);
+  // Pauses end below a backlog of 256, which still counts the call that has just been stored.
+  expect(pause).toHaveBeenCalledTimes(300 - 255);
+  expect(await one.items()).toEqual(numbers);
+});
+
+it('bounds the calls that are stored and not yet answered, and says so', async () => {
+  const { load, pass, one } = await busyNode(0);
+  pass(10_000);
+  await one.add(1);
+  for (let n = 1; n < maxWaiting; n++) load.admitted.onJoined();
+  const ends = holdCommands('states.write');
+  const last = one.add(2);
+  await eventually(() => expect(ends.count).toBe(1));
+  const { stackTraceLimit } = Error;
+  await expect(one.add(3)).rejects.toMatchObject(overloaded);
+  expect(Error.stackTraceLimit).toBe(stackTraceLimit);
+  pass(3_000);
+  expect(load.overload).toMatchObject({ waiting: maxWaiting });
+  ends.release();
+  await last;
+  expect(await one.add(4)).toBe(3);
 });
 
 it('does not poll for each of a crowd of calls with keys, and still answers a repeat', async () => {

@@ -29,6 +29,7 @@ import { type FencedStore, resentUntil } from '../states/fenced-store.ts';
 import { withCheckedSteps } from './checked-steps.ts';
 import { changesIn, newDraft } from './drafts.ts';
 import { type InvitedInput, invitationFor } from './invited.ts';
+import { Pacing } from './pacing.ts';
 
 /** The most early assignments that are kept. The periodic check of `OwnedRuns` brings the others again. */
 const maxEarly = 1_000;
@@ -172,12 +173,15 @@ export class AgentRunner {
   #accepting: Promise<void> | undefined;
   /** The same for each subject, since the last call that takes no turns. That one is under undefined. */
   readonly #lanes = new Map<string | undefined, Promise<void>>();
+  /** Undefined once the agent stops, which waits for its calls to be stored. */
+  #pacing: Pacing | undefined;
   #end: 'agent-gone' | 'agent-deleted' | undefined;
   /** Agreed time less local time, as far as the entries of the journal show. */
   #offsetMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: RunnerParts) {
     this.#parts = parts;
+    this.#pacing = new Pacing(parts.worker.store.clock);
     parts.record.signal.addEventListener('abort', () => this.#stopExecutions(), { once: true });
   }
 
@@ -196,10 +200,13 @@ export class AgentRunner {
   /** Resolves when the call is stored. Calls are sent one at a time, because a resent one could be overtaken. */
   accept(id: string, call: DurableCall): Promise<void> {
     const input = encodeInput('The message of a durable call', call.message);
-    return this.#enqueue(
-      () => this.#startRun(id, input, call),
-      this.#parts.config.order === 'turns' ? call.subject : undefined,
-    );
+    const { config, worker } = this.#parts;
+    const lane = config.order === 'turns' ? call.subject : undefined;
+    const mayPause = call.isAwaited && this.#lanes.has(lane);
+    const start = (): Promise<void> => this.#startRun(id, input, call);
+    const paced = (): Promise<void> =>
+      (worker.store.load?.unstored.backlog && this.#pacing?.pause().then(start)) ?? start();
+    return this.#enqueue(mayPause ? paced : start, lane);
   }
 
   async isQueued(id: string): Promise<boolean> {
@@ -264,6 +271,7 @@ export class AgentRunner {
       ...(subject !== undefined && config.order === 'turns' && { takesTurns: true }),
       ...(attends !== undefined && { attends }),
     };
+    const sentAt = worker.store.clock.now();
     let answer: Answer;
     try {
       await memory.storeVersion();
@@ -281,6 +289,7 @@ export class AgentRunner {
       NOT_FOUND: () => `Agent '${agent}' was deleted, and with it run '${id}'. A new call needs a new key.`,
       ALREADY_EXISTS: () => `The idempotency key of run '${id}' was used with another message. Use a new key.`,
     });
+    this.#pacing?.onStored(id, worker.store.clock.now() - sentAt);
     owned.adopt({ id, workflow, input, trace, subject, agent: { id: agent, token: hold } }, claimed);
   }
 
@@ -323,8 +332,10 @@ export class AgentRunner {
       sendEnd: (command) => commit && this.#commit(commit, command),
     });
     this.#executions.add(execution);
+    this.#pacing?.onBegun(assignment.id);
     execution.tenure.over.listen(() => {
       this.#executions.delete(execution);
+      this.#pacing?.onOver(assignment.id);
       // A later call of this instance may release what this one has left.
       if (execution.tenure.locks?.isHolding && execution.tenure.endedAs === 'done')
         record.signal.addEventListener('abort', () => execution.abandonLocks(), { once: true });
@@ -345,6 +356,7 @@ export class AgentRunner {
 
   /** Gives running steps `withinMs` to end. Unless the run is parked, it goes on with the agent's next instance. */
   async stop(withinMs: number, mayPark: boolean): Promise<void> {
+    this.#pacing = undefined;
     const finish = async (): Promise<void> => {
       while (this.#accepting !== undefined) await this.#accepting;
       this.#end ??= 'agent-gone';
@@ -361,6 +373,7 @@ export class AgentRunner {
     const { worker, record } = this.#parts;
     this.#end = 'agent-deleted';
     this.#stopExecutions();
+    this.#pacing = undefined;
     await this.#enqueue(async () => {
       accepted(await worker.store.client.submit({ kind: 'journal.drop', agent: record.id }));
     });

@@ -10,7 +10,7 @@
  * - Running work holds no permit, and the rate is never zero. So no wait depends on the end of other work.
  * - Below `maxWaiting`, only a long queue that has stood for seconds refuses. A burst or a blocked loop makes none.
  */
-import { leastRefusing, leastStandingMs, memoryMs, rateOf, retryAfterMsOf, trickle, waitMsOf } from './backlog.ts';
+import { type Backlog, leastRefusing, leastStandingMs, memoryMs, rateOf, trickle, waitMsOf } from './backlog.ts';
 
 /** Begins the work. Returns false if it is no longer wanted, and so has cost nothing. */
 export type Begin = () => boolean;
@@ -85,9 +85,8 @@ export class Admission {
     return true;
   }
 
-  retryAfterMs(patienceMs: number): number | undefined {
-    const { waiting, waitMs } = this;
-    return retryAfterMsOf({ waiting, waitMs, standingMs: this.#standingMs }, patienceMs);
+  get backlog(): Backlog {
+    return { waiting: this.waiting, waitMs: this.waitMs, standingMs: this.#standingMs };
   }
 
   enqueue(begin: Begin): void {

@@ -27,6 +27,16 @@ export const rateOf = (recent: number): number => (1_000 * recent) / memoryMs;
 export const waitMsOf = (waiting: number, recent: number): number =>
   (1_000 * waiting) / Math.max(trickle, rateOf(recent));
 
+/** The backlog of work that must pass two queues. */
+export const inSeries = (first: Backlog, second: Backlog | undefined): Backlog =>
+  second === undefined
+    ? first
+    : {
+        waiting: first.waiting + second.waiting,
+        waitMs: first.waitMs + second.waitMs,
+        standingMs: Math.max(first.standingMs, second.standingMs),
+      };
+
 /** Returns undefined if a caller with so much patience may queue, and otherwise when it should come back. */
 export function retryAfterMsOf({ waiting, waitMs, standingMs }: Backlog, patienceMs: number): number | undefined {
   const isStanding = waiting >= leastRefusing && standingMs >= Math.max(leastStandingMs, patienceMs / 4);
@@ -45,6 +55,10 @@ export class BacklogMeter {
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock;
+  }
+
+  get waiting(): number {
+    return this.#waiting;
   }
 
   /** Undefined unless the queue is long. */

@@ -2,7 +2,7 @@
 import { OwnContext } from '../runtime/own-context.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { Admission, type Begin } from './admission.ts';
-import { type Backlog, BacklogMeter, leastStandingMs, retryAfterMsOf } from './backlog.ts';
+import { type Backlog, BacklogMeter, inSeries, leastStandingMs, maxWaiting, retryAfterMsOf } from './backlog.ts';
 import { Lines } from './lines.ts';
 import { Slices, type SlicesParts } from './slices.ts';
 
@@ -32,6 +32,8 @@ export class LoadControl {
   readonly takes: Lines;
   /** The durable calls that are admitted, and wait to be stored. */
   readonly unstored: BacklogMeter;
+  /** The durable calls that are admitted, and not yet answered. Their actions may be slow, so only their number counts. */
+  readonly admitted: BacklogMeter;
   readonly #parts: LoadParts;
   readonly #admission: Admission;
   readonly #slices: Slices;
@@ -45,6 +47,7 @@ export class LoadControl {
     this.#slices = new Slices(parts);
     this.searches = new Lines(parts.clock, searchSlots);
     this.takes = new Lines(parts.clock, takeSlots);
+    this.admitted = new BacklogMeter(parts.clock);
     this.unstored = new BacklogMeter(parts.clock);
   }
 
@@ -54,7 +57,8 @@ export class LoadControl {
   }
 
   get overload(): Overload | undefined {
-    const all: Overload[] = [...this.searches.backlogs(), this.unstored.backlog].filter(isOverload);
+    const calls = this.admitted.waiting > maxWaiting / 2 ? this.admitted : this.unstored;
+    const all: Overload[] = [...this.searches.backlogs(), calls.backlog].filter(isOverload);
     if (this.#admission.isOverloaded) all.push(this.#admission);
     if (all.length === 0) return undefined;
     const waiting = all.reduce((sum, one) => sum + one.waiting, 0);
@@ -90,9 +94,12 @@ export class LoadControl {
     return this.#admission.tryBegin();
   }
 
-  /** As `retryAfterMsOf`, for the queue of `Admission`. */
-  retryAfterMs(patienceMs: number): number | undefined {
-    return this.#withJitter(this.#admission.retryAfterMs(patienceMs));
+  /** As `retryAfterMsOf`, for a new durable call. All open calls take memory, so they share one bound. */
+  retryAfterMs(patienceMs: number, waitsToBeStored = false): number | undefined {
+    const { backlog } = this.#admission;
+    const isFull = backlog.waiting + this.admitted.waiting >= maxWaiting;
+    const after = isFull ? this.admitted : waitsToBeStored ? this.unstored : undefined;
+    return this.retryAfterMsIn(inSeries(backlog, after?.backlog), patienceMs);
   }
 
   /** Likewise, for another queue. */

@@ -161,6 +161,7 @@ export class Dispatcher implements RunHost {
 
   async #runDurably(invocation: Invocation, method: string): Promise<void> {
     invocation.arm();
+    this.waiting?.admitted.onJoined();
     try {
       for (let check = this.#nextCheck(invocation); check !== undefined; check = this.#nextCheck(invocation)) {
         if (!(await check) || !invocation.isWanted) return;
@@ -171,6 +172,7 @@ export class Dispatcher implements RunHost {
     } catch (error) {
       this.#refuse(invocation, handlerFailed(invocation.agent, method, error));
     } finally {
+      this.waiting?.admitted.onServed();
       invocation.disarm();
       invocation.end();
     }

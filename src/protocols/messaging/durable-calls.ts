@@ -31,6 +31,8 @@ export interface DurableCall {
   readonly trace: string | undefined;
   readonly subject?: string | undefined;
   readonly hasBegun?: boolean | undefined;
+  /** Its caller waits for the result, and not only for it to be stored. */
+  readonly isAwaited: boolean;
 }
 
 /** Stores durable calls, and awaits their results. Each method rejects with the error that the caller gets. */
@@ -76,6 +78,7 @@ export async function answerDurably(
 ): Promise<void> {
   const { agent, trace, subject, hasBegun } = invocation;
   const key = sender ?? keyOf(invocation);
+  const isAwaited = method === invocation.method && (invocation.expectsReply || invocation.takesStream);
   invocation.phase = 'running';
   try {
     const storing = runs.accept({
@@ -84,14 +87,14 @@ export async function answerDurably(
       key,
       subject,
       hasBegun: hasBegun && subject !== undefined,
+      isAwaited,
       message: invocation.message,
       trace: trace?.traceparent,
     });
     waiting?.onStoring(invocation, storing);
     const run = await storing;
     invocation.dropMessage();
-    const waits = method === invocation.method && (invocation.expectsReply || invocation.takesStream);
-    if (!waits) return invocation.reply(run);
+    if (!isAwaited) return invocation.reply(run);
     const { signal } = invocation;
     const result = (): Promise<unknown> => runs.result(agent, method, run, signal);
     // The caller's own key may name a run that has long ended, and an invitation (`$`) runs beside other calls.

@@ -7,6 +7,7 @@
 import { whenSettled } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { type Begin, patienceMsOf, userPatienceMs } from '../../base/load/admission.ts';
+import type { BacklogMeter } from '../../base/load/backlog.ts';
 import type { LoadControl } from '../../base/load/load-control.ts';
 import { overloaded } from '../../base/load/overloaded.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
@@ -35,6 +36,10 @@ export class WaitingCalls {
     this.#clock = clock;
   }
 
+  get admitted(): BacklogMeter {
+    return this.#load.admitted;
+  }
+
   has(agent: AgentId): boolean {
     return this.#byAgent.has(agent);
   }
@@ -45,11 +50,9 @@ export class WaitingCalls {
     const isNew = isNewWork(invocation);
     // An agent gets its calls in the order of their arrival, so one that must not wait takes the earlier ones along.
     if (!isNew) this.release(agent);
-    const refusal = isNew ? this.#refusalOfLane(invocation) : undefined;
+    const refusal = isNew ? this.#refusalOf(invocation) : undefined;
     if (refusal !== undefined) return refusal;
     if (!isNew || this.#load.tryBegin()) return void run();
-    const retryAfterMs = this.#load.retryAfterMs(patienceMsOf(invocation.remainingMs(), subject));
-    if (retryAfterMs !== undefined) return overloaded(agent, retryAfterMs);
     const calls = this.#byAgent.get(agent) ?? new Map<Invocation, Begin>();
     if (subject === undefined) invocation.phase = 'running';
     const refusing = subject === undefined ? undefined : this.#refuseInTime(invocation);
@@ -84,10 +87,9 @@ export class WaitingCalls {
   }
 
   /** If calls come faster than they are stored, only those that would queue are refused. So one agent locks no other out. */
-  #refusalOfLane(invocation: Invocation): QuorateError | undefined {
-    const { backlog } = this.#load.unstored;
-    if (backlog === undefined || !this.#unstored.has(laneOf(invocation))) return undefined;
-    const retryAfterMs = this.#load.retryAfterMsIn(backlog, patienceMsOf(invocation.remainingMs(), invocation.subject));
+  #refusalOf(invocation: Invocation): QuorateError | undefined {
+    const patienceMs = patienceMsOf(invocation.remainingMs(), invocation.subject);
+    const retryAfterMs = this.#load.retryAfterMs(patienceMs, this.#unstored.has(laneOf(invocation)));
     return retryAfterMs === undefined ? undefined : overloaded(invocation.agent, retryAfterMs);
   }
 

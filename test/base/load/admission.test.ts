@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { Admission, userPatienceMs } from '../../../src/base/load/admission.ts';
-import { maxWaiting } from '../../../src/base/load/backlog.ts';
+import { maxWaiting, retryAfterMsOf } from '../../../src/base/load/backlog.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { seeds } from '../../simulation/seeds.ts';
 
@@ -16,7 +16,7 @@ function nodeOf(perSec: number, jobMs: number, quietMs: number) {
     const seen = { finished: 0, refused: 0, mostHeld: 0, overtaken: 0 };
     for (const until = now + ms; now < until; admission.tick(now)) {
       for (let left = arrivals(); left > 0; left--) {
-        if (admission.retryAfterMs(userPatienceMs) !== undefined) {
+        if (retryAfterMsOf(admission.backlog, userPatienceMs) !== undefined) {
           seen.refused++;
           continue;
         }
@@ -62,16 +62,16 @@ function queued(count: number, begin = () => true): Admission {
 
 it('refuses nothing for a burst, also after a blocked loop', () => {
   const admission = queued(50_000);
-  expect(admission.retryAfterMs(userPatienceMs)).toBeUndefined();
+  expect(retryAfterMsOf(admission.backlog, userPatienceMs)).toBeUndefined();
   for (let now = 8_000; admission.waiting > 0; now += 400) {
     admission.tick(now);
-    expect(admission.retryAfterMs(60_000)).toBeUndefined();
+    expect(retryAfterMsOf(admission.backlog, 60_000)).toBeUndefined();
   }
 });
 
 it('bounds the queue for any patience', () => {
-  expect(queued(maxWaiting - 1).retryAfterMs(Infinity)).toBeUndefined();
-  expect(queued(maxWaiting).retryAfterMs(Infinity)).toBe(30_000);
+  expect(retryAfterMsOf(queued(maxWaiting - 1).backlog, Infinity)).toBeUndefined();
+  expect(retryAfterMsOf(queued(maxWaiting).backlog, Infinity)).toBe(30_000);
 });
 
 it('lets work trickle in while the node stays behind, and spends nothing on work that is gone', () => {
