@@ -37,6 +37,10 @@ export class Semaphore {
     return this.#count;
   }
 
+  get isIdle(): boolean {
+    return this.#free === this.#count;
+  }
+
   get hasWaiters(): boolean {
     return this.#lanes.size > 0;
   }
@@ -60,7 +64,7 @@ export class Semaphore {
   }
 
   /** Resolves when the caller holds a slot. Release it with `release`. */
-  async acquire(signal: AbortSignal, lane = ''): Promise<void> {
+  async acquire(signal?: AbortSignal, lane = ''): Promise<void> {
     if (this.tryAcquire()) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     const waiters = this.#lanes.get(lane)?.waiters ?? new Set();
