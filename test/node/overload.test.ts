@@ -191,6 +191,18 @@ it('wakes a crowd at the pace of the validators, and refuses calls that would wa
   expect(load.overload).toBeUndefined();
 });
 
+it('reports wakes that wait at their host, although no sender has a backlog', async () => {
+  const { mesh, load, pass } = await busyNode(0);
+  const takes = holdCommands('states.take');
+  const calls = Array.from({ length: 400 }, (_, key) => mesh.agents.get(list, `${key}`).items());
+  await eventually(() => expect(load.takes.backlogs()).toMatchObject([{ waiting: 400 - 128 }]));
+  pass(3_000);
+  expect(mesh.health()).toMatchObject({ findings: [{ check: 'load' }] });
+  takes.release();
+  await Promise.all(calls);
+  expect(load.overload).toBeUndefined();
+});
+
 it('refuses calls that come faster than they are stored, but not those of others', async () => {
   const { load, pass, one } = await busyNode(0);
   pass(10_000);

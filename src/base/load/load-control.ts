@@ -58,7 +58,9 @@ export class LoadControl {
 
   get overload(): Overload | undefined {
     const calls = this.admitted.waiting > maxWaiting / 2 ? this.admitted : this.unstored;
-    const all: Overload[] = [...this.searches.backlogs(), calls.backlog].filter(isOverload);
+    // Wakes for other nodes show only in `takes`, and each sender may have too few to report them.
+    const wakes = this.searches.backlogs().some(isOverload) ? this.searches : this.takes;
+    const all: Overload[] = [...wakes.backlogs(), calls.backlog].filter(isOverload);
     if (this.#admission.isOverloaded) all.push(this.#admission);
     if (all.length === 0) return undefined;
     const waiting = all.reduce((sum, one) => sum + one.waiting, 0);
