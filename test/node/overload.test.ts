@@ -224,6 +224,9 @@ it('paces a backlog of awaited calls, but neither a few nor starts', async () =>
   await using mesh = await createMesh();
   const one = mesh.agents.host(list).get('one');
   using pause = vi.spyOn(Pacing.prototype, 'pause');
+  using stored = vi.spyOn(Pacing.prototype, 'onStored');
+  using begun = vi.spyOn(Pacing.prototype, 'onBegun');
+  using over = vi.spyOn(Pacing.prototype, 'onOver');
   const numbers = Array.from({ length: 620 }, (_, n) => n);
   await Promise.all(numbers.slice(0, 300).map((n) => one.add.start(n)));
   await Promise.all(numbers.slice(300, 320).map((n) => one.add(n)));
@@ -236,6 +239,10 @@ it('paces a backlog of awaited calls, but neither a few nor starts', async () =>
   // Pauses end below a backlog of 256, which still counts the call that has just been stored.
   expect(pause).toHaveBeenCalledTimes(300 - 255);
   expect(await one.items()).toEqual(numbers);
+  const runs = stored.mock.calls.map(([id]) => id);
+  expect(runs).toHaveLength(numbers.length);
+  expect(begun.mock.calls.flat()).toEqual(runs);
+  await eventually(() => expect(over.mock.calls.flat().sort()).toEqual(runs.toSorted()));
 });
 
 it('bounds the calls that are stored and not yet answered, and says so', async () => {
