@@ -272,7 +272,7 @@ export class Host {
     };
   }
 
-  /** Agents wake at the pace of their validators, or the first lease of each would end in a queue. Orphans have work. */
+  /** Paces wakes, so that no first lease expires in a queue. An orphan has open work, and does not wait. */
   async #takeInTurn(kind: SleepingKind, request: HomeRequest): Promise<FencedStore | WakeAnswer> {
     const { homes, obstacle } = this.#parts;
     const { load } = homes.root.store;

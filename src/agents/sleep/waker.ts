@@ -139,7 +139,7 @@ export class MeshWaker implements Waker {
     return retryAfterMs === undefined ? undefined : overloaded(agent, retryAfterMs);
   }
 
-  /** A kind without hosts, or a home that is down, holds up no other. */
+  /** A kind without hosts, or a home that is down, does not delay the others. */
   #lineOf(id: AgentId): string {
     return `${kindOfId(id)}/${this.#parts.reach.homeOf(id) ?? ''}`;
   }

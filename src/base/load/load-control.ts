@@ -109,7 +109,7 @@ export class LoadControl {
     return backlog && this.#withJitter(retryAfterMsOf(backlog, patienceMs));
   }
 
-  /** Those who are refused together must not return together. */
+  /** Callers that are refused together must not return together. */
   #withJitter(ms: number | undefined): number | undefined {
     return ms && Math.ceil(ms * (0.5 + this.#parts.rng.float()));
   }

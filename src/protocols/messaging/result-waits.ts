@@ -18,7 +18,7 @@ export class ResultWaits {
   readonly #last = new Map<string, Promise<unknown>>();
   #count = 0;
 
-  /** In a crowd, `isQueued` is asked once. If it denies that the run waits behind others, the wait begins at once. */
+  /** In a crowd, `isQueued` is asked once. Unless the run is queued behind others, the wait begins at once. */
   async inTurn(
     lane: string,
     signal: AbortSignal,

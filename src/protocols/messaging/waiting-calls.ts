@@ -1,5 +1,5 @@
 /**
- * The durable calls that wait for their node to admit them. Nothing of them is stored yet.
+ * The durable calls that wait for their node to admit them. They are not stored yet.
  *
  * A program's call counts as running, so it carries on when its caller gives up, as a stored call does. A subject's call
  * must not outlive its request, because a revocation finds only stored work. It is refused before it can time out.
@@ -86,7 +86,7 @@ export class WaitingCalls {
     void whenSettled(storing).then(onSettled);
   }
 
-  /** If calls come faster than they are stored, only those that would queue are refused. So one agent locks no other out. */
+  /** The wait to be stored counts only for a call that would queue, so one agent cannot lock others out. */
   #refusalOf(invocation: Invocation): QuorateError | undefined {
     const patienceMs = patienceMsOf(invocation.remainingMs(), invocation.subject);
     const retryAfterMs = this.#load.retryAfterMs(patienceMs, this.#unstored.has(laneOf(invocation)));
