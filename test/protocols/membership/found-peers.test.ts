@@ -10,12 +10,22 @@ import { FoundPeers } from '../../../src/protocols/membership/found-peers.ts';
 function finder(answer: (address: string) => Promise<unknown>) {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
+  // Files share a worker, so its count of fake timers can include those of other code.
+  const timers = new Set<unknown>();
   const clock: Clock = {
     now: Date.now,
     wallNow: Date.now,
     after(delayMs, fire) {
-      const timer = setTimeout(fire, Math.ceil(delayMs));
-      return { cancel: () => clearTimeout(timer) };
+      const cancel = () => {
+        clearTimeout(timer);
+        timers.delete(timer);
+      };
+      const timer = setTimeout(() => {
+        cancel();
+        fire();
+      }, Math.ceil(delayMs));
+      timers.add(timer);
+      return { cancel };
     },
   };
   const events = new Emitter<NetworkEvents>((error) => expect.unreachable(String(error)));
@@ -44,12 +54,12 @@ function finder(answer: (address: string) => Promise<unknown>) {
       await vi.advanceTimersByTimeAsync(10_000);
     }
   };
-  return { found, dialled, members, report, keepReporting };
+  return { found, dialled, timers, members, report, keepReporting };
 }
 
 it.each([
   ['is of another mesh', new QuorateError('WRONG_MESH', ''), 1],
-  ['is no Quorate node', unreachable('', notQuorate), 1],
+  ['is not a Quorate node', unreachable('', notQuorate), 1],
   ['has only other transports', undialable(''), 1],
   ['never answers', unanswered('', ''), 6],
 ])('a peer that %s is given up, until it has another address', async (_, error, dials) => {
@@ -77,7 +87,9 @@ it('a peer that was reported once, before the start, is retried until it answers
 
 it('a flood of reports makes four dials at a time, of the newest 1,024 peers and four addresses of each', async () => {
   const gate = Promise.withResolvers<void>();
-  const { found, dialled, report } = finder(() => gate.promise.then(() => Promise.reject(unreachable('', notQuorate))));
+  const { found, dialled, timers, report } = finder(() =>
+    gate.promise.then(() => Promise.reject(unreachable('', notQuorate))),
+  );
   found.start();
   for (let peer = 0; peer < 2_000; peer++) report(`${peer}`, '/a', '/b', '/c', '/d', '/e');
   expect(dialled).toHaveLength(4);
@@ -85,5 +97,15 @@ it('a flood of reports makes four dials at a time, of the newest 1,024 peers and
   await vi.advanceTimersByTimeAsync(60_000);
   expect(dialled).toHaveLength(4 * (4 + 1_024));
   found.stop();
-  expect(vi.getTimerCount()).toBe(0);
+  expect(timers.size).toBe(0);
+});
+
+it('a stop ends the search and the wait for a retry', async () => {
+  const { found, timers, report } = finder((address) => Promise.reject(unanswered(address, '')));
+  found.start();
+  report('peer', '/a');
+  await vi.advanceTimersByTimeAsync(0);
+  expect(timers.size).toBe(2);
+  found.stop();
+  expect(timers.size).toBe(0);
 });
