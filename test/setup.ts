@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { afterEach, aroundAll, vi } from 'vitest';
 import { endings } from './after-every-test.ts';
+import './bare-patterns.ts';
 import { processorSeconds } from './processor-time.ts';
 import { propertySeed } from './simulation/seeds.ts';
 

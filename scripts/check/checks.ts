@@ -21,6 +21,11 @@ const releases: Check = { name: 'releases', command: script('build-releases') };
 const incremental = ['--incremental', '--tsBuildInfoFile', 'node_modules/.cache/types.tsbuildinfo'];
 export const types: Check = { name: 'types', command: ['tsc', '-p', 'tsconfig.source.json', ...incremental] };
 const lint: Check = { name: 'lint', command: ['biome', 'check', '--error-on-warnings', '--skip=plugin', '.'] };
+/** Biome cannot choose among plugins, but only the one against bare regular expressions applies to tests. */
+const matchers: Check = {
+  name: 'matchers',
+  command: ['biome', 'lint', '--error-on-warnings', '--only=plugin', 'test'],
+};
 
 const importedFolders = ['src', 'test', 'bench', 'examples', 'templates', 'scripts'];
 const inSlowAndRelease: readonly Check[] = [
@@ -45,7 +50,7 @@ const shard = (n: number): Check => ({
 
 /** `slow` adds to `quick`. `release` stands alone, and has each of their checks or a wider form of it. */
 export const checks: Readonly<Record<Tier, readonly Check[]>> = {
-  quick: [{ name: 'tests', command: ['vitest', 'run'], tier: 'quick' }, types, lint],
+  quick: [{ name: 'tests', command: ['vitest', 'run'], tier: 'quick' }, types, lint, matchers],
   slow: [
     { name: 'slow-tests', command: ['vitest', 'run'], tier: 'slow', needs: [build, lastRelease] },
     { name: 'package', command: script('check-package', '--tarball-only'), needs: [build] },
@@ -60,6 +65,7 @@ export const checks: Readonly<Record<Tier, readonly Check[]>> = {
     // The wider form of `types`. It cannot reuse what that one has found, so only a release pays for it.
     { name: 'tool-types', command: ['tsc'] },
     lint,
+    matchers,
     ...inSlowAndRelease,
     { name: 'mutations', command: script('mutations-pbft'), tier: 'release' },
   ],

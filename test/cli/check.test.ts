@@ -96,7 +96,10 @@ it('checks more runs than the control socket takes requests at once', async () =
 });
 
 it('refuses code that defines nothing', async () => {
-  expect(await run('check', module('shop'))).toMatchObject({ code: exitCodes.usage, err: /exports nothing/ });
+  expect(await run('check', module('shop'))).toMatchObject({
+    code: exitCodes.usage,
+    err: expect.stringMatching(/exports nothing/),
+  });
   await expect(checkDeploy(mesh, [])).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   await expect(checkDeploy(mesh, () => undefined)).rejects.toThrow('defines no workflow');
 });

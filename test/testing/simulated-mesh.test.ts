@@ -37,7 +37,7 @@ describe('a simulated mesh', () => {
     expect(first.held).toBe(false);
     expect(second.token).toBeGreaterThan(first.token);
     await expect(a.coordination.lock('other', { timeoutMs: 5_000 })).rejects.toMatchObject({
-      code: /NO_QUORUM|UNKNOWN_OUTCOME|TIMED_OUT/,
+      code: expect.stringMatching(/NO_QUORUM|UNKNOWN_OUTCOME|TIMED_OUT/),
     });
     mesh.heal();
     await using third = await a.coordination.lock('other');

@@ -1,9 +1,8 @@
 /** The rule against swallowed errors is shown each form that it must refuse, and those that it must accept. */
-import { spawnSync } from 'node:child_process';
-import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { refusedBy } from './lint-plugins.ts';
 
 const root = join(import.meta.dirname, '../..');
 const suppression = '// biome-ignore lint/plugin/no-swallowed-errors:';
@@ -39,27 +38,7 @@ const accepted = [
 ];
 
 it('the linter fails for each swallowed error in src, and for nothing else', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-lint-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const write = (name: string, text: string): void => {
-    mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), text);
-  };
-  const { plugins } = JSON.parse(readFileSync(join(root, 'biome.json'), 'utf8')) as { plugins: { path: string }[] };
-  write('biome.json', JSON.stringify({ plugins }));
-  for (const { path } of plugins) write(path, readFileSync(join(root, path), 'utf8'));
-  const forms = [...refused, ...accepted];
-  for (const [at, form] of forms.entries()) write(`src/deep/${at}.ts`, form);
-
-  const args = ['lint', '--only=plugin', '--reporter=concise', '--max-diagnostics=none', '--colors=off'];
-  const { status, stdout, stderr } = spawnSync(
-    process.execPath,
-    [join(root, 'node_modules/@biomejs/biome/bin/biome'), ...args],
-    { cwd: folder },
-  );
-  const found = `${stdout}${stderr}`;
-  expect(forms.filter((_, at) => new RegExp(`deep.${at}\\.ts`).test(found))).toEqual(refused);
-  expect(status).toBe(1);
+  expect(refusedBy('slow', 'catches', 'src', [...refused, ...accepted])).toEqual(refused);
 });
 
 it('a catch that expects any error stays rare', () => {

@@ -191,7 +191,9 @@ describe('bytes from outside', () => {
     ]) {
       expect(reasonOf(...bytes)).not.toBe('accepted');
     }
-    expect(decodeValue(new Uint8Array(50_000).fill(0x81))).toMatchObject({ reason: /nests deeper/ });
+    expect(decodeValue(new Uint8Array(50_000).fill(0x81))).toMatchObject({
+      reason: expect.stringMatching(/nests deeper/),
+    });
   });
 
   it('take memory for what they hold, not for numbers that their field names could have had', () => {
@@ -212,7 +214,7 @@ describe('bytes from outside', () => {
   it('have as many items as a message may have; what is stored, as many as there are', () => {
     const many = new Uint8Array(5 + maxItems).fill(0xa0);
     many.set([0x9a, maxItems >>> 24, maxItems >>> 16, maxItems >>> 8, maxItems & 0xff]);
-    expect(decodePayload(many)).toMatchObject({ ok: false, reason: /items/ });
+    expect(decodePayload(many)).toMatchObject({ ok: false, reason: expect.stringMatching(/items/) });
     expect(decodeValue(many).ok).toBe(true);
   });
 
@@ -246,7 +248,7 @@ describe('bytes from outside', () => {
       writer.value(key);
       writer.value(null);
     }
-    expect(decodeValue(writer.finish())).toMatchObject({ ok: false, reason: /collide/ });
+    expect(decodeValue(writer.finish())).toMatchObject({ ok: false, reason: expect.stringMatching(/collide/) });
   });
 
   it('give floats of any width', () => {
