@@ -216,7 +216,7 @@ export interface Agents {
   all(kind: string, options?: KeyRange & AcrossHomes & { readonly after?: string }): AsyncIterable<KeyedAgent>;
   /**
    * Returns a page of the agents that match, by the criteria of `registry.query`: those in the registry, and those that
-   * sleep. It wakes none. Throws `INVALID_CRITERIA`, `NO_QUORUM`, and `WRONG_VERSION` while a validator runs 0.2.0.
+   * sleep. It wakes none. Throws `INVALID_CRITERIA` and `NO_QUORUM`.
    *
    * @remarks
    * - A sleeping agent has the fields of its kind, as the newest host has defined them, and its `metadata`. It is

@@ -153,7 +153,7 @@ export class MeshAgents implements Agents {
     const startChild: SupervisorParts['startChild'] = (parent) => (kind, options) =>
       this.#start(kind, options, { parent });
     this.#runs = new HomeWorkflows(parts.homes, (home) => parts.workflows.at(home).worker.store);
-    const durable = new DurableHost(parts.homes, this.#runs, (kind) => this.#sleep.kinds.takesNamedKeys(kind));
+    const durable = new DurableHost(parts.homes, this.#runs);
     parts.messaging.dispatcher.durable = durable;
     parts.messaging.watchCall = new CallCycles({ ...parts, workflows: this.#runs }).watch;
     this.#supervisor = new Supervisor({

@@ -49,7 +49,7 @@ export interface AgentKindOptions<State = Value, View = unknown>
    *   in a rollback. To replace all hosts, deploy a list with old and new ones first.
    * - Leaving the option out keeps the rule, and `'any'` removes it. If the named nodes are lost, or a stranger has
    *   set the rule, use `access.assignHosts`.
-   * - A node runs no agent of the kind until the validators have its list, which needs all of them to have 0.3.0. The
+   * - A node runs no agent of the kind until the validators have its list. The
    *   check `hosts` of health says why it waits, and whether its list differs from the rule.
    */
   readonly hosts?: readonly string[] | 'any';

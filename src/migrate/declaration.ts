@@ -42,7 +42,7 @@ export function declaredFormat(machines: StateMachinesReducer, validators: reado
     const [isUnusable, awaited] =
       next === 7
         ? [format < rowsFormat, validators.filter((node) => machines.knows(node))]
-        : [format < 7, have(formatMachine.name, 7)];
+        : [format < next - 1, have(formatMachine.name, next - 1)];
     const isWanted = have(withoutAbsentName).length > validators.length / 2;
     return isUnusable && isWanted && awaited.every((node) => upgraded.includes(node));
   };

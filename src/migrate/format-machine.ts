@@ -10,7 +10,7 @@ import { formatMachineName, withoutAbsentName } from '../protocols/coordination/
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { parseReply } from '../protocols/store/client/answers.ts';
 import type { CommandClient } from '../protocols/store/client/client.ts';
-import { newestFormat, rowsFormat } from '../protocols/store/machine/formats.ts';
+import { clientFormat, newestFormat, rowsFormat } from '../protocols/store/machine/formats.ts';
 import { knownNode } from '../protocols/store/machine/shapes.ts';
 import type { OrderingOptions } from '../protocols/store/options.ts';
 
@@ -26,9 +26,9 @@ const machineFor = (version: number, name = formatMachineName): AnyStateMachine 
 
 export const formatMachine: AnyStateMachine = machineFor(newestFormat);
 /** The formats that begin once they are declared, even if no slot is free for their machine. Newest first. */
-export const declaredFormats = [newestFormat, 7];
+export const declaredFormats = [newestFormat, 8, 7];
 /** A validator declares these to let its group go on without those that are absent (`declaration.ts`). */
-export const withoutAbsent = declaredFormats.map((format) => machineFor(format, withoutAbsentName));
+export const withoutAbsent = [newestFormat, clientFormat].map((format) => machineFor(format, withoutAbsentName));
 export const formatMachines = [...declaredFormats, rowsFormat].map((format) => machineFor(format));
 
 /** Returns the machines that a validator declares. */

@@ -13,7 +13,7 @@ import {
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { Members } from '../protocols/membership/membership.ts';
 import type { CommandContext } from '../protocols/pbft/application.ts';
-import { clientFormat, newestFormat } from '../protocols/store/machine/formats.ts';
+import { newestFormat } from '../protocols/store/machine/formats.ts';
 import { CoordinationMachine, type MachineStorage, type Reducers } from '../protocols/store/machine/machine.ts';
 import type { RowTree } from '../storage/tree/row-tree.ts';
 import { declaredFormat } from './declaration.ts';
@@ -34,9 +34,10 @@ export class UpgradingMachine extends CoordinationMachine {
     return answer;
   }
 
-  /** A restored group has one founder, so it need not wait. In an earlier format, clients wait for the declaration. */
+  /** A restored group has one founder, so it need not wait. Before format 7, clients wait for the declaration. */
   override skipTo(floor: number): void {
-    if (this.format === clientFormat) this.convert(newestFormat, this.reducersFor(newestFormat), converters);
+    if (this.format >= 7 && this.format < newestFormat)
+      this.convert(newestFormat, this.reducersFor(newestFormat), converters);
     super.skipTo(floor);
   }
 

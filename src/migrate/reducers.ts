@@ -66,21 +66,7 @@ export function inFormat(format: number, today: Reducers): Reducers {
   if (format >= 7) return today;
   const in6 = replaced(today, inMemoryUpTo6(today));
   if (format === 6) return in6;
-  return replaced(in6, inMemoryUpTo5()).flatMap((reducer) => (isOnRows(reducer) ? [] : withoutLaterField(reducer)));
-}
-
-/** The field that format 6 added to the commands of a reducer in memory. */
-const addedIn6: Readonly<Record<string, string>> = { names: 'epoch', totals: 'span' };
-
-function withoutLaterField(reducer: AnyReducer): AnyReducer {
-  const field = addedIn6[reducer.name];
-  if (field === undefined) return reducer;
-  return Object.assign(reducer, {
-    commands: v.pipe(
-      reducer.commands,
-      v.check((command) => !(field in command)),
-    ),
-  });
+  return replaced(in6, inMemoryUpTo5()).filter((reducer) => !isOnRows(reducer));
 }
 
 const replaced = (reducers: Reducers, former: readonly AnyReducer[]): Reducers => [

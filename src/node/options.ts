@@ -384,7 +384,7 @@ export interface CoordinationOptions {
   /**
    * Stores durable states, and items of lists, maps and streams, in chunks of about 24 KiB instead of 7 if they have
    * 256 KiB or more. The validators then handle a third as many chunks, but a small edit sends three times the bytes, so
-   * measure your load. **Set it only when no node of 0.2.0 is left,** since those cannot read such values.
+   * measure your load.
    * @defaultValue false
    */
   readonly largeChunks?: boolean;

@@ -50,7 +50,7 @@ const backupArguments = v.object({
  * Replays the open calls and runs of a mesh or a backup against new code, and migrates the states of its agents. It runs
  * no step and writes nothing. The report names each that would break, and the patch that it needs.
  *
- * Rejects with `NO_QUORUM` if a home of the mesh cannot be read, and with `WRONG_VERSION` until all its validators run 0.3.0.
+ * Rejects with `NO_QUORUM` if a home of the mesh cannot be read.
  *
  * @remarks
  * A function in `code` gets an empty mesh of its own, which runs nothing that is defined on it. Each open call gets its

@@ -6,7 +6,7 @@ import { CounterReducer, SequenceReducer } from '../../src/protocols/coordinatio
 import { atomsOver } from '../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
 import { NameClaims } from '../../src/protocols/coordination/primitives/names/name-claims.ts';
 import { NamesReducer } from '../../src/protocols/coordination/primitives/names/reducer.ts';
-import { localNode, SharedOrder } from '../protocols/store/local-store.ts';
+import { localNode, SharedOrder, withRows } from '../protocols/store/local-store.ts';
 
 const atomReducers = () => [new SequenceReducer(), new CounterReducer(), new MapReducer()];
 const nothing = async (): Promise<void> => undefined;
@@ -19,7 +19,7 @@ describe('in one process', () => {
   namesConformance({
     test,
     create: async () => {
-      const { store } = localNode([new NamesReducer()]);
+      const { store } = localNode(withRows(new NamesReducer()));
       const names = new NameClaims(store);
       return { nodes: [{ names, id: store.self }], stop: () => names.stop() };
     },
@@ -37,7 +37,7 @@ describe('for several nodes that share an order', () => {
   namesConformance({
     test,
     create: async () => {
-      const shared = new SharedOrder([new NamesReducer()]);
+      const shared = new SharedOrder(withRows(new NamesReducer()));
       const node = () => {
         const store = shared.node();
         return { names: new NameClaims(store), id: store.self };

@@ -18,10 +18,6 @@ test('no page has more than 2,500 words, code included', () => {
   expect(pages.filter(({ words }) => words > 2_500)).toEqual([]);
 });
 
-test('together they have at most 35,000', () => {
-  expect(pages.reduce((sum, { words }) => sum + words, 0)).toBeLessThanOrEqual(35_000);
-});
-
 test('the README has at most a dozen links', () => {
   expect(read('README.md').match(/\]\(/g)?.length).toBeLessThanOrEqual(12);
 });

@@ -21,9 +21,11 @@ const many = Array.from({ length: 64 }, (_, n) =>
 );
 const upTo6 = [['quorate.format', 6]];
 const upTo7 = [['quorate.format', 7], ...upTo6];
-const today = [['quorate.format', 8], ...upTo7];
+const upTo8 = [['quorate.format', 8], ...upTo7];
+const today = [['quorate.format', 9], ...upTo8];
 const goingOn = (format: number) => ['quorate.format.without-absent', format];
-const withoutAbsent = [goingOn(8), goingOn(7), ...today];
+const withoutAbsent = [goingOn(9), goingOn(8), ...today];
+const withoutAbsentIn8 = [goingOn(8), goingOn(7), ...upTo8];
 const applications = many.map(({ name }) => [name, 1]);
 
 function group() {
@@ -55,45 +57,47 @@ describe('a group without rows', () => {
     declare(1, today);
     expect(machine.format).toBe(5);
     declare(1, withoutAbsent);
-    expect(machine.format).toBe(8);
+    expect(machine.format).toBe(9);
     const diverging = (member: Partial<Member>) =>
       validators.filter((id) => wouldDiverge(id, machine, { get: () => member as Member }));
-    expect(diverging({ formats: { wire: 2, state: 7 } })).toEqual([validators[2]]);
-    expect(diverging({ formats: { wire: 2, state: 8 } })).toEqual([]);
+    expect(diverging({ formats: { wire: 2, state: 8 } })).toEqual([validators[2]]);
+    expect(diverging({ formats: { wire: 2, state: 9 } })).toEqual([]);
   });
 
-  test('goes on to format 7 if that majority has a validator of ca58568b, and then waits for all', () => {
+  test('goes on to format 8 if that majority has a validator of 9a22271f, and then waits for all', () => {
     const { machine, declare } = group();
     declare(0, withoutAbsent);
-    declare(1, [goingOn(7), ...upTo7]);
-    expect(machine.format).toBe(7);
-    declare(1, today);
-    expect(machine.format).toBe(7);
-    declare(2, today);
+    declare(1, withoutAbsentIn8);
     expect(machine.format).toBe(8);
+    declare(1, today);
+    expect(machine.format).toBe(8);
+    declare(2, today);
+    expect(machine.format).toBe(9);
   });
 
   test.each([
-    ['ca58568b', upTo7, 7, 7],
-    ['40d65591', upTo6, 6, 8],
-    ['bfe389bf', applications, 5, 8],
-  ])('waits for a validator of %s only while that can be a peer', (_, declared, byLastRelease, byToday) => {
+    ['9a22271f', upTo8, [7, 8, 8]],
+    ['ca58568b', upTo7, [7, 7, 9]],
+    ['40d65591', upTo6, [6, 8, 8]],
+    ['bfe389bf', applications, [5, 8, 8]],
+  ])('waits for a validator of %s only while that can be a peer, or clients can work', (_, declared, formats) => {
     const { machine, declare } = group();
     declare(2, declared);
-    for (const at of [0, 1]) declare(at, [goingOn(7), ...upTo7]);
-    expect(machine.format).toBe(byLastRelease);
-    for (const at of [0, 1]) declare(at, withoutAbsent);
-    expect(machine.format).toBe(byToday);
+    const afterEachRelease = [[goingOn(7), ...upTo7], withoutAbsentIn8, withoutAbsent].map((machines) => {
+      for (const at of [0, 1]) declare(at, machines);
+      return machine.format;
+    });
+    expect(afterEachRelease).toEqual(formats);
   });
 });
 
 test('a group that is restored from the last release begins in the newest format', () => {
   const { machine, declare } = group();
-  for (const at of [0, 1, 2]) declare(at, upTo7);
+  for (const at of [0, 1, 2]) declare(at, upTo8);
   const former = defineGroup('mesh', validators, 0);
-  expect(machine.format).toBe(7);
-  continueGroup({ former, machine, founder: createIdentity(), wallMs: 9 }, { executed: 3, time: 3 });
   expect(machine.format).toBe(8);
+  continueGroup({ former, machine, founder: createIdentity(), wallMs: 9 }, { executed: 3, time: 3 });
+  expect(machine.format).toBe(9);
 });
 
 test('64 active machines do not keep a group in format 5, which takes no longer declarations', () => {
@@ -102,7 +106,7 @@ test('64 active machines do not keep a group in format 5, which takes no longer 
   for (const at of [0, 1, 2]) declare(at, applications);
   expect(declare(0, all)).toMatchObject({ value: ['INVALID_ARGUMENT', { reason: 'malformed' }] });
   for (const at of [0, 1, 2]) declare(at, all.slice(0, 64));
-  expect([machine.format, declare(0, all)]).toMatchObject([8, { value: [undefined] }]);
+  expect([machine.format, declare(0, all)]).toMatchObject([9, { value: [undefined] }]);
 });
 
 test('a new group with 64 machines has the newest format and runs them all', async () => {

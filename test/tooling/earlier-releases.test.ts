@@ -27,7 +27,7 @@ const allowed = {
   'integrations/sessions/checkout.ts': 'stored names of files',
   'node/site/site-home.ts': 'folders whose names are escaped today',
   'protocols/store/client/client.ts': 'hasFormat, and the gate for data',
-  'protocols/store/machine/formats.ts': 'what format 7 adds to rows',
+  'protocols/store/machine/formats.ts': 'the rules that each format adds',
   'protocols/coordination/primitives/tasks/questions.ts': 'the questions of workers of format 5',
   'storage/document-records.ts': 'stored copies that name no owner',
   'work/workflows/journal/large-runs.ts': 'which runs a node of format 5 could not execute',

@@ -4,7 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Warn } from '../../base/reporting/warn-once.ts';
 import type { AgentId } from '../../base/value.ts';
-import { holdsAll, type Member, type Membership } from '../../protocols/membership/membership.ts';
+import { holdsAll, type Membership } from '../../protocols/membership/membership.ts';
 import { senderOf } from '../../protocols/messaging/caller.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
@@ -31,11 +31,6 @@ export interface Definitions {
   sharedCalls(agent: AgentId): readonly string[];
 }
 
-/** The format of the first release that reads `clients`. */
-const firstFormat = 8;
-const knowsDefinitions = (member: Member | undefined): boolean =>
-  holdsAll(member) && (member?.formats?.state ?? 0) >= firstFormat;
-
 /** `KIND@*` stands for any replica of a kind. */
 const kindNamedIn = (id: AgentId): string => kindOfId(id) || (id.endsWith('@*') ? id.slice(0, -2) : '');
 
@@ -56,8 +51,9 @@ export function checkCallers({ hosts, registry, membership, messaging, warn, rul
       return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
     }
     const isOpen = openMethods(agent)?.includes(method) ?? true;
-    if (isOpen || sender === messaging.self || knowsDefinitions(membership.get(sender))) return undefined;
-    const text = `'${method}' is not in the clients of its definition, and this call for a subject came through a node that cannot check that. Use a node with replicate: 'all' and release 0.3.0 or later.`;
+    const member = membership.get(sender);
+    if (isOpen || sender === messaging.self || (member !== undefined && holdsAll(member))) return undefined;
+    const text = `'${method}' is not in the clients of its definition, and this call for a subject came through a node that cannot check that. Use a node with replicate: 'all'.`;
     return new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
   };
   return {

@@ -157,7 +157,7 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
    * instead. Members of the mesh may call all. Default: none.
    *
    * @remarks
-   * A node with `replicate: 'zone'`, or of release 0.2.0, does not know this list. Its calls with a `subject` reach only
+   * A node with `replicate: 'zone'` does not know this list. Its calls with a `subject` reach only
    * these methods, whatever the grant names.
    */
   readonly clients?: readonly NoInfer<Action | Query>[];

@@ -1,6 +1,6 @@
 /** The requests to the validators about documents, and their answers. */
 import * as v from 'valibot';
-import { bytes, name, storedValue, whole } from '../../protocols/store/declare.ts';
+import { bytes, name, since, storedValue, whole } from '../../protocols/store/declare.ts';
 
 /** Its events are the start of the names that a deletion may concern. */
 export const deletionsTopic = 'documents/deleted';
@@ -11,10 +11,10 @@ const names = v.pipe(v.array(name), v.maxLength(maxLooked));
 const written = { name, generation: whole(0, 2 ** 52), after: whole(), update: storedValue };
 
 export const documentCommands = v.variant('kind', [
-  v.strictObject({ kind: v.literal('documents.append'), ...written, subject: v.optional(name) }),
+  v.strictObject({ kind: v.literal('documents.append'), ...written, subject: since(8, v.optional(name)) }),
   v.strictObject({ kind: v.literal('documents.compact'), ...written }),
   v.strictObject({ kind: v.literal('documents.delete'), name }),
-  v.strictObject({ kind: v.literal('documents.exempt'), names }),
+  v.strictObject({ kind: since(8, v.literal('documents.exempt')), names }),
   v.strictObject({ kind: v.literal('documents.mark'), name, after: v.optional(name) }),
   v.strictObject({
     kind: v.literal('documents.disown'),
@@ -30,7 +30,7 @@ export const documentQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('documents.look'), names }),
   v.strictObject({ kind: v.literal('documents.read'), name, after: whole() }),
   /** The documents that the deletion of this agent would take along. */
-  v.strictObject({ kind: v.literal('documents.owned'), name, after: v.optional(name) }),
+  v.strictObject({ kind: since(8, v.literal('documents.owned')), name, after: v.optional(name) }),
 ]);
 export type DocumentQuery = v.InferOutput<typeof documentQueries>;
 

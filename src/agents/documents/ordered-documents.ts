@@ -121,13 +121,10 @@ export class OrderedDocuments implements UpdateLog {
     return all.map((name) => found.get(name) as Standing);
   }
 
-  async exempt(all: readonly string[], options?: OrderingOptions): Promise<boolean> {
+  async exempt(all: readonly string[], options?: OrderingOptions): Promise<void> {
     for (const [client, names] of await this.#portions(all, 'settle', options)) {
-      const answer = await client.repeat({ kind: 'documents.exempt', names }, options).catch(ignoring('WRONG_VERSION'));
-      if (answer === undefined) return false;
-      unwrap(answer);
+      unwrap(await client.repeat({ kind: 'documents.exempt', names }, options));
     }
-    return true;
   }
 
   read(name: string, after: number): Promise<UpdatesPage> {

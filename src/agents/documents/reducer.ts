@@ -21,6 +21,7 @@ import {
   type RowReader,
   type RowReducer,
   shareOf,
+  since,
 } from '../../protocols/store/declare.ts';
 import { payerOf } from '../../work/streams/store.ts';
 import { deletionMs, exists, pageOfSaves, type StoredSave, savesOf } from '../states/saves.ts';
@@ -64,8 +65,8 @@ const nobody = { node: '' as NodeId, name: '' };
 
 export class DocumentsReducer implements RowReducer<DocumentCommand, DocumentQuery> {
   readonly name = 'documents';
-  readonly commands = documentCommands;
-  readonly queries = documentQueries;
+  readonly commands = since(7, documentCommands);
+  readonly queries = since(7, documentQueries);
 
   quotaClassOf({ kind }: DocumentCommand): QuotaClass {
     if (kind === 'documents.append') return 'new';

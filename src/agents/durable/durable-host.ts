@@ -37,7 +37,6 @@ const maxEarly = 1_000;
 export class DurableHost implements DurableRuns {
   readonly #homes: Homes;
   readonly #workflows: HomeWorkflows;
-  readonly #takesNamedKeys: (kind: string) => boolean;
   readonly #context = new OwnContext();
   readonly #runners = new Map<AgentId, AgentRunner>();
   /** The runs that were assigned before their agent's factory had returned. */
@@ -46,11 +45,9 @@ export class DurableHost implements DurableRuns {
     this.#workflows.at(home).worker.followAgents((assignment) => this.#execute(assignment)),
   );
 
-  /** `takesNamedKeys` says whether every host of a kind can continue a call whose keys are named. */
-  constructor(homes: Homes, workflows: HomeWorkflows, takesNamedKeys: (kind: string) => boolean) {
+  constructor(homes: Homes, workflows: HomeWorkflows) {
     this.#homes = homes;
     this.#workflows = workflows;
-    this.#takesNamedKeys = takesNamedKeys;
   }
 
   runnerOf(agent: AgentId): AgentRunner | undefined {
@@ -71,7 +68,8 @@ export class DurableHost implements DurableRuns {
     const home = this.#homes.at(record.store.home);
     const { worker } = this.#workflows.at(home);
     const { id } = record;
-    const [owned, context, takesNamedKeys] = [this.#owned.at(home), this.#context, this.#takesNamedKeys];
+    const owned = this.#owned.at(home);
+    const context = this.#context;
     const runner = new AgentRunner({
       homes: this.#homes,
       worker,
@@ -81,7 +79,6 @@ export class DurableHost implements DurableRuns {
       handler,
       memory,
       record,
-      takesNamedKeys,
     });
     this.#runners.set(id, runner);
     record.signal.addEventListener('abort', () => this.#runners.delete(id), { once: true });
@@ -153,7 +150,6 @@ interface RunnerParts {
   readonly handler: AgentHandler;
   readonly memory: Memory;
   readonly record: FencedStore;
-  readonly takesNamedKeys: (kind: string) => boolean;
 }
 
 /** The most steps of one call that run at once: the default of a workflow. */
@@ -253,7 +249,7 @@ export class AgentRunner {
     { method, trace, subject, hasBegun }: Pick<DurableCall, 'method' | 'trace' | 'subject' | 'hasBegun'>,
     attends?: Sent,
   ): Promise<void> {
-    const { worker, owned, config, memory, record, takesNamedKeys } = this.#parts;
+    const { worker, owned, config, memory, record } = this.#parts;
     const { id: agent, token: hold, signal } = record;
     if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
     if (this.#end !== undefined || !record.isHeld) throw rejected(agent, 'agent-gone');
@@ -267,6 +263,7 @@ export class AgentRunner {
       claim: true,
       agent: [agent, hold, config.stateVersion],
       ...(subject !== undefined && { subject }),
+      namedKeys: true,
       ...(hasBegun && { hasBegun }),
       ...(subject !== undefined && config.order === 'turns' && { takesTurns: true }),
       ...(attends !== undefined && { attends }),
@@ -275,11 +272,7 @@ export class AgentRunner {
     let answer: Answer;
     try {
       await memory.storeVersion();
-      const send = (sent: Sent): Promise<Answer> => worker.store.client.repeat(sent, resentUntil(signal));
-      // Validators of 0.2.0 refuse the field.
-      const named =
-        takesNamedKeys(config.name) && send({ ...command, namedKeys: true } as Sent).catch(ignoring('WRONG_VERSION'));
-      answer = (await named) || (await send(command));
+      answer = await worker.store.client.repeat(command, resentUntil(signal));
     } catch (error) {
       if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
       throw signal.aborted ? unknownOutcome(agent, 'agent-gone') : error;

@@ -15,7 +15,7 @@ import type {
   RowReader,
   RowReducer,
 } from '../../protocols/store/declare.ts';
-import { type Answer, done, table } from '../../protocols/store/declare.ts';
+import { type Answer, done, since, table } from '../../protocols/store/declare.ts';
 import { evict } from '../../work/holds.ts';
 import { hostRules, hostsOf, hostsOfKind } from '../../work/host-rules.ts';
 import { homeRules } from '../homes/rows.ts';
@@ -44,8 +44,8 @@ const votes = table<[kind: string, validator: NodeId], readonly [nodes: readonly
 
 export class HostsReducer implements RowReducer<HostsCommand, HostsQuery> {
   readonly name = 'hosts';
-  readonly commands = hostsCommands;
-  readonly queries = hostsQueries;
+  readonly commands = since(8, hostsCommands);
+  readonly queries = since(8, hostsQueries);
   readonly guard = guard;
 
   /** A member that has filled the storage must not keep others from protecting their agents. */

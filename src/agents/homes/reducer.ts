@@ -19,7 +19,7 @@ import type {
   RowReader,
   RowReducer,
 } from '../../protocols/store/declare.ts';
-import { type Answer, done, table } from '../../protocols/store/declare.ts';
+import { type Answer, done, since, table } from '../../protocols/store/declare.ts';
 import { rootName } from '../../work/homes/names.ts';
 import { hostsOfKind, kindAbove } from '../../work/host-rules.ts';
 import {
@@ -64,8 +64,8 @@ const ofMesh = { node: '' as NodeId, name: 'homes' };
 
 export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
   readonly name = 'homes';
-  readonly commands = homesCommands;
-  readonly queries = homesQueries;
+  readonly commands = since(8, homesCommands);
+  readonly queries = since(8, homesQueries);
 
   quotaClassOf({ kind }: HomesCommand): QuotaClass {
     if (kind === 'homes.pin' || kind === 'homes.settle') return 'new';

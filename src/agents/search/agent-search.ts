@@ -169,8 +169,7 @@ export class AgentSearch {
       await Promise.race([enough.promise, all]);
       return found.slice(0, count);
     };
-    // Validators of 0.2.0 have no index, so only awake agents count.
-    return search().catch((error: unknown) => ignoring('WRONG_VERSION')(error) ?? []);
+    return search();
   }
 
   /** Returns the kinds of sleeping agents that may have matches in a home, in the order of the ids of their agents. */
@@ -184,7 +183,7 @@ export class AgentSearch {
         const [host] = hosts;
         // The description stands for a kind while none of its hosts runs.
         if (!sleeping.has(kind) && (host !== undefined || description === undefined)) continue;
-        // A host of 0.2.0 stores no description.
+        // A kind has no description until a host has indexed it.
         const fields = description ? decodeDescription(description) : { capabilities: host?.capabilities ?? [] };
         const blank = { id: '', ...completeFields({ ...fields, kind }, defaultZone) };
         // Only its host has an agent of a home in the registry, so its record must tell the node.

@@ -60,7 +60,7 @@ export class Indexer {
     this.#following = parts.client.follow({
       topics: [staleTopic(config.name)],
       everyMs: pollMs,
-      read: (signal) => this.#catchUp(signal).catch(ignoring('WRONG_VERSION')),
+      read: (signal) => this.#catchUp(signal),
       onEvent: () => this.#gather(),
       onError: (error) => {
         if (!isOneOf(error, 'STOPPED')) this.#report(error);

@@ -153,7 +153,7 @@ export class Host {
 
   #entryFor({ id, takesEntry, keepsEntry }: WakeRequest) {
     const { registry } = this.#parts;
-    // A sender of 0.2.0 needs the record in its registry for a stream.
+    // A sender that has not heard of the kind's home needs the record in its registry for a stream.
     if (!keepsEntry) registry.unlisted?.list(id);
     if (registry.unlisted?.has(id)) return { unlisted: encodeEntry(registry.lookup(id)) };
     const gathered = registry.late?.gathered;

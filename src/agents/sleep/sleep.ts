@@ -182,7 +182,7 @@ export class Sleep {
     });
   }
 
-  /** A sender of 0.2.0 asks any host of the kind. */
+  /** A sender that has not heard of the kind's home asks any host of the kind. */
   #wakeIn(home: string, request: WakeRequest): Promise<WakeAnswer> | WakeAnswer {
     if (this.#reach.serves(home)) return this.#host.wake({ ...request, home });
     const node = this.#placer.choose(request.id, kindOfId(request.id), home, []);

@@ -71,10 +71,8 @@ export class AgentRecords implements Records {
     const mode = onlyIfOrphan === true ? 'orphan' : onlyIfExists === true ? 'existing' : 'create';
     const wanted = { id, of: kind, mode, input: encodeInput(id, options.input) } as const;
     const listing = metadata && listingOf(this.#store, metadata);
-    const newer = { ...(maxCrashes !== undefined && { maxLosses: maxCrashes }), ...(listing && { listing }) };
-    const result = await this.hold({ ...wanted, ...newer }, wait).catch(async (error: unknown) => {
-      // Validators of 0.2.0 refuse those fields.
-      if (Object.keys(newer).length > 0 && isQuorateError(error, 'WRONG_VERSION')) return this.hold(wanted, wait);
+    const extras = { ...(maxCrashes !== undefined && { maxLosses: maxCrashes }), ...(listing && { listing }) };
+    const result = await this.hold({ ...wanted, ...extras }, wait).catch(async (error: unknown) => {
       if (mode !== 'create' || !isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
       // At the quota, agents that exist still wake.
       const existing = await this.hold({ ...wanted, mode: 'existing' }, wait);
@@ -208,11 +206,10 @@ export class AgentRecords implements Records {
     return existed;
   }
 
-  /** Keeps a record although its agent stores nothing. It does nothing unless the group has that feature. */
+  /** Keeps a record although its agent stores nothing. */
   async keep(id: AgentId, kind: string, options: OrderingOptions): Promise<void> {
     const command = { kind: 'states.keep', id, of: kind };
-    const answer = await this.#store.client.repeat(command, options).catch(ignoring('WRONG_VERSION'));
-    if (answer !== undefined) unwrap(answer);
+    unwrap(await this.#store.client.repeat(command, options));
   }
 
   async deleteAll(kind: string, { prefix = '', ...options }: Omit<RecordListOptions, 'after'> = {}): Promise<number> {

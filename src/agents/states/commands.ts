@@ -9,6 +9,7 @@ import {
   maxNameLength,
   maxValueBytes,
   name,
+  since,
   storedValue,
   whole,
 } from '../../protocols/store/declare.ts';
@@ -100,10 +101,10 @@ const ofRecords = v.variant('kind', [
     /** The token of the agent's name, so that a supervised run has only one. Default: a new token. */
     token: v.optional(whole(1)),
     /** The limit of the agent's crashes. With it, the holder promises to say when the trial of a suspect begins. */
-    maxLosses: v.optional(whole()),
+    maxLosses: since(8, v.optional(whole())),
     input: v.optional(v.pipe(storedValue, v.maxLength(maxRecordInputBytes))),
     /** Stored only if this creates the record. */
-    listing: v.optional(listing),
+    listing: since(8, v.optional(listing)),
   }),
   v.strictObject({
     kind: v.literal('states.write'),
@@ -114,12 +115,12 @@ const ofRecords = v.variant('kind', [
       v.check((given) => isFenced(given)),
     ),
     need,
-    lists: v.optional(v.pipe(v.array(listEdit), v.maxLength(maxLists))),
-    listing: v.optional(listing),
+    lists: since(7, v.optional(v.pipe(v.array(listEdit), v.maxLength(maxLists)))),
+    listing: since(8, v.optional(listing)),
     /** The subject of the plain call that saves. That of a durable call is in its run. */
-    subject: v.optional(name),
+    subject: since(8, v.optional(name)),
     /** The end of the durable call that has made these changes. The write answers with this command's answer. */
-    ends: v.optional(v.looseObject({ kind: v.literal('journal.append') })),
+    ends: since(7, v.optional(v.looseObject({ kind: v.literal('journal.append') }))),
   }),
   v.strictObject({
     kind: v.literal('states.release'),
@@ -131,9 +132,14 @@ const ofRecords = v.variant('kind', [
     isDoubtful: v.boolean(),
   }),
   /** The trial of a suspect has begun, so that crashes count against it, or has been passed, which resets its count. */
-  v.strictObject({ kind: v.literal('states.trial'), id: name, token: whole(), has: v.picklist(['begun', 'passed']) }),
+  v.strictObject({
+    kind: since(8, v.literal('states.trial')),
+    id: name,
+    token: whole(),
+    has: v.picklist(['begun', 'passed']),
+  }),
   /** Keeps the record of an agent that was started explicitly, even if it stores nothing. */
-  v.strictObject({ kind: v.literal('states.keep'), id: name, of: name }),
+  v.strictObject({ kind: since(8, v.literal('states.keep')), id: name, of: name }),
   v.strictObject({ kind: v.literal('states.delete'), id: name }),
   v.strictObject({ kind: v.literal('states.clear'), of: name, prefix, after: v.optional(name) }),
 ]);
@@ -141,14 +147,14 @@ const ofRecords = v.variant('kind', [
 const ofIndex = v.variant('kind', [
   /** Stores what the agents of a kind share. Another edition starts a sweep. */
   v.strictObject({
-    kind: v.literal('states.describe'),
+    kind: since(8, v.literal('states.describe')),
     of: name,
     edition: whole(),
     description: v.optional(bytes(maxValueBytes)),
   }),
   /** Each agent is [id, the `versionOf` its saves, the metadata of that state]. Without metadata, it keeps its own. */
   v.strictObject({
-    kind: v.literal('states.relist'),
+    kind: since(8, v.literal('states.relist')),
     of: name,
     edition: whole(),
     agents: v.pipe(v.array(v.strictTuple([name, prefix, v.optional(metadata)])), v.maxLength(maxRelisted)),
@@ -165,18 +171,25 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.filter'), version: whole() }),
   v.strictObject({ kind: v.literal('states.record'), id: name }),
   v.strictObject({ kind: v.literal('states.records'), of: name, prefix, after: v.optional(name) }),
-  v.strictObject({ kind: v.literal('states.lists'), id: name }),
+  v.strictObject({ kind: since(7, v.literal('states.lists')), id: name }),
   /** What a take would bring. */
-  v.strictObject({ kind: v.literal('states.peek'), id: name }),
+  v.strictObject({ kind: since(8, v.literal('states.peek')), id: name }),
   /** With the token 0, it is a read of a dry run, which holds nothing. */
-  v.strictObject({ kind: v.literal('states.items'), id: name, token: whole(), list, start: whole(), end: whole() }),
+  v.strictObject({
+    kind: since(7, v.literal('states.items')),
+    id: name,
+    token: whole(),
+    list,
+    start: whole(),
+    end: whole(),
+  }),
   v.strictObject({ kind: v.literal('states.count'), of: name }),
   v.strictObject({ kind: v.literal('states.orphans'), of: name, after: v.optional(name) }),
-  v.strictObject({ kind: v.literal('states.kinds'), after: v.optional(name) }),
-  v.strictObject({ kind: v.literal('states.backlog'), of: name }),
+  v.strictObject({ kind: since(8, v.literal('states.kinds')), after: v.optional(name) }),
+  v.strictObject({ kind: since(8, v.literal('states.backlog')), of: name }),
   /** Finds the agents of a kind that have the prefix, a term in a span of each clause, and one of the `ids`. */
   v.strictObject({
-    kind: v.literal('states.find'),
+    kind: since(8, v.literal('states.find')),
     of: name,
     prefix,
     clauses,

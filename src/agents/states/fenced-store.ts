@@ -1,7 +1,6 @@
 /** The store of a strong or sleeping agent: one take of its record by this node, from the command until its release. */
 
 import * as v from 'valibot';
-import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { msToStamp } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
@@ -81,8 +80,6 @@ export class FencedStore implements StateStore {
   /** The saves that the next one replaces. */
   #parents: readonly SaveName[] = [];
   #bytes = 0;
-  /** False once validators of 0.2.0 have refused a listing. A host lists the agent when they are upgraded. */
-  #mayList = true;
   #start: readonly [input: Value, state: Value] | undefined;
 
   constructor(
@@ -149,12 +146,11 @@ export class FencedStore implements StateStore {
     return this.#queue.save(next);
   }
 
-  /** Records how far the trial of a suspect has come. It does nothing unless the group has that feature. */
+  /** Records how far the trial of a suspect has come. */
   async noteTrial(has: 'begun' | 'passed'): Promise<void> {
     const { id, token, signal } = this;
     const command = { kind: 'states.trial', id, token, has };
-    const answer = await this.store.client.repeat(command, resentUntil(signal)).catch(ignoring('WRONG_VERSION'));
-    if (answer !== undefined) unwrap(answer);
+    unwrap(await this.store.client.repeat(command, resentUntil(signal)));
   }
 
   /** Waits for the saves that were begun. Resolves at the latest when the lease ends. A take by this node waits for it. */
@@ -184,7 +180,7 @@ export class FencedStore implements StateStore {
     const need = grows && ends === undefined ? 'new' : 'open';
     const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }), ...subjectField(subject) };
     const command = { kind: 'states.write', id, token, save: { ...name, state }, need, ...more };
-    const listing = this.#mayList ? metadata && listingOf(this.store, metadata) : undefined;
+    const listing = metadata && listingOf(this.store, metadata);
     const answer = await this.#send(command, listing, need).catch((error: unknown) => {
       if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
       throw signal.aborted ? signal.reason : error;
@@ -204,12 +200,7 @@ export class FencedStore implements StateStore {
   #send(command: Sent, listing: Listing | undefined, need: 'new' | 'open'): Promise<Answer> {
     const { client } = this.store;
     const options = { ...resentUntil(this.signal), need, hasManyValues: true };
-    if (listing === undefined) return client.repeat(command, options);
-    return client.repeat({ ...command, listing }, options).catch((error: unknown) => {
-      if (!isQuorateError(error, 'WRONG_VERSION')) throw error;
-      this.#mayList = false;
-      return client.repeat(command, options);
-    });
+    return client.repeat(listing === undefined ? command : { ...command, listing }, options);
   }
 
   async #release(isUnfinished: boolean): Promise<void> {

@@ -6,7 +6,7 @@ import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import { type Clock, every, pause } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import type { AgentId } from '../../base/value.ts';
-import { entryKeys, formerFilterKey } from '../../protocols/sharing/entry-keys.ts';
+import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { type CommandClient, isExpected, parseReply, unwrap } from '../../protocols/store/store.ts';
@@ -107,7 +107,7 @@ export class OrderedStates {
     if (this.#hasRefreshed) return false;
     // This node is new or was away, and others know more.
     const { entries } = this.#parts;
-    const versions = [versionKey, formerFilterKey].flatMap((key) => [...entries.of(key), ...entries.hiddenOf(key)]);
+    const versions = [...entries.of(versionKey), ...entries.hiddenOf(versionKey)];
     return versions.some(([, version]) => typeof version === 'number' && version > this.#version);
   }
 
@@ -164,7 +164,7 @@ export class OrderedStates {
 
   /**
    * Resolves with true when a quorum has the save on disk, and with false if the validators do not answer, hold too
-   * many saves that conflict with it, or have given the record to a strong run. Throws `LIMIT_EXCEEDED` at the quota, and `WRONG_VERSION`.
+   * many saves that conflict with it, or have given the record to a strong run. Throws `LIMIT_EXCEEDED` at the quota.
    */
   async save(id: AgentId, save: OrderedSave, need: 'new' | 'open'): Promise<boolean> {
     const command = { kind: 'states.save', id, save, need };

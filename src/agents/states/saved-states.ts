@@ -58,7 +58,7 @@ export class SavedStates {
 
   /**
    * Stores an encoded state, and calls `publish` with its reference once it can outlive this node. With `accepted`, the
-   * quota cannot refuse it. Throws `LIMIT_EXCEEDED`, `WRONG_VERSION` and `DATA_DIR_UNUSABLE`.
+   * quota cannot refuse it. Throws `LIMIT_EXCEEDED` and `DATA_DIR_UNUSABLE`.
    */
   async keep(
     agent: AgentName,

@@ -28,7 +28,7 @@ export interface KindHost {
   readonly home?: HomeRule;
   /** The home to which the node belongs, if the kind sleeps. */
   readonly servesHome?: string;
-  /** Names the code of its `metadata`, if the kind sleeps. A host of 0.2.0 has none, and cannot keep the index. */
+  /** Names the code of its `metadata`, if the kind sleeps. */
   readonly edition?: number;
   /** When it defined the kind, or began to leave, by its own clock. Milliseconds since 1970. */
   readonly offeredAt?: number;

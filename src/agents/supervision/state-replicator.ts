@@ -279,7 +279,7 @@ export class StateReplicator {
     for (const spec of this.#unordered(id)) {
       const isFiled = await this.#file(id, spec).catch((error: unknown) => {
         if (isQuorateError(error, 'ARCHIVE_UNAVAILABLE')) return false;
-        if (!isQuorateError(error, 'LIMIT_EXCEEDED') && !isQuorateError(error, 'WRONG_VERSION')) throw error;
+        if (!isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
         this.#refused = { error, at: this.#parts.clock.now() };
         return false;
       });

@@ -23,7 +23,7 @@ export interface Access extends Subjects {
    * **A home signs for its own names,** once any kind has a `home`. Those begin with `zone/HOME/`, or are the agents
    * `KIND/HOME/…` of a kind with `home: 'zone'`, and their runs, streams and documents. If a grant has only names of this
    * node's home, that home's validators store the key. Then granting and checking need no link to the rest of the mesh.
-   * Other nodes accept such a token while they can reach the home, and nodes of 0.2.0 refuse it. Any other grant needs
+   * Other nodes accept such a token while they can reach the home. Any other grant needs
    * the validators of the whole mesh, and without them rejects with an error that names what lies outside.
    *
    * @example
@@ -60,7 +60,7 @@ export interface Access extends Subjects {
    * `verify` then reject with `NOT_PERMITTED`, the reason `revoked` and `data.isBanned`.
    *
    * @remarks
-   * It reaches a home as `revoke` does. Nodes of 0.2.0 see only a revocation.
+   * It reaches a home as `revoke` does.
    *
    * It cancels all open work of the subject, unless `work` is `keep`.
    */

@@ -48,7 +48,7 @@ export interface EndWorkOptions {
   readonly work?: 'cancel' | 'keep' | undefined;
 }
 
-/** These reject with `WRONG_VERSION` until all validators run 0.3.0. What was stored before that counts for nobody. */
+/** What a release before 0.3.0 has stored counts for nobody. */
 export interface Subjects {
   /**
    * Lists the subjects that store most, the largest first, or only the given one. `limit` is 20 by default, and at most

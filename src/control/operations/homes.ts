@@ -28,7 +28,7 @@ async function ask({ homes }: Mesh, home: HomeStatus, options: WaitOptions): Pro
     const { usedBytes, quotaBytes, level } = await homes.at(home.name).storage(options);
     return { ...home, storage: { usedBytes, quotaBytes, level }, answers: true };
   } catch (error) {
-    if (!isOneOf(error, 'NO_QUORUM', 'NO_VALIDATORS', 'TIMED_OUT', 'NOT_FOUND', 'WRONG_VERSION')) throw error;
+    if (!isOneOf(error, 'NO_QUORUM', 'NO_VALIDATORS', 'TIMED_OUT', 'NOT_FOUND')) throw error;
     return { ...home, answers: false };
   }
 }

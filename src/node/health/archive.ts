@@ -87,11 +87,8 @@ function statusOf(parts: ArchiveWatchParts, wanted: string | undefined): Pick<Or
   const [own, entries] = [parts.own(), parts.entries.of(entryKey)];
   if (wanted === undefined && entries.size === 0) return {};
   const present = parts.present();
-  // A validator of 0.2.0 may overwrite its entry with a number. Only its own health then knows about its archive.
-  const known = present.filter((id) => typeof entries.get(id) !== 'number');
-  if (known.length === 0 && present.length > 0) return {};
   let role = own?.role;
-  const validators = known.map((id): ArchiveHealth['validators'][number] => {
+  const validators = present.map((id): ArchiveHealth['validators'][number] => {
     if (id === self && own !== undefined) {
       return { id, location: wanted, failure: own.failure, lagMs: own.lagMs > behindMs ? own.lagMs : undefined };
     }

@@ -4,7 +4,6 @@
  */
 import * as v from 'valibot';
 import { kindsSchema } from '../../agents/states/commands.ts';
-import { ignoring } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
@@ -116,8 +115,7 @@ export class HomeReporter {
     };
     this.#isReading = true;
     try {
-      // The check `upgrade` reports validators that are too old for these queries.
-      await Promise.all([coordination.storage(within), readKinds()]).catch(ignoring('WRONG_VERSION'));
+      await Promise.all([coordination.storage(within), readKinds()]);
       this.#readAt = executed;
     } catch (error) {
       if (!isExpected(error)) store.onError(error, 'reading the condition of this home');

@@ -2,7 +2,6 @@
 import { LRUCache } from 'lru-cache';
 import type { Gate, Need, Principal, Verbs } from '../../base/access/access.ts';
 import { ofAgents } from '../../base/access/grant.ts';
-import { ignoring } from '../../base/catching.ts';
 import { limitsLastMs, parseReply, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { callersSchema, maxActivities } from '../../work/workflows/journal/commands.ts';
@@ -35,7 +34,7 @@ export class SubjectGate implements Gate {
     if (known?.limits === limits && at < known.at + restateMs) return known.done;
     const done = store.client
       .repeat({ kind: 'subjects.limit', of: subject, storedBytes, openWork })
-      .then((answer) => void unwrap(answer), this.#untilUpgraded)
+      .then((answer) => void unwrap(answer))
       .catch((error: unknown) => {
         this.#stated.delete(key);
         throw error;
@@ -44,18 +43,11 @@ export class SubjectGate implements Gate {
     return done;
   }
 
-  readonly #untilUpgraded = (error: unknown): undefined => {
-    ignoring('WRONG_VERSION')(error);
-    this.#parts.warn(
-      "Until all validators run this release, 'storedBytes' and 'openWork' limit nothing, and the clients of an agent see each other's calls. 'quorate doctor' names the validators to upgrade.",
-    );
-  };
-
   async roomOf(client: Principal, need: Need): Promise<number> {
     const { subject, limits } = client;
     const [home] = await this.#homesOf(client, need);
-    const answer = await home.store.client.query({ kind: 'subjects.use', of: subject }).catch(this.#untilUpgraded);
-    const [used] = answer === undefined ? [0] : parseReply(useSchema, unwrap(answer));
+    const answer = await home.store.client.query({ kind: 'subjects.use', of: subject });
+    const [used] = parseReply(useSchema, unwrap(answer));
     return (limits.storedBytes ?? Number.POSITIVE_INFINITY) - used;
   }
 
@@ -78,8 +70,7 @@ export class SubjectGate implements Gate {
     for (let at = 0; at < ids.length; at += maxActivities) {
       const some = ids.slice(at, at + maxActivities);
       const { store } = await homes.find(some[0] as string);
-      const answer = await store.client.query({ kind: 'journal.callers', ids: some }).catch(this.#untilUpgraded);
-      if (answer === undefined) return ids;
+      const answer = await store.client.query({ kind: 'journal.callers', ids: some });
       const calls = parseReply(callersSchema, unwrap(answer));
       const isReachable = (name: string, index: number): boolean => {
         const [workflow, agent = '', subject] = calls[index] ?? [];

@@ -2,7 +2,6 @@
 import * as v from 'valibot';
 import { subjectSchema } from '../../base/access/grant.ts';
 import type { EndWorkOptions, Subjects, SubjectUsage } from '../../base/access/subjects.ts';
-import { ignoring } from '../../base/catching.ts';
 import { checkCall, text, wholeFrom } from '../../base/checks/arguments.ts';
 import { byText } from '../../base/collections/sorted.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
@@ -101,7 +100,7 @@ export async function endWork(
     const inventory = new Inventory(parts, home, subject, {});
     if ((work ?? otherwise) === 'cancel') return cancelWork(inventory);
     const isDefined = (agent: string): boolean => definitions?.openMethods(agent) !== undefined;
-    await withdrawCalls(inventory, isDefined).catch(ignoring('WRONG_VERSION'));
+    await withdrawCalls(inventory, isDefined);
   };
   try {
     await askEach(groupsOf(homes), endIn);

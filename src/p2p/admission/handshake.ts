@@ -39,7 +39,7 @@ const helloShape = v.pipe(
     wireMax: count,
     /** The name of the mesh. Nodes of different meshes refuse each other. */
     mesh: name,
-    /** The version of the quorate package, for display only. */
+    /** The version of the quorate package. */
     version: name,
     /** 16 random bytes generated at process start. Distinguishes two processes that have the same identity. */
     instance: v.custom<Uint8Array>((value) => value instanceof Uint8Array && value.length === 16),
@@ -175,8 +175,13 @@ export function decide(input: DecisionInput): Decision {
   );
 }
 
-/** Returns the refusal for a peer that has no wire version in common with this node. */
+/** Returns the refusal for a peer that cannot share a mesh with this node. */
 export function wrongVersion(mine: Hello, theirs: Hello): Refusal | undefined {
+  // Release 0.2.0 has the wire version of its successor, so only its name tells them apart.
+  if (theirs.version === '0.2.0') {
+    const detail = `this node (quorate ${mine.version}) needs peers of 0.3.0 or later, and the other runs 0.2.0`;
+    return { type: 'refuse', code: 'WRONG_VERSION', detail };
+  }
   if (mine.wireMax >= theirs.wireMin && theirs.wireMax >= mine.wireMin) return undefined;
   const detail = `this node (quorate ${mine.version}) speaks wire versions ${mine.wireMin} to ${mine.wireMax}, the other (quorate ${theirs.version}) ${theirs.wireMin} to ${theirs.wireMax}`;
   return { type: 'refuse', code: 'WRONG_VERSION', detail };

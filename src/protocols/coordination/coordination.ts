@@ -54,7 +54,7 @@ export interface Coordination extends PrimitiveMethods {
   readonly validators: Validators;
   /**
    * Asks the validators how much of their quota is in use, and by what. In `hybrid` mode, `scope: 'zone'` asks those of
-   * this node's zone. Rejects with `WRONG_VERSION` while a validator runs a release that has no quota.
+   * this node's zone.
    */
   storage(options?: OrderingOptions & InScope): Promise<StorageUsage>;
   /** Returns this node's local view of coordination, without contacting other nodes. */

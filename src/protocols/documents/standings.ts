@@ -20,7 +20,8 @@ export class Standings {
       names.filter((name, at) => this.#unmarked.has(name) && !found[at]?.isExempt);
     const before = await this.#updateLog.look(names, options);
     const due = unreported(before);
-    if (due.length === 0 || !(await this.#updateLog.exempt(due, options))) return before;
+    if (due.length === 0) return before;
+    await this.#updateLog.exempt(due, options);
     const after = await this.#updateLog.look(names, options);
     for (const name of unreported(after)) this.#unmarked.delete(name);
     return after;

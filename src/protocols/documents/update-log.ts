@@ -47,8 +47,8 @@ export interface UpdateLog {
   /** Throws `NOT_PERMITTED` unless this node may hold the document. */
   requireHolder(name: string): void;
   look(names: readonly string[], options?: OrderingOptions): Promise<Standing[]>;
-  /** Asks that these documents belong to no agent. Resolves with false if the validators cannot note that yet. */
-  exempt(names: readonly string[], options?: OrderingOptions): Promise<boolean>;
+  /** Asks that these documents belong to no agent. */
+  exempt(names: readonly string[], options?: OrderingOptions): Promise<void>;
   read(name: string, after: number): Promise<UpdatesPage>;
   /** Resolves with undefined if the generation or the position is gone. */
   append(write: Write): Promise<Appended | undefined>;

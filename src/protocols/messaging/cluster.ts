@@ -32,8 +32,6 @@ import { StreamChannels } from './stream-channels.ts';
 
 /** Making this many small calls or replies takes longer than the extra write that lets the peer begin. */
 const earlyFrames = 32;
-/** The state format of the first release that reads the flag `begun`. */
-const begunFormat = 8;
 
 /** Tracks the progress of registry replication, so that a caller can read what the handler of its call wrote. */
 export interface RegistryHeads {
@@ -257,7 +255,6 @@ export class ClusterMessaging extends LocalMessaging {
     return {
       limits: this.limits,
       clock: this.clock,
-      readsBegun: (peer) => (this.#options.membership.get(peer)?.formats?.state ?? 0) >= begunFormat,
       onAnswered: (peer) => this.#options.membership.heardFrom(peer),
       catchUp: (peer, head, signal) => this.#options.heads?.reached(peer, head, signal),
       follow: (call, from, hint) => this.#follow(call, from, hint),

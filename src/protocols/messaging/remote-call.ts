@@ -39,8 +39,6 @@ export class PendingCalls {
 export interface RemoteCallHost {
   readonly limits: MessagingLimits;
   readonly clock: Clock;
-  /** Returns false for a peer of 0.2.0, to which the flag `begun` is malformed. */
-  readsBegun(peer: NodeId): boolean;
   /** Reports that the peer replied, and is therefore alive. */
   onAnswered(peer: NodeId): void;
   /** Resolves when the peer's registry feed is replicated up to `head`. Returns undefined if it already is. */
@@ -124,7 +122,7 @@ export class RemoteCall implements LinkedCall {
         this.isCast ? frameType.cast : frameType.request,
         id,
         outgoing.agent,
-        outgoing.hasBegun && !this.#host.readsBegun(link.peer) ? { ...outgoing, hasBegun: false } : outgoing,
+        outgoing,
         remaining,
         outgoing.message,
         this.#host.limits.maxMessageBytes,

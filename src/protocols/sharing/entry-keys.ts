@@ -52,6 +52,3 @@ export const entryKeys = {
   agreedHint: family('a/'),
   trials: family('t/'),
 } as const;
-
-/** Running nodes of 0.2.0 write their filter's version here, over their entry about the archive. It is only read. */
-export const formerFilterKey: string = entryKeys.archive;

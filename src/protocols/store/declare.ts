@@ -58,3 +58,4 @@ export {
   trace,
   whole,
 } from './machine/shapes.ts';
+export { since } from './machine/since.ts';

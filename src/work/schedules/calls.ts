@@ -186,7 +186,7 @@ export class AgentCaller {
       await hasten(store, { queue, tasks: coordination.tasks(queue) }, deploy, this.#stopping.signal);
     } catch (error) {
       this.#deploys = [ofAnyAgent];
-      if (!isQuorateError(error, 'WRONG_VERSION')) throw error;
+      throw error;
     }
   }
 

@@ -1,7 +1,7 @@
 /** Commands, queries and answers of the schedules reducer. */
 import * as v from 'valibot';
 import { maxAttempts, maxBackoffMs } from '../../protocols/coordination/primitives/tasks/commands.ts';
-import { name as anyName, bytes, integer, storedValue, whole } from '../../protocols/store/declare.ts';
+import { name as anyName, bytes, integer, since, storedValue, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';
 import { isAlarm, maxAlarmSchedule } from './alarm-names.ts';
 
@@ -115,17 +115,17 @@ export const scheduleCommands = v.variant('kind', [
     /** Replaces the timing by one tick, this long after the agreed time. */
     delayMs: v.optional(whole(0, maxAlarmDelayMs)),
     holder,
-    recalls,
+    recalls: since(7, recalls),
   }),
   v.strictObject({ kind: v.literal('schedules.pause'), name }),
   v.strictObject({ kind: v.literal('schedules.resume'), name }),
   v.strictObject({ kind: v.literal('schedules.trigger'), name }),
   /** With `recalls`, the answer is 'more' while calls are left. */
-  v.strictObject({ kind: v.literal('schedules.delete'), name, holder, recalls }),
+  v.strictObject({ kind: v.literal('schedules.delete'), name, holder, recalls: since(7, recalls) }),
   /** Says that the handler of an alarm's call is about to run. Answered with false if it must not. */
-  v.strictObject({ kind: v.literal('schedules.ring'), token: whole() }),
+  v.strictObject({ kind: since(7, v.literal('schedules.ring')), token: whole() }),
   /** Says that such a call has failed for good, or goes on as a run. */
-  v.strictObject({ kind: v.literal('schedules.follow'), token: whole(), run: v.optional(anyName) }),
+  v.strictObject({ kind: since(7, v.literal('schedules.follow')), token: whole(), run: v.optional(anyName) }),
   /** Deletes some of them. Answered with `deletedPart`. */
   v.strictObject({ kind: v.literal('schedules.deleteAll'), prefix }),
   /** Advances a schedule that is due, and starts its work. `plan` answers the `span` of a `Due`. */
@@ -142,7 +142,7 @@ export const scheduleQueries = v.variant('kind', [
   /** The schedules that have been due for longest. */
   v.strictObject({ kind: v.literal('schedules.due') }),
   /** Answered with `failedAnswer`. */
-  v.strictObject({ kind: v.literal('schedules.failed') }),
+  v.strictObject({ kind: since(7, v.literal('schedules.failed')) }),
 ]);
 export type ScheduleQuery = v.InferOutput<typeof scheduleQueries>;
 

@@ -16,7 +16,6 @@ const portionMs = 100;
 
 const calledAgent = v.object({ agent: v.string() });
 
-/** Rejects with `WRONG_VERSION` if the validators cannot do this yet. */
 export async function hasten(
   { client, clock }: Store,
   { queue, tasks }: { readonly queue: string; readonly tasks: Pick<Tasks, 'list'> },

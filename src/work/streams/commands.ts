@@ -1,6 +1,6 @@
 /** Commands, queries, answers and events of the streams reducer. */
 import * as v from 'valibot';
-import { bytes, storedValue, whole } from '../../protocols/store/declare.ts';
+import { bytes, since, storedValue, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';
 
 /**
@@ -44,8 +44,8 @@ const config = {
 /** A process numbers its writers. */
 const writer = whole(1);
 /** The last entry that the writer has stored. */
-const after = v.optional(whole());
-const stamp = v.optional(whole());
+const after = since(7, v.optional(whole()));
+const stamp = since(7, v.optional(whole()));
 
 /** What a stream is written for: a run (its owner's token, its id, the step), a task, or the call of an alarm. */
 const work = v.union([
@@ -55,7 +55,7 @@ const work = v.union([
 export type Work = v.InferOutput<typeof work>;
 
 const parts = {
-  open: v.strictObject({ name, writer, graceMs: whole(0, maxGraceMs), work: v.optional(work), ...config }),
+  open: v.strictObject({ name, writer, graceMs: whole(0, maxGraceMs), work: since(7, v.optional(work)), ...config }),
   write: v.strictObject({ name, writer, items, after }),
   close: v.strictObject({
     name,
@@ -70,8 +70,8 @@ const parts = {
     name,
     items,
     ...config,
-    subject: v.optional(text(1, 256)),
-    hasBegun: v.optional(v.literal(true)),
+    subject: since(8, v.optional(text(1, 256))),
+    hasBegun: since(8, v.optional(v.literal(true))),
   }),
   /** Stores a position. `token` is that of the reader's grant. */
   advance: v.strictObject({ name, id, reader, token: whole(), position: whole(), stamp }),

@@ -1,6 +1,5 @@
 /** Finds the delays of the runs in one status or one page of a list. It asks nothing twice, and reads no journal. */
 import { agentOfRun } from '../../base/access/owned-ids.ts';
-import { ignoring } from '../../base/catching.ts';
 import type { ReadOptions } from '../../protocols/store/options.ts';
 import { type CommandClient, parseReply } from '../../protocols/store/store.ts';
 import * as delays from './delays.ts';
@@ -125,8 +124,7 @@ export class DelayReader {
     const all: Activity[] = [];
     while (all.length < ids.length) {
       const query = { kind: 'journal.activity', ids: ids.slice(all.length, all.length + maxActivities) };
-      const reply = await this.#query(query).catch(ignoring('WRONG_VERSION'));
-      if (reply === undefined) break;
+      const reply = await this.#query(query);
       all.push(...parseReply(activitiesSchema, reply));
     }
     return all;

@@ -3,7 +3,7 @@
  * code can run side by side: a run that one host cannot continue moves to a host that can.
  */
 
-import { ignoring, reportUnless } from '../../base/catching.ts';
+import { reportUnless } from '../../base/catching.ts';
 import { stopped } from '../../base/errors.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { pause, type Timer } from '../../base/runtime/clock.ts';
@@ -57,8 +57,7 @@ export class Rescue {
     this.#following ??= this.#context.run(client.follow, client, {
       topics: [stuckTopic],
       everyMs: rereadMs,
-      // Validators of 0.2.0 cannot list the runs.
-      read: (signal) => this.#read(signal).catch(ignoring('WRONG_VERSION')),
+      read: (signal) => this.#read(signal),
       onError: reportUnless(onError, 'resuming stuck runs', 'STOPPED'),
     });
   }

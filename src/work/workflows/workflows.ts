@@ -117,7 +117,7 @@ export interface WorkflowOptions {
   /**
    * Makes a step's `key` from its name instead of its position, as in the calls of agents. A step that a crash has
    * interrupted then keeps its key under code that adds or removes other steps. Open runs keep the keys that they have.
-   * Default `false`. Every node must run 0.3.0 or later.
+   * Default `false`.
    */
   readonly namedKeys?: boolean;
   /**

@@ -98,11 +98,8 @@ it('frees all records of an exited process at once, and counts crashes in a row 
   expect((await a.take('chat/1449')).crashes).toBe(0);
 });
 
-it.each([
-  [8, [1, 2, 2, 3, 1]],
-  [7, [1, 2, 3, 4, 5]],
-])('a crash counts against a suspect only during its trial, from format 8 on: format %i', async (format, counts) => {
-  const { node } = scene(format);
+it('a crash counts against a suspect only during its trial', async () => {
+  const { node } = scene();
   let holder = node();
   let record = await holder.take('chat/a');
   const found: number[] = [];
@@ -113,7 +110,7 @@ it.each([
     record = await holder.take('chat/a', { onlyIfOrphan: true, maxCrashes: 16 });
     found.push(record.crashes);
   }
-  expect(found).toEqual(counts);
+  expect(found).toEqual([1, 2, 2, 3, 1]);
 });
 
 it('a stop releases all records, and leaves only unfinished ones as orphans', async () => {

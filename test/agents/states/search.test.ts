@@ -221,13 +221,6 @@ it('ends a page early when its filter refuses many agents, and goes on behind th
   expect(await subject.all(criteria)).toEqual(['judge-2/500']);
 });
 
-it('saves without a listing in format 7, and says why it cannot search', async () => {
-  const subject = scene(7);
-  await subject.save('judge', 'ada', { a: 1 }, 'eu');
-  expect(await subject.client.query({ kind: 'states.count', of: 'judge' })).toEqual({ ok: true, value: 1 });
-  await expect(subject.search.find({})).rejects.toMatchObject({ code: 'WRONG_VERSION' });
-});
-
 it('takes no listing that a later save or a later edition has overtaken', async () => {
   const subject = scene();
   await subject.save('judge', 'ada', { a: 'old' });

@@ -104,14 +104,3 @@ it('ignores entries of other members, and takes a malformed one for no archive',
   entries.set('a' as NodeId, { l: url, s: Number.NaN });
   expect(findings()[3]?.found).toContain('none (a)');
 });
-
-it('claims nothing about validators of 0.2.0 that overwrote their entry, and still warns of the others', () => {
-  const { entries, findings, statuses, trouble, advance } = meshWith({ ...all, bystander: url });
-  entries.set('a' as NodeId, 7);
-  expect(findings()).toEqual(everywhere());
-  trouble('b', true);
-  advance(5_000);
-  expect(findings()[3]?.found).toBe('b cannot use the archive');
-  for (const id of validators) entries.set(id, 7);
-  expect(statuses()[3]).toEqual({});
-});

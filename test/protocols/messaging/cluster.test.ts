@@ -522,12 +522,8 @@ describe('reading what a call made another node write', () => {
   });
 });
 
-test.each([
-  [7, false],
-  [8, true],
-])('a peer of format %i is told that a call comes from a run: %s', async (state, isTold) => {
-  const { a, b, cluster } = nodes({ a: {}, b: {} });
-  for (const member of cluster.members.values()) Object.assign(member, { formats: { wire: 1, state } });
+test('a peer is told that a call comes from a run', async () => {
+  const { a, b } = nodes({ a: {}, b: {} });
   b.register('agent', () => 'ok');
   const told: boolean[] = [];
   b.messaging.dispatcher.refusalOfSubject = ({ hasBegun }) => void told.push(hasBegun === true);
@@ -535,5 +531,5 @@ test.each([
   await runScope.run({ tenure }, () => a.messaging.call('agent', 1, { subject: 'ada' }));
   b.register('asked', (_, call) => Reflect.get(call, 'hasBegun') === true);
   told.push(await runScope.run({ tenure }, () => a.messaging.call<boolean>('asked', 1)));
-  expect(told).toEqual([isTold, isTold]);
+  expect(told).toEqual([true, true]);
 });

@@ -9,6 +9,7 @@ import { createIdentity, type Identity } from '../../../src/base/identity/identi
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { type Clock, seededRng, type Timer } from '../../../src/base/runtime/clock.ts';
 import { Emitter } from '../../../src/base/runtime/emitter.ts';
+import { MapReducer } from '../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { statementBytes } from '../../../src/protocols/store/certificates/certificate.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { LocalOrdering } from '../../../src/protocols/store/client/local-ordering.ts';
@@ -236,3 +237,6 @@ export class SharedOrder {
 }
 
 const failure = (code: ErrorCode): QuorateError => new QuorateError(code, `${code}, as the test asked.`);
+
+/** Adds a reducer on rows, because a machine without any is in format 5. */
+export const withRows = (...reducers: Reducers): Reducers => [...reducers, new MapReducer()];

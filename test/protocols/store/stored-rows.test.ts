@@ -50,7 +50,7 @@ function renew(format: number, file: string) {
   writeFileSync(file, gzipSync(encodeState([commands, outcomeOf(format, commands)])));
 }
 
-test.each([6, 7])('commands in format %i lead to what they led to', (format) => {
+test.each([6, 7, 8])('commands in format %i lead to what they led to', (format) => {
   const file = join(import.meta.dirname, `stored-log/format-${format}.gz`);
   if (process.env['RENEW_STORED_LOG'] === String(format)) renew(format, file);
   const [commands, outcome] = (decodeState(gunzipSync(readFileSync(file))) as { value: unknown }).value as [

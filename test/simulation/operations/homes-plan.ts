@@ -111,13 +111,13 @@ async function foundAnew(d: Deployment, root: Host): Promise<void> {
   d.start(eu);
 }
 
-/** While the root has format 7, a site works, and spread keys wait. */
+/** While the root has the format of the last release, its homes have the newest, and work. */
 async function upgradeRoot(d: Deployment, root: Host): Promise<void> {
   root.machine.isOld = true;
   d.start(root);
   addHome(d, 'eu');
   addHome(d, 'shop', true);
-  await untilReported(d, root, /wait for the root's upgrade/);
+  await work(d, 20_000);
   root.machine.isOld = false;
   await act.restart(d, root, 'stop', 500);
   await untilWhole(d);

@@ -1,6 +1,5 @@
 /** The votes and auctions that are open or have just ended. Most end long before a dashboard could see them open. */
 import * as v from 'valibot';
-import { ignoring } from '../../../base/catching.ts';
 import type { ReadOptions } from '../../store/options.ts';
 import { parseReply, type Store, unwrap } from '../../store/store.ts';
 import { stateFrom, viewFrom } from './auctions/answers.ts';
@@ -25,8 +24,7 @@ const openAuctionsSchema = v.array(v.object({ id: v.string() }));
 export async function readLatest(store: Store, options: ReadOptions): Promise<Latest> {
   const ask = async <Schema extends v.GenericSchema>(query: { readonly kind: string }, schema: Schema) =>
     parseReply(schema, unwrap(await store.client.query(query, options)));
-  const ended = async (kind: string): Promise<string[]> =>
-    (await ask({ kind }, idsSchema).catch(ignoring('WRONG_VERSION'))) ?? [];
+  const ended = (kind: string): Promise<string[]> => ask({ kind }, idsSchema);
   const auctionsQuery = { kind: 'auction.list', after: 0 };
   const [openVotes, openAuctions] = await Promise.all([
     listOpen(store, {}, maxOpen + 1, options),

@@ -92,7 +92,7 @@ export class Limiters {
       this.#asked.get(limit) ??
       this.#tools.quotas
         ?.report({ limit, per, calendar, total: tokens, ...nothing })
-        .catch(reportUnless(this.#tools.onError, 'reading a total', 'STOPPED', 'LIMIT_EXCEEDED', 'WRONG_VERSION'))
+        .catch(reportUnless(this.#tools.onError, 'reading a total', 'STOPPED', 'LIMIT_EXCEEDED'))
         .finally(() => this.#asked.delete(limit));
     if (asked === undefined) return undefined;
     this.#asked.set(limit, asked);

@@ -38,7 +38,7 @@ export const givenName = v.pipe(
 
 export const subjectOption = { subject: v.optional(givenName) };
 
-/** Returns the field of a command. It is absent without a subject, because `isAttributed` goes by its name. */
+/** Returns the field of a command. It is absent without a subject. */
 export const subjectField = (subject: string | undefined): { readonly subject: string } | undefined =>
   subject === undefined ? undefined : { subject };
 

@@ -16,9 +16,8 @@ import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
-import { isAttributed, withoutAttribution } from '../machine/attribution.ts';
 import type { Answer } from '../machine/context.ts';
-import { clientFormat, largeChunksFormat, newestFormat, subjectsFormat } from '../machine/formats.ts';
+import { clientFormat, type Feature, featureFormats, newestFormat } from '../machine/formats.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import { answerIn, decodeStored, parseReply, unwrap } from './answers.ts';
@@ -82,15 +81,14 @@ export class CommandClient {
   readonly #formatReads = new Map<number, Promise<void>>();
   /** The calls that wait for `clientFormat`, oldest first. */
   readonly #heldCalls = new Set<() => void>();
-  /** The group has refused to be told a subject. */
-  #hasLackedSubjects = false;
+  /** When `isKnownToSupport` last asked the group. */
+  #askedAt = Number.NEGATIVE_INFINITY;
   #hasStopped = false;
 
   constructor(parts: ClientParts) {
     this.#parts = parts;
     this.#sender = new ValueSender({
       ...parts,
-      allowsLargeChunks: () => this.#allowsLargeChunks(),
       repeat: (command, options) => this.#repeat(command, options),
     });
     this.#loader = new ValueLoader({ ...parts, query: (query, options) => this.query(query, options) });
@@ -144,13 +142,11 @@ export class CommandClient {
   async #order(command: Sent, options: CommandOptions | undefined): Promise<Answer> {
     this.timeoutOf(options?.timeoutMs);
     const began = this.#parts.clock.now();
-    const sent = this.#forGroup(command);
-    const bytes = encodePayload(sent, maxCommandBytes);
+    const bytes = encodePayload(command, maxCommandBytes);
     const { ordering } = this.#parts;
     const within = this.#mustWait(command) ? await this.#waitForFormat('command', options) : options;
     let answer = decodeAnswer(await ordering.submit(bytes, within));
     if (this.#mayBeTooNew(answer)) {
-      if (await this.#lacksSubjectsFor(sent, within)) return this.#order(withoutAttribution(sent), within);
       await this.#requireNewest(command, within);
       answer = decodeAnswer(await ordering.submit(bytes, within));
     }
@@ -207,7 +203,6 @@ export class CommandClient {
     const within = this.#mustWait(query) ? await this.#waitForFormat('query', options) : options;
     const answer = await this.#ask(query, within);
     if (!this.#mayBeTooNew(answer)) return answer;
-    if (await this.#lacksSubjectsFor(query, within)) return this.query(withoutAttribution(query), within);
     await this.#requireNewest(query, within);
     return this.#ask(query, within);
   }
@@ -215,17 +210,29 @@ export class CommandClient {
   /** Returns true if the group is in this format or a later one. Only a true answer is remembered. Rejects like `query`. */
   async hasFormat(format: number, options: ReadOptions = {}): Promise<boolean> {
     if (this.#knownFormat >= format) return true;
-    const { ok } = await this.#ask({ kind: 'storage.ready', format }, options);
+    const answer = await this.#ask({ kind: 'storage.ready', format }, options);
+    if (!answer.ok) return false;
+    const reached = typeof answer.value === 'number' ? answer.value : format;
     const group = this.#group;
-    if (ok && group !== undefined) this.#formats.set(group, Math.max(this.#knownFormat, format));
-    return ok;
+    if (group !== undefined) this.#formats.set(group, Math.max(this.#knownFormat, reached));
+    return true;
   }
 
-  /** Small chunks are always right, so no upload waits for the answer. */
-  #allowsLargeChunks(): boolean {
-    if (this.#parts.largeChunks !== true) return false;
-    ignorePromise(this.hasFormat(largeChunksFormat));
-    return this.#knownFormat >= largeChunksFormat;
+  /** Returns true if all validators have the feature. Until they do, each call costs a read. Rejects like `query`. */
+  async supports(feature: Feature, options?: ReadOptions): Promise<boolean> {
+    const within = this.#mustWait({ kind: 'storage.ready' }) ? await this.#waitForFormat('query', options) : options;
+    return this.hasFormat(featureFormats[feature], within);
+  }
+
+  /** Like `supports`, from memory. It is false before this client's first request, and for a moment after an upgrade. */
+  isKnownToSupport(feature: Feature): boolean {
+    if (this.#parts.group === undefined || this.#knownFormat >= featureFormats[feature]) return true;
+    const now = this.#parts.clock.now();
+    if (now - this.#askedAt >= longestFormatPauseMs) {
+      this.#askedAt = now;
+      ignorePromise(this.supports(feature, { consistency: 'local' }));
+    }
+    return false;
   }
 
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {
@@ -336,19 +343,6 @@ export class CommandClient {
   /** Returns true if the request may have been refused only because the group's format is too old for it. */
   #mayBeTooNew(answer: Answer): boolean {
     return !answer.ok && answer.data['reason'] === 'malformed' && this.#knownFormat < newestFormat;
-  }
-
-  async #lacksSubjectsFor(request: Sent, options?: OrderingOptions): Promise<boolean> {
-    if (!isAttributed(request)) return false;
-    this.#hasLackedSubjects = !(await this.hasFormat(subjectsFormat, options));
-    return this.#hasLackedSubjects;
-  }
-
-  /** A command that is refused and sent again can be overtaken. So subjects are left out until the group takes them. */
-  #forGroup(command: Sent): Sent {
-    if (!this.#hasLackedSubjects || this.#knownFormat >= subjectsFormat || !isAttributed(command)) return command;
-    ignorePromise(this.hasFormat(subjectsFormat, { consistency: 'local' }));
-    return withoutAttribution(command);
   }
 
   /** Throws `WRONG_VERSION` unless the group has the newest format by now. */

@@ -35,7 +35,8 @@ const largeChunksFrom = 256 * 1024;
 export interface SenderParts {
   readonly ordering: Pick<Ordering, 'values'>;
   readonly clock: Clock;
-  readonly allowsLargeChunks: () => boolean;
+  /** As `coordination.largeChunks`. */
+  readonly largeChunks?: boolean | undefined;
   /** Sends a command without large values until it is answered. */
   readonly repeat: (command: Sent, options: RetryOptions) => Promise<Answer>;
 }
@@ -183,7 +184,7 @@ export class ValueSender {
   }
 
   #sizesFor({ length }: Uint8Array, { command }: Sending): ChunkSizes {
-    const isLarge = length >= largeChunksFrom && uncompared.has(command.kind) && this.#parts.allowsLargeChunks();
+    const isLarge = length >= largeChunksFrom && uncompared.has(command.kind) && this.#parts.largeChunks === true;
     return isLarge ? largeDataBytes : dataBytes;
   }
 

@@ -1,19 +1,16 @@
 /**
- * The formats of the agreed state, and what the newest adds to the requests and rules of reducers on rows. Reducers
- * that an earlier format has in memory are in `src/migrate`.
+ * The formats of the agreed state, and the rules that each adds. A request names its own format (`since.ts`).
+ * Reducers that an earlier format has in memory are in `src/migrate`.
  *
  * A released format is frozen: the same commands must lead to the same answers and snapshots (`stored-rows.test.ts`).
  * A group moves to a newer one when its validators have declared it (`migrate/declaration.ts`).
  */
-import { isAttributed } from './attribution.ts';
 
-export const newestFormat = 8;
+export const newestFormat = 9;
 /** The oldest format that clients speak: that of the last release. Validators only replay the ones before it. */
-export const clientFormat = 7;
-/** The first format that counts what each subject stores. */
-export const subjectsFormat = 8;
-/** The first format whose validators all take large chunks. */
-export const largeChunksFormat = 8;
+export const clientFormat = 8;
+/** Up to this format, reducers forward commands with all of its fields, and stored logs must replay that way. */
+export const forwardedFormat = 8;
 /** The first format with rows. A node that names no format knows this one. */
 export const rowsFormat = 6;
 /** The last format without rows. It only adds optional fields to format 4. */
@@ -24,180 +21,65 @@ export const formatOf = (hasRows: boolean, chosen: number): number => (hasRows ?
 
 export const needsRows = (format: number): boolean => format >= rowsFormat;
 
+/** Returns true if a group with rows is in the format `asked`, or beyond it. The first such format has no number here. */
+export const hasReached = (format: number, asked: number | undefined): boolean =>
+  asked === undefined || (asked > rowsFormat && asked <= format);
+
 /** Returns true if a node whose newest format is `known` can validate a state in `format`. */
 export const canValidate = (known = rowsFormat, format = rowsFormat): boolean => known >= format;
 
-/** The rules that a group follows only once all its validators have them. */
-export interface Features {
+/** The rules that a group follows only once all its validators have them, each with the format that brought it. */
+export const featureFormats = {
   /** Entries of streams have stamps. */
-  readonly stamps: boolean;
+  stamps: 7,
   /** The events of tasks say whether a task is still open, and carry small results. */
-  readonly taskOutcomes: boolean;
+  taskOutcomes: 7,
   /** An exchange of tasks can wait, and an event can bring its task. */
-  readonly taskDelivery: boolean;
+  taskDelivery: 7,
   /** The result of a step can bring its own time. */
-  readonly optimisticSteps: boolean;
+  optimisticSteps: 7,
   /** A schedule names the old work that its ticks wait for. */
-  readonly blockers: boolean;
+  blockers: 7,
   /** An agent that falls asleep and has kept nothing leaves no record. */
-  readonly dropsBlank: boolean;
+  dropsBlank: 7,
   /** The deletion of an agent voids the saves that did not know of it. */
-  readonly deletionMarks: boolean;
+  deletionMarks: 7,
   /** Keys and revocations are stored beyond the quota, so that a client which has filled it can be revoked. */
-  readonly accessReserve: boolean;
+  accessReserve: 7,
   /** The replies to a silent client are dropped, so that checkpoints do not keep deleted data. */
-  readonly expiresReplies: boolean;
+  expiresReplies: 7,
   /** The alarms that have failed for good are listed. */
-  readonly failedAlarms: boolean;
+  failedAlarms: 7,
   /** The saves and deletions of agents have events. */
-  readonly saveEvents: boolean;
+  saveEvents: 7,
   /** Only agents that exist take documents along in a deletion by prefix, and a document can be exempt. */
-  readonly realOwners: boolean;
+  realOwners: 8,
   /** A stream that was opened with a token waits out its grace time after its work has failed. */
-  readonly streamFallbacks: boolean;
+  streamFallbacks: 8,
   /** A rerun takes over the patches and the questions of its original, and a run that gets stuck has an event. */
-  readonly patches: boolean;
+  patches: 8,
   /** An agent with a durable call that can go on wakes even if it has no record yet. */
-  readonly dueRecords: boolean;
+  dueRecords: 8,
   /** The node that holds the record of an agent votes and bids for it. */
-  readonly voices: boolean;
+  voices: 8,
   /** A change in the list of failed alarms has an event of its own. */
-  readonly alarmEvents: boolean;
+  alarmEvents: 8,
   /** Decided proposals are listed by the time of their decision. */
-  readonly latestDecisions: boolean;
+  latestDecisions: 8,
   /** Rows are charged to the subjects that have caused them. */
-  readonly subjects: boolean;
-}
+  subjects: 8,
+  /** `storage.ready` answers with the group's format. */
+  statedFormat: 9,
+} as const;
 
-const inFormat6: Features = {
-  stamps: false,
-  taskOutcomes: false,
-  taskDelivery: false,
-  optimisticSteps: false,
-  blockers: false,
-  dropsBlank: false,
-  accessReserve: false,
-  deletionMarks: false,
-  expiresReplies: false,
-  failedAlarms: false,
-  saveEvents: false,
-  realOwners: false,
-  streamFallbacks: false,
-  patches: false,
-  dueRecords: false,
-  voices: false,
-  alarmEvents: false,
-  latestDecisions: false,
-  subjects: false,
-};
-const inFormat7: Features = {
-  ...inFormat6,
-  stamps: true,
-  taskOutcomes: true,
-  taskDelivery: true,
-  optimisticSteps: true,
-  blockers: true,
-  dropsBlank: true,
-  accessReserve: true,
-  deletionMarks: true,
-  expiresReplies: true,
-  failedAlarms: true,
-  saveEvents: true,
-};
-const inFormat8: Features = {
-  ...inFormat7,
-  realOwners: true,
-  streamFallbacks: true,
-  patches: true,
-  dueRecords: true,
-  voices: true,
-  alarmEvents: true,
-  latestDecisions: true,
-  subjects: true,
-};
+export type Feature = keyof typeof featureFormats;
+export type Features = Readonly<Record<Feature, boolean>>;
 
-export const featuresOf = (format: number): Features => (format >= 8 ? inFormat8 : format >= 7 ? inFormat7 : inFormat6);
+const featuresByFormat = Array.from({ length: newestFormat + 1 }, (_, format) =>
+  Object.fromEntries(Object.entries(featureFormats).map(([feature, first]) => [feature, format >= first])),
+);
 
-interface Request {
-  readonly kind: string;
-  readonly format?: number | undefined;
-  readonly room?: unknown;
-  readonly recalls?: unknown;
-  readonly entries?: readonly object[];
-  readonly parts?: readonly object[];
-  readonly participants?: readonly object[];
-}
-
-/** The requests with which runs, sleeping agents and people take part in coordination. */
-const kindsForRuns: ReadonlySet<string> = new Set([
-  'journal.hold',
-  'grant.hold',
-  'grant.free',
-  'barrier.hold',
-  'barrier.free',
-  'barrier.enter',
-  'barrier.terms',
-  'proposals.attend',
-  'proposals.free',
-  'auction.attend',
-  'auction.await',
-  'auction.copies',
-  'auction.deposit',
-  'auction.pass',
-  'auction.free',
-]);
-
-const isForRuns = (request: Request): boolean =>
-  kindsForRuns.has(request.kind) ||
-  'runs' in request ||
-  'attends' in request ||
-  'copies' in request ||
-  (request.kind === 'auction.list' && 'agent' in request) ||
-  (request.kind === 'proposals.open' && request.participants?.some((one) => 'follows' in one) === true);
-
-const isLatest = ({ kind }: Request): boolean => kind === 'proposals.latest' || kind === 'auction.latest';
-
-/** Like `isKnownIn`, for the reducers in memory. */
-export const isKnownInMemory = (format: number, request: Request): boolean =>
-  format >= 8 || !(isForRuns(request) || isLatest(request) || isAttributed(request));
-
-/** Returns false for a valid request to a reducer on rows that this format refuses as malformed. */
-export function isKnownIn(format: number, request: Request): boolean {
-  if (format >= 8 && request.kind !== 'storage.ready') return true;
-  const { kind, format: asked, room, parts, recalls, entries } = request;
-  if (kind === 'storage.ready') return asked === undefined || (asked > rowsFormat && asked <= format);
-  if (kind === 'documents.exempt' || kind === 'states.keep' || 'resumes' in request) return format >= 8;
-  if (['hosts.', 'homes.', 'standIns.', 'subjects.'].some((reducer) => kind.startsWith(reducer))) return format >= 8;
-  if (isAttributed(request) || ['journal.callers', 'journal.withdraw', 'documents.owned'].includes(kind))
-    return format >= 8;
-  if (kind === 'journal.open' || kind === 'states.peek') return format >= 8;
-  if (kind.startsWith('journal.') && ('namedKeys' in request || 'takes' in request)) return format >= 8;
-  if (['states.describe', 'states.relist', 'states.backlog', 'states.kinds', 'states.find'].includes(kind))
-    return format >= 8;
-  if (kind.startsWith('states.') && 'listing' in request) return format >= 8;
-  if (kind === 'tasks.hasten' || kind === 'journal.activity') return format >= 8;
-  if (kind === 'states.trial' || (kind === 'states.take' && 'maxLosses' in request)) return format >= 8;
-  if (isForRuns(request) || isLatest(request)) return format >= 8;
-  if (kind === 'journal.append' && entries?.some((entry) => 'frees' in entry)) return format >= 8;
-  if (format >= 7) return true;
-  if (kind.startsWith('documents.') || kind === 'journal.agent') return false;
-  if (kind === 'tasks.add') return !('epoch' in request);
-  if (kind === 'tasks.exchange') return !('waitMs' in request);
-  if (kind === 'storage.quota') return room === undefined;
-  if (kind.startsWith('streams.')) return !parts?.some((part) => 'after' in part || 'stamp' in part || 'work' in part);
-  if (kind.startsWith('schedules.'))
-    return !['schedules.ring', 'schedules.follow', 'schedules.failed'].includes(kind) && recalls === undefined;
-  if (kind.startsWith('journal.'))
-    return !(
-      'agent' in request ||
-      'subject' in request ||
-      'commits' in request ||
-      entries?.some((entry) => 'parks' in entry || 'at' in entry)
-    );
-  if (kind.startsWith('states.'))
-    return !(kind === 'states.lists' || kind === 'states.items' || 'lists' in request || 'ends' in request);
-  return !kind.startsWith('sessions.');
-}
+export const featuresOf = (format: number): Features => featuresByFormat[format] as Features;
 
 /** Thrown by `restore`. The owner of the machine then starts again with one that has these rules (`migrate/load.ts`). */
 export class RulesNotLoadedError extends Error {

@@ -17,17 +17,18 @@ import type { Value } from '../../../base/value.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type Answer, type Claimant, done, refused } from './context.ts';
-import { featuresOf, formatOf, isKnownIn, isKnownInMemory, needsRows, newestFormat } from './formats.ts';
+import { featuresOf, formatOf, needsRows, newestFormat } from './formats.ts';
 import { maxAnswerBytes, maxCommandBytes } from './limits.ts';
 import { MemoryMachine } from './memory-machine.ts';
 import { firstQuotaBytes } from './quota.ts';
 import type { AnyReducer } from './reducer.ts';
+import { parseForwarded, parseRequest } from './requests.ts';
 import { RowMachine } from './row-machine.ts';
 import type { AnyRowReducer, Converter } from './row-reducer.ts';
 import { type MachineValues, noTotals } from './row-store.ts';
 import { type MachineEvent, Sequencer } from './sequencer.ts';
 import { type RenewSession, renewSession } from './sessions.ts';
-import { name, node, schemaFor, whole } from './shapes.ts';
+import { name, node, whole } from './shapes.ts';
 import { readSnapshot } from './snapshot.ts';
 
 export { RulesNotLoadedError } from './formats.ts';
@@ -139,7 +140,7 @@ export class CoordinationMachine implements Application {
   readonly #toMemory = (command: { readonly kind: string }, client: NodeId, claimant?: Claimant): Answer => {
     const parsed = routed(command.kind, command);
     const reducer = this.#memory.reducer(parsed.reducer);
-    const checked = reducer && valid(reducer.commands, parsed);
+    const checked = reducer && parseForwarded(this.format, reducer.commands, command);
     if (reducer === undefined || checked === undefined) return invalid(parsed);
     const sender = { client, claimant, voiceOf: this.#rows.voiceOf };
     return this.#memory.apply(reducer, checked, sender, encodeValue(command).length);
@@ -176,8 +177,8 @@ export class CoordinationMachine implements Application {
   settled(query: Uint8Array): Uint8Array | undefined {
     const parsed = parse(query);
     const reducer = parsed && this.#reducer(parsed);
-    const checked = parsed && reducer && valid(reducer.queries, parsed);
-    if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return undefined;
+    const checked = parsed && reducer && parseRequest(this.format, reducer.queries, parsed.kind, parsed.value);
+    if (reducer === undefined || checked === undefined) return undefined;
     const value = isOnRows(reducer) ? reducer.settled?.(checked, this.#rows.store.reader) : reducer.settled?.(checked);
     return value === undefined ? undefined : encodeValue(value);
   }
@@ -243,8 +244,8 @@ export class CoordinationMachine implements Application {
 
   #apply(parsed: Parsed, client: NodeId, bytes: number): Answer {
     const reducer = this.#reducer(parsed);
-    const checked = reducer && valid(reducer.commands, parsed);
-    if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return invalid(parsed);
+    const checked = reducer && parseRequest(this.format, reducer.commands, parsed.kind, parsed.value);
+    if (reducer === undefined || checked === undefined) return invalid(parsed);
     const refusal = this.#rows.guard(checked, client);
     if (refusal !== undefined) return refusal;
     if (reducer.name === 'sessions') return this.#renewSession(checked as RenewSession, client);
@@ -262,10 +263,6 @@ export class CoordinationMachine implements Application {
       },
       apply: (rest) => this.#rows.apply('sessions', rest, client),
     });
-  }
-
-  #isTooNew(reducer: Reducers[number], request: { kind: string }): boolean {
-    return !(isOnRows(reducer) ? isKnownIn : isKnownInMemory)(this.format, request);
   }
 
   #lose(value: Value, client: NodeId): Answer {
@@ -289,22 +286,14 @@ export class CoordinationMachine implements Application {
       return done(voice && { ...voice });
     }
     const reducer = this.#reducer(parsed);
-    const checked = reducer && valid(reducer.queries, parsed);
-    if (reducer === undefined || checked === undefined || this.#isTooNew(reducer, checked)) return invalid(parsed);
+    const checked = reducer && parseRequest(this.format, reducer.queries, parsed.kind, parsed.value);
+    if (reducer === undefined || checked === undefined) return invalid(parsed);
     return isOnRows(reducer) ? reducer.query(checked, this.#rows.store.reader) : reducer.query(checked);
   }
 
   #reducer({ reducer }: Parsed): AnyReducer | AnyRowReducer | undefined {
     return this.#memory.reducer(reducer) ?? this.#rows.reducer(reducer);
   }
-}
-
-function valid(
-  schema: v.GenericSchema<unknown, { kind: string }>,
-  { kind, value }: Parsed,
-): { kind: string } | undefined {
-  const checked = v.safeParse(schemaFor(schema, kind), value, { abortEarly: true });
-  return checked.success ? checked.output : undefined;
 }
 
 /** Returns the command that answers a query through the log. */

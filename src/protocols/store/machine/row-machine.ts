@@ -1,18 +1,17 @@
 /** Runs the reducers that work on rows. Each command or deadline is a transaction, and a command must fit the quota. */
 
-import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { type Answer, type Claimant, done, personPrefix, refused, type Voice } from './context.ts';
 import { featuresOf } from './formats.ts';
 import { limitFor, spareShare, warningShare } from './quota.ts';
+import { parseForwarded } from './requests.ts';
 import type { AnyRowReducer, BoundReducer, RowContext, RowDeadline } from './row-reducer.ts';
 import { bytesOfNode, RowStore } from './row-store.ts';
 import { table } from './rows.ts';
 import type { Sequencer } from './sequencer.ts';
 import { SessionsReducer } from './sessions.ts';
-import { schemaFor } from './shapes.ts';
 import { type Use, useOf } from './shares.ts';
 import { StorageReducer, usageTopic } from './storage-reducer.ts';
 import { beyondLimits, SubjectsReducer } from './subjects-reducer.ts';
@@ -81,7 +80,12 @@ export class RowMachine {
     this.reducers = reducers;
     this.#guard = reducers.find((reducer) => reducer.guard);
     const sessions = new SessionsReducer((name, client) => this.#entry(name, client));
-    const own = [this.#values, new StorageReducer(this.store.totals), sessions, new SubjectsReducer()];
+    const own = [
+      this.#values,
+      new StorageReducer(this.store.totals, () => this.format),
+      sessions,
+      new SubjectsReducer(),
+    ];
     const all: AnyRowReducer[] = reducers.length === 0 ? [] : [...reducers, ...own];
     all.sort((a, b) => (a.name < b.name ? -1 : 1));
     this.#reducers = new Map(all.map((reducer) => [reducer.name, { reducer, context: this.#contextOf(reducer.name) }]));
@@ -162,9 +166,9 @@ export class RowMachine {
       return this.#toMemory(command, client, claimant);
     }
     const { reducer, context } = this.#entry(name, client, claimant);
-    const checked = v.safeParse(schemaFor(reducer.commands, command.kind), command, { abortEarly: true });
-    return checked.success
-      ? reducer.apply(checked.output, context)
+    const checked = parseForwarded(this.format, reducer.commands, command);
+    return checked !== undefined
+      ? reducer.apply(checked, context)
       : refused('INVALID_ARGUMENT', { reason: 'malformed' });
   };
 

@@ -71,7 +71,7 @@ export interface Leases<Command> {
 export interface RowReducer<Command extends { kind: string } = never, Query extends { kind: string } = never> {
   /** Routes commands and queries, whose kinds are `<name>.<verb>`. */
   readonly name: string;
-  /** A request of another shape is answered with `INVALID_ARGUMENT`. A new one also needs a line in `formats.ts`. */
+  /** A request of another shape is answered with `INVALID_ARGUMENT`. Mark a new request or field with `since`. */
   readonly commands: v.GenericSchema<unknown, Command>;
   readonly queries: v.GenericSchema<unknown, Query>;
   /** The kind of the command that renews a lease here. A session may carry it (`sessions.ts`). */

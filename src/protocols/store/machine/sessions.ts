@@ -24,6 +24,7 @@ import type {
 } from './row-reducer.ts';
 import { type Payer, type RowReader, table } from './rows.ts';
 import { whole } from './shapes.ts';
+import { since } from './since.ts';
 
 /** The end of a lease that is attached to a session: a time that never comes. */
 export const onSession = 8e15;
@@ -34,7 +35,7 @@ export const maxEnded = 1_000;
 
 const renewal = v.looseObject({ kind: v.string() });
 const command = v.strictObject({
-  kind: v.literal('sessions.renew'),
+  kind: since(7, v.literal('sessions.renew')),
   id: v.pipe(v.string(), v.maxLength(64)),
   /** Rises with each period. A command that a later round has overtaken must not undo its changes. */
   round: whole(),

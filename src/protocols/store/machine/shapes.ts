@@ -67,33 +67,6 @@ export function row<const Entries extends v.ObjectEntries>(
   };
 }
 
-type Kinded = v.GenericSchema<unknown, { kind: string }>;
-
-const optionsByKind = new WeakMap<Kinded, ReadonlyMap<unknown, Kinded>>();
-
-/** Returns the option of a variant that checks this kind, or else the whole schema, which tries its options in turn. */
-export function schemaFor(schema: Kinded, kind: string): Kinded {
-  let options = optionsByKind.get(schema);
-  if (options === undefined) {
-    options = soleOptions(schema);
-    optionsByKind.set(schema, options);
-  }
-  return options.get(kind) ?? schema;
-}
-
-function soleOptions(schema: Kinded): ReadonlyMap<unknown, Kinded> {
-  const found = new Map<unknown, Kinded>();
-  if (schema.type !== 'variant' || 'pipe' in schema) return found;
-  const { key, options } = schema as unknown as v.VariantSchema<string, v.VariantOptions<string>, undefined>;
-  for (const option of options) {
-    const entry = 'entries' in option ? option.entries[key] : undefined;
-    if (key !== 'kind' || entry?.type !== 'literal') return new Map();
-    const { literal } = entry as v.LiteralSchema<string, undefined>;
-    found.set(literal, found.has(literal) ? schema : (option as unknown as Kinded));
-  }
-  return found;
-}
-
 /** Decodes untrusted bytes. Returns undefined if there are more than `most`, or if they do not match the schema. */
 export function decodedAs<S extends v.GenericSchema>(
   schema: S,

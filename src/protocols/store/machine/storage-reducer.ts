@@ -3,22 +3,24 @@ import * as v from 'valibot';
 import { byText } from '../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, refused } from './context.ts';
+import { featuresOf, hasReached } from './formats.ts';
 import { quotaAmong } from './quota.ts';
 import type { QuotaClass, RowCommandContext, RowReducer } from './row-reducer.ts';
 import { bytesOfNode, largestAccounts, type Totals } from './row-store.ts';
 import { type RowReader, table } from './rows.ts';
 import { knownNode, whole } from './shapes.ts';
+import { since } from './since.ts';
 
 /** A validator says how much its disk can hold. It repeats that when the validators change. */
 const commands = v.strictObject({
   kind: v.literal('storage.quota'),
   bytes: whole(1, 2 ** 50),
   /** Without it, the quota counts as chosen. */
-  room: v.optional(v.strictObject({ isMeasured: v.boolean(), isFull: v.boolean(), f: whole() })),
+  room: since(7, v.optional(v.strictObject({ isMeasured: v.boolean(), isFull: v.boolean(), f: whole() }))),
 });
 const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('storage.usage') }),
-  /** Has an empty answer. It is refused until the group has rows, or has reached `format` (`formats.ts`). */
+  /** Refused until the group has rows, or has reached `format`. With `statedFormat`, the answer is the group's format. */
   v.strictObject({ kind: v.literal('storage.ready'), format: v.optional(whole()) }),
 ]);
 type Command = v.InferOutput<typeof commands>;
@@ -65,8 +67,10 @@ export class StorageReducer implements RowReducer<Command, Query> {
   readonly commands = commands;
   readonly queries = queries;
   readonly #totals: Totals;
+  readonly #format: () => number;
 
-  constructor(totals: Totals) {
+  constructor(totals: Totals, format: () => number) {
+    this.#format = format;
     this.#totals = totals;
   }
 
@@ -83,8 +87,13 @@ export class StorageReducer implements RowReducer<Command, Query> {
     return done(this.#totals.quota);
   }
 
-  query({ kind }: Query, rows: RowReader): Answer {
-    if (kind === 'storage.ready') return done();
+  query(query: Query, rows: RowReader): Answer {
+    if (query.kind === 'storage.ready') {
+      const format = this.#format();
+      if (!hasReached(format, query.format))
+        return refused('INVALID_ARGUMENT', { reason: 'malformed', kind: query.kind });
+      return done(featuresOf(format).statedFormat ? format : undefined);
+    }
     const accounts = largestAccounts(rows, this.#totals, maxAccountsRead);
     const byName = [...Map.groupBy(accounts, ([, reducer, name]) => `${reducer} ${name}`).values()].flatMap((same) =>
       same.slice(0, 1).map(([, reducer, name]) => [reducer, name, same.reduce((sum, one) => sum + one[3], 0)] as const),

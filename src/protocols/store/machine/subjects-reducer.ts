@@ -5,6 +5,7 @@ import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer
 import { type RowReader, sorts, table } from './rows.ts';
 import { name, whole } from './shapes.ts';
 import { sharedSorts, sharers, sharesBySubject, subjectsBySize, type Use, useOf } from './shares.ts';
+import { since } from './since.ts';
 
 /** Limits lapse this long after they were last stated, so that a user who has gone leaves no row. */
 export const limitsLastMs = 3_600_000;
@@ -51,8 +52,8 @@ export function beyondLimits(rows: RowReader, subject: string, before: Use, afte
 
 export class SubjectsReducer implements RowReducer<Command, Query> {
   readonly name = 'subjects';
-  readonly commands = commands;
-  readonly queries = queries;
+  readonly commands = since(8, commands);
+  readonly queries = since(8, queries);
 
   /** Each request of a client may wait for this, also one that frees space. */
   quotaClassOf(): QuotaClass {

@@ -11,6 +11,7 @@ import { type MachineValues, reservingReducer } from './row-store.ts';
 import { type RowReader, shareOf, table } from './rows.ts';
 import { name, whole } from './shapes.ts';
 import { useOf } from './shares.ts';
+import { since } from './since.ts';
 import { beyondLimits } from './subjects-reducer.ts';
 
 /** How long a reservation lasts, in milliseconds. Reserving again renews it. */
@@ -22,9 +23,9 @@ const commands = v.variant('kind', [
     kind: v.literal('values.reserve'),
     ...value,
     need: v.picklist(['new', 'open']),
-    subject: v.optional(name),
+    subject: since(8, v.optional(name)),
     /** The value is the input of a run or a task of that subject. */
-    isInput: v.optional(v.literal(true)),
+    isInput: since(8, v.optional(v.literal(true))),
   }),
   v.strictObject({ kind: v.literal('values.release'), ...value }),
 ]);

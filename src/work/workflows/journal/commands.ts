@@ -10,6 +10,7 @@ import {
   name,
   node,
   row,
+  since,
   trace,
   whole,
 } from '../../../protocols/store/declare.ts';
@@ -61,9 +62,9 @@ const written = v.variant('kind', [
     tries: v.optional(whole(1)),
     tookMs,
     /** The time of the entry, if the code has received the outcome already. */
-    at: v.optional(whole(1, 2 ** 48)),
+    at: since(7, v.optional(whole(1, 2 ** 48))),
     /** The call whose holding is freed, even if this entry is a duplicate (`holdings.ts`). */
-    frees: v.optional(call),
+    frees: since(8, v.optional(call)),
   }),
   v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value }),
   /** The call waits for an event or an approval. The validators fail it after `timeoutMs`. */
@@ -79,8 +80,11 @@ const written = v.variant('kind', [
     to: v.optional(node),
     value: none,
     /** With a journal of this `length`, the run of an agent only waits: for signals, this agreed time and these runs. */
-    parks: v.optional(
-      v.strictObject({ length: whole(), until: whole(), children: v.pipe(v.array(name), v.maxLength(maxAwaited)) }),
+    parks: since(
+      7,
+      v.optional(
+        v.strictObject({ length: whole(), until: whole(), children: v.pipe(v.array(name), v.maxLength(maxAwaited)) }),
+      ),
     ),
   }),
   /**
@@ -132,7 +136,7 @@ const appendCommand = v.strictObject({
   token: whole(1),
   entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
   /** The append comes with a save of the run's agent, so it is refused if the run is being undone. */
-  commits: flag,
+  commits: since(7, flag),
 });
 
 /** The most frequent commands come first, because the variants are tried in order. */
@@ -146,9 +150,9 @@ export const journalCommands = v.variant('kind', [
     /** For a child run: the id of the parent run, and the token of the parent's owner. */
     parent: v.optional(v.strictTuple([name, whole(1)])),
     trace: v.optional(trace),
-    subject: v.optional(name),
+    subject: since(7, v.optional(name)),
     /** A run of the subject sends this, so its limits do not refuse it. */
-    hasBegun: flag,
+    hasBegun: since(8, flag),
     /** The library made the id up, so it will not be used again. */
     generated: flag,
     /** The parent may undo this child after it has ended. */
@@ -156,17 +160,17 @@ export const journalCommands = v.variant('kind', [
     /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */
     claim: flag,
     /** For a durable method: its agent, the token with which the sender holds that, and the version of its code. */
-    agent: v.optional(v.strictTuple([name, whole(1), whole(1)])),
+    agent: since(7, v.optional(v.strictTuple([name, whole(1), whole(1)]))),
     /** For a durable method: the keys of its steps come from their names. */
-    namedKeys: flag,
+    namedKeys: since(8, flag),
     /** For a durable method with a subject: it may overtake the calls of other subjects (`turns.ts`). */
-    takesTurns: flag,
+    takesTurns: since(8, flag),
     /** For an invitation: the command that checks it, and has the run cancelled once nobody needs its answer. */
-    attends: v.optional(v.looseObject({ kind: v.picklist(['proposals.attend', 'auction.attend']) })),
+    attends: since(8, v.optional(v.looseObject({ kind: v.picklist(['proposals.attend', 'auction.attend']) }))),
   }),
   /** Begins a wait that takes something with this command. The answer is the length of the journal. */
   v.strictObject({
-    kind: v.literal('journal.hold'),
+    kind: since(8, v.literal('journal.hold')),
     id: name,
     token: whole(1),
     call,
@@ -193,7 +197,7 @@ export const journalCommands = v.variant('kind', [
     version: v.optional(whole(1)),
     generated: flag,
     /** The new run takes the place of the original, which has failed. `as` is then `id`. */
-    resumes: flag,
+    resumes: since(8, flag),
   }),
   /** Announces the workflows that this node serves. It must repeat that within `leaseMs`, or its runs move on. */
   v.strictObject({
@@ -207,7 +211,7 @@ export const journalCommands = v.variant('kind', [
     /** For each item of `serves`, the number of slots that the node has to spare. */
     spare: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
     /** The indexes of the items of `serves` whose new runs get keys from the names of their steps. */
-    namedKeys: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
+    namedKeys: since(8, v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed)))),
   }),
   /** This node has `queued` runs that wait for one of its `slots`. The answer says who takes how many. */
   v.strictObject({
@@ -225,19 +229,19 @@ export const journalCommands = v.variant('kind', [
     name: v.optional(name),
     value,
     /** With `resume`: the sender has code that fits the run, so a workflow's run goes to it. */
-    takes: flag,
+    takes: since(8, flag),
     /** Who sends a signal. */
-    subject: v.optional(name),
+    subject: since(8, v.optional(name)),
     /** A run of the subject sends this, so its limits do not refuse it. */
-    hasBegun: flag,
+    hasBegun: since(8, flag),
   }),
   /** Cancels a run only if it has never had an owner. Answers whether it did. */
-  v.strictObject({ kind: v.literal('journal.withdraw'), id: name }),
+  v.strictObject({ kind: since(8, v.literal('journal.withdraw')), id: name }),
   v.strictObject({ kind: v.literal('journal.delete'), id: name }),
   /** The record of this agent has changed hands. `how` is what has become of its former holder. */
-  v.strictObject({ kind: v.literal('journal.follow'), agent: name, how: v.picklist(['lost', 'left']) }),
+  v.strictObject({ kind: since(7, v.literal('journal.follow')), agent: name, how: v.picklist(['lost', 'left']) }),
   /** Deletes all runs of an agent. */
-  v.strictObject({ kind: v.literal('journal.drop'), agent: name }),
+  v.strictObject({ kind: since(7, v.literal('journal.drop')), agent: name }),
 ]);
 
 export const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;
@@ -267,15 +271,15 @@ export const journalQueries = v.variant('kind', [
     after: v.optional(whole()),
     known: v.optional(whole()),
     /** Lists the runs of the node's agents, and not those of its workflows. */
-    agent: flag,
+    agent: since(7, flag),
   }),
   v.strictObject({
     kind: v.literal('journal.list'),
     workflow: v.optional(name),
-    agent: v.optional(name),
-    subject: v.optional(name),
+    agent: since(7, v.optional(name)),
+    subject: since(7, v.optional(name)),
     /** Leaves out the runs of all other subjects. */
-    seenBy: v.optional(name),
+    seenBy: since(8, v.optional(name)),
     open: v.optional(v.boolean()),
     state: v.optional(v.picklist(states)),
     after: v.optional(whole()),
@@ -283,14 +287,20 @@ export const journalQueries = v.variant('kind', [
   }),
   /** The open runs, for dry runs. */
   v.strictObject({
-    kind: v.literal('journal.open'),
+    kind: since(8, v.literal('journal.open')),
     only: v.optional(v.picklist(['stuck', 'parked'])),
     after: v.optional(whole()),
   }),
-  v.strictObject({ kind: v.literal('journal.activity'), ids: v.pipe(v.array(name), v.maxLength(maxActivities)) }),
-  v.strictObject({ kind: v.literal('journal.callers'), ids: v.pipe(v.array(name), v.maxLength(maxActivities)) }),
+  v.strictObject({
+    kind: since(8, v.literal('journal.activity')),
+    ids: v.pipe(v.array(name), v.maxLength(maxActivities)),
+  }),
+  v.strictObject({
+    kind: since(8, v.literal('journal.callers')),
+    ids: v.pipe(v.array(name), v.maxLength(maxActivities)),
+  }),
   v.strictObject({ kind: v.literal('journal.defined') }),
-  v.strictObject({ kind: v.literal('journal.agent'), id: name }),
+  v.strictObject({ kind: since(7, v.literal('journal.agent')), id: name }),
   v.strictObject({ kind: v.literal('journal.versions'), workflow: name }),
 ]);
 

@@ -12,7 +12,7 @@ import type {
   RowReducer,
   RunCall,
 } from '../../../protocols/store/declare.ts';
-import { done, name, table, whole } from '../../../protocols/store/declare.ts';
+import { done, name, since, table, whole } from '../../../protocols/store/declare.ts';
 import { refused } from './refusals.ts';
 
 /** Has an event, whose key is the id of the stand-in, when a holding is freed. */
@@ -32,8 +32,8 @@ const held = table<[id: string], RunCall>('standIns.held');
 
 export class StandInsReducer implements RowReducer<Command, Query> {
   readonly name = 'standIns';
-  readonly commands = commands;
-  readonly queries = queries;
+  readonly commands = since(8, commands);
+  readonly queries = since(8, queries);
 
   quotaClassOf({ kind }: Command): QuotaClass {
     return kind === 'standIns.hold' ? 'open' : 'end';

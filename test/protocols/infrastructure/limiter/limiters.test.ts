@@ -13,7 +13,7 @@ import { quotaSizing } from '../../../../src/protocols/infrastructure/limiter/qu
 import type { LimitersTools } from '../../../../src/protocols/infrastructure/tools.ts';
 import type { AttemptInfo } from '../../../../src/protocols/messaging/call-policy.ts';
 import { LocalEntries } from '../../../../src/protocols/sharing/local-entries.ts';
-import { ManualClock, rethrow, SharedOrder, settle } from '../../store/local-store.ts';
+import { ManualClock, rethrow, SharedOrder, settle, withRows } from '../../store/local-store.ts';
 
 function local(more: Partial<LimitersTools> = {}, clock = new ManualClock()) {
   const entries = new LocalEntries({ self: 'me' as NodeId, zone: 'z', nameOf: String, onError: rethrow });
@@ -400,7 +400,7 @@ describe('a total', () => {
   const budget = (more: Partial<RateLimiterOptions> = {}): RateLimiterOptions => ({ id: 'l', total: 1_000, ...more });
 
   function twoNodes() {
-    const order = new SharedOrder([new TotalsReducer()]);
+    const order = new SharedOrder(withRows(new TotalsReducer()));
     const [one, two] = [order.node(), order.node()];
     const on = (store: typeof one) => local({ quotas: new OrderedQuotas(store) }, order.clock).limiters;
     return { order, one, limiters: [on(one), on(two)] as const };
@@ -519,7 +519,7 @@ describe('a total', () => {
   });
 
   test('refuses those that wait as soon as all is spent, though their patience is longer', async () => {
-    const order = new SharedOrder([new TotalsReducer()]);
+    const order = new SharedOrder(withRows(new TotalsReducer()));
     const [one, other] = [0, 1].map(() => local({ quotas: new OrderedQuotas(order.node()) }, order.clock).limiters);
     const [first, second] = [one, other].map((limiters) => limiters?.rateLimiter(budget({ strict: true })));
     const reserving = first?.reserve({ tokens: 1_000 });

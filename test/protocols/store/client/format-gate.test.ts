@@ -12,13 +12,14 @@ function setUp(format: number) {
   const clock = new ManualClock();
   const world = { group: { format }, hasQuorum: true, sent: [] as string[] };
   const answer = async (bytes: Uint8Array, { consistency }: ReadOptions = {}): Promise<Uint8Array> => {
-    const { kind, format: since = 7 } = (decodePayload(bytes) as { value: unknown }).value as {
+    const { kind, format: since = 8 } = (decodePayload(bytes) as { value: unknown }).value as {
       kind: string;
       format?: number;
     };
     if (!world.hasQuorum && consistency !== 'local') throw new QuorateError('NO_QUORUM', 'No quorum.');
     world.sent.push(kind);
-    return encodePayload(since <= world.group.format ? [kind] : ['INVALID_ARGUMENT', { reason: 'malformed' }], 256);
+    const value = kind === 'storage.ready' && world.group.format >= 9 ? world.group.format : kind;
+    return encodePayload(since <= world.group.format ? [value] : ['INVALID_ARGUMENT', { reason: 'malformed' }], 256);
   };
   const ordering = { submit: answer, query: answer } as Ordering;
   const client = new CommandClient({ ordering, clock, rng: seededRng(1), timeoutMs: 5_000, group: () => world.group });
@@ -32,28 +33,28 @@ function setUp(format: number) {
 }
 
 test('all calls to a group share one read of its format, and another group is asked again', async () => {
-  const { client, world } = setUp(7);
+  const { client, world } = setUp(8);
   await Promise.all([client.submit({ kind: 'a' }), client.query({ kind: 'b' })]);
   await client.submit({ kind: 'c' });
-  world.group = { format: 7 };
+  world.group = { format: 8 };
   await client.submit({ kind: 'd' });
   expect(world.sent).toEqual(['storage.ready', 'a', 'b', 'c', 'storage.ready', 'd']);
 });
 
-test('calls wait for format 7 and keep their order, while declarations pass', async () => {
-  const { client, world, pass } = setUp(6);
+test('calls wait for format 8 and keep their order, while declarations pass', async () => {
+  const { client, world, pass } = setUp(7);
   const calls = [client.submit({ kind: 'a' })];
   await pass(900);
   calls.push(client.submit({ kind: 'b' }, { timeoutMs: 2_000 }));
   await client.submit({ kind: 'machines.declare', format: 5 });
-  world.group.format = 7;
+  world.group.format = 8;
   await pass(600);
   await Promise.all(calls);
   expect(world.sent.filter((kind) => kind !== 'storage.ready')).toEqual(['machines.declare', 'a', 'b']);
 });
 
 test('a call that waits ends with its own timeout or signal, and is not sent', async () => {
-  const { client, world, pass } = setUp(6);
+  const { client, world, pass } = setUp(7);
   const abort = new AbortController();
   const ended: unknown[] = [];
   for (const options of [{}, { timeoutMs: 1_000 }, { signal: abort.signal }]) {
@@ -66,17 +67,40 @@ test('a call that waits ends with its own timeout or signal, and is not sent', a
 });
 
 test('a local read needs no quorum, even as the first call', async () => {
-  const { client, world } = setUp(7);
+  const { client, world } = setUp(8);
   world.hasQuorum = false;
   expect(await client.query({ kind: 'a' }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
 });
 
-test('a command that needs the newest format fails with advice in format 7', async () => {
-  const { client, world } = setUp(7);
-  expect([await client.hasFormat(7), await client.hasFormat(8)]).toEqual([true, false]);
+test('a command that needs the newest format fails with advice in format 8', async () => {
+  const { client, world } = setUp(8);
+  expect([await client.hasFormat(8), await client.hasFormat(9)]).toEqual([true, false]);
   const refusal = { code: 'WRONG_VERSION', data: { kind: 'a', reason: 'not-upgraded' } };
-  await expect(client.submit({ kind: 'a', format: 8 })).rejects.toMatchObject(refusal);
-  world.group.format = 8;
-  expect(await client.submit({ kind: 'a', format: 8 })).toMatchObject({ ok: true });
-  expect(await client.submit({ kind: 'a', format: 9 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  await expect(client.submit({ kind: 'a', format: 9 })).rejects.toMatchObject(refusal);
+  world.group.format = 9;
+  expect(await client.submit({ kind: 'a', format: 9 })).toMatchObject({ ok: true });
+  expect(await client.submit({ kind: 'a', format: 10 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+});
+
+test('the question for a feature waits until a new group has its format, which one answer tells', async () => {
+  const { client, world, pass } = setUp(5);
+  const asked = client.supports('statedFormat');
+  await pass(200);
+  world.group.format = 9;
+  world.sent = [];
+  await pass(600);
+  expect([await asked, client.isKnownToSupport('statedFormat'), world.sent]).toEqual([true, true, ['storage.ready']]);
+});
+
+test('a client that only asks its memory learns of an upgrade, with few reads', async () => {
+  const { client, world, pass } = setUp(8);
+  expect(await client.supports('statedFormat')).toBe(false);
+  world.sent = [];
+  for (let n = 0; n < 100; n++) expect(client.isKnownToSupport('statedFormat')).toBe(false);
+  await pass(600);
+  expect(world.sent).toHaveLength(1);
+  world.group.format = 9;
+  client.isKnownToSupport('statedFormat');
+  await settle();
+  expect(client.isKnownToSupport('statedFormat')).toBe(true);
 });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { expect, test } from 'vitest';
 import { encodeReference } from '../../../../src/base/encoding/value-reference.ts';
-import { schemaFor } from '../../../../src/protocols/store/machine/shapes.ts';
+import { schemaFor } from '../../../../src/protocols/store/machine/requests.ts';
 import { encodedRow, heldRow, markIn, valueIn } from '../../../../src/protocols/store/machine/tables.ts';
 import type { DeferredValue } from '../../../../src/storage/tree/page.ts';
 

@@ -1,4 +1,4 @@
-/** Lets single machines differ from the product: they serve wrong chunks, or keep their group in format 7. */
+/** Lets single machines differ from the product: they serve wrong chunks, or keep their group in the last format. */
 import { substitute } from './hooks.ts';
 import { current } from './running.ts';
 

@@ -60,7 +60,7 @@ export class Machine {
   isOn = true;
   /** Its processes serve wrong chunks. */
   lies = false;
-  /** Its processes do not declare the new format of the agreed state, as those of release ca58568b do not. */
+  /** Its processes do not declare the new format of the agreed state, as those of the last release do not. */
   isOld = false;
   sockets: Socket[] = [];
   readonly processes = new Set<OsProcess>();

@@ -6,7 +6,6 @@ import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { TasksReducer } from '../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
-import { withoutAttribution } from '../../../../src/protocols/store/machine/attribution.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 import { runs } from '../../../simulation/seeds.ts';
@@ -155,13 +154,17 @@ it('limits hold, a refusal changes nothing, replicas agree, and no share outlast
 
 it('format 7 refuses the new fields, takes each command without them, and charges no subject', () => {
   const journals = new Journals(machineOf(7));
-  for (const command of [
-    { ...commands.start('1', 'ada'), takesTurns: true },
-    commands.add('1', 'ada'),
-    commands.set('1', 'ada'),
+  const anonymous = ({ subject: _, ...rest }: Record<string, Value>) => rest;
+  const start = commands.start('1', 'ada');
+  const add = commands.add('1', 'ada');
+  const set = commands.set('1', 'ada');
+  for (const [command, without] of [
+    [{ ...start, takesTurns: true }, start],
+    [add, { ...add, tasks: add.tasks.map(anonymous) }],
+    [set, anonymous(set)],
   ]) {
     expect(journals.say(0, command)).toMatchObject(['INVALID_ARGUMENT', { reason: 'malformed' }]);
-    expect(journals.say(0, withoutAttribution(command) as Value)).toHaveLength(1);
+    expect(journals.say(0, without)).toHaveLength(1);
   }
   expect(sharesIn(journals)).toEqual([]);
 });

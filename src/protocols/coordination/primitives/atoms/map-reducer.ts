@@ -22,6 +22,7 @@ import {
   type RowReducer,
   type Share,
   shareOf,
+  since,
   table,
   whole,
 } from '../../../store/declare.ts';
@@ -43,8 +44,8 @@ const mapCommand = v.variant('kind', [
     key,
     value,
     ifVersion: v.optional(version),
-    subject: v.optional(name),
-    hasBegun: v.optional(v.literal(true)),
+    subject: since(8, v.optional(name)),
+    hasBegun: since(8, v.optional(v.literal(true))),
   }),
   v.strictObject({ kind: v.literal('map.delete'), name, key, ifVersion: v.optional(version) }),
 ]);

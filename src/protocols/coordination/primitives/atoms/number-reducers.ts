@@ -13,6 +13,7 @@ import {
   type RowReducer,
   type Rows,
   shareOf,
+  since,
   type Table,
   table,
   whole,
@@ -29,8 +30,8 @@ const add = v.strictObject({
   kind: v.literal('counter.add'),
   name,
   amount: integer,
-  subject: v.optional(name),
-  hasBegun: v.optional(v.literal(true)),
+  subject: since(8, v.optional(name)),
+  hasBegun: since(8, v.optional(v.literal(true))),
 });
 const value = v.strictObject({ kind: v.literal('counter.value'), name });
 

@@ -1,6 +1,6 @@
 /** Schemas of auction commands and queries. `opening` distinguishes an auction from an earlier one with the same id. */
 import * as v from 'valibot';
-import { bytesOf, node, whole } from '../../../store/declare.ts';
+import { bytesOf, node, since, whole } from '../../../store/declare.ts';
 import { agentSchema, amountSchema, configSchema } from './config.ts';
 
 export const idSchema = agentSchema;
@@ -24,20 +24,25 @@ export const commandSchema = v.variant('kind', [
     /** The amount and nonce, encrypted for the bidder's own node, so that it can reveal them after a restart. */
     sealed: bytesOf(sealedBytes),
     /** For an agent whose kind names its hosts: the same for each of those, so that any can reveal it. */
-    copies: v.exactOptional(copiesSchema),
+    copies: since(8, v.exactOptional(copiesSchema)),
     /** Increases with each bid of the agent, so that a delayed bid cannot replace a newer one. */
     number: countSchema,
   }),
   v.strictObject({ kind: v.literal('auction.reveal'), ...bidding, amount: amountSchema, nonce: digestSchema }),
   v.strictObject({ kind: v.literal('auction.bid'), ...bidding, amount: amountSchema }),
   /** A sealed bid that the validators keep, and reveal themselves. */
-  v.strictObject({ kind: v.literal('auction.deposit'), ...bidding, amount: amountSchema, number: countSchema }),
+  v.strictObject({
+    kind: since(8, v.literal('auction.deposit')),
+    ...bidding,
+    amount: amountSchema,
+    number: countSchema,
+  }),
   /** The bidder will bid no more. Once none will, bidding is over. */
-  v.strictObject({ kind: v.literal('auction.pass'), ...bidding }),
+  v.strictObject({ kind: since(8, v.literal('auction.pass')), ...bidding }),
   // From the journal: a run answers the invitation of this agent; it waits until a bid is due; it waits no longer.
-  v.strictObject({ kind: v.literal('auction.attend'), ...bidding }),
-  v.strictObject({ kind: v.literal('auction.await'), ...bidding, most: amountSchema }),
-  v.strictObject({ kind: v.literal('auction.free'), id: idSchema }),
+  v.strictObject({ kind: since(8, v.literal('auction.attend')), ...bidding }),
+  v.strictObject({ kind: since(8, v.literal('auction.await')), ...bidding, most: amountSchema }),
+  v.strictObject({ kind: since(8, v.literal('auction.free')), id: idSchema }),
 ]);
 export type AuctionCommand = v.InferOutput<typeof commandSchema>;
 export type CommandOf<Kind extends AuctionCommand['kind']> = Extract<AuctionCommand, { kind: Kind }>;
@@ -48,7 +53,7 @@ export const querySchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('auction.sealed'), id: idSchema, opening: countSchema, node }),
   /** Returns a page of the bids that are due to be revealed, and of which a node has a copy. `after` is a `next`. */
   v.strictObject({
-    kind: v.literal('auction.copies'),
+    kind: since(8, v.literal('auction.copies')),
     node,
     after: v.optional(v.strictTuple([countSchema, countSchema])),
   }),
@@ -57,10 +62,10 @@ export const querySchema = v.variant('kind', [
     kind: v.literal('auction.list'),
     after: countSchema,
     node: v.exactOptional(node),
-    agent: v.exactOptional(agentSchema),
+    agent: since(8, v.exactOptional(agentSchema)),
   }),
   /** Returns the ids of the auctions that have closed last, the latest first. */
-  v.strictObject({ kind: v.literal('auction.latest') }),
+  v.strictObject({ kind: since(8, v.literal('auction.latest')) }),
 ]);
 export type AuctionQuery = v.InferOutput<typeof querySchema>;
 

@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { Writer } from '../../../../base/encoding/byte-fields.ts';
-import { bytesOf, node, whole } from '../../../store/declare.ts';
+import { bytesOf, node, since, whole } from '../../../store/declare.ts';
 import { configSchema, maxParticipants, nameSchema } from './config.ts';
 
 /** Maximum number of arrivals in one command. Each costs every replica one signature check. */
@@ -78,17 +78,17 @@ export const commandSchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('barrier.report'), at: atSchema, lost: lostSchema }),
   v.strictObject({ kind: v.literal('barrier.withdraw'), ...attemptFields }),
   /** For a person, from any node: arrives without a lease, unless the person has. */
-  v.strictObject({ kind: v.literal('barrier.enter'), at: atSchema, as: nameSchema }),
+  v.strictObject({ kind: since(8, v.literal('barrier.enter')), at: atSchema, as: nameSchema }),
   /** For a run, from the journal: opens the barrier, and arrives without a lease. It is answered with the outcome. */
   v.strictObject({
-    kind: v.literal('barrier.hold'),
+    kind: since(8, v.literal('barrier.hold')),
     id: nameSchema,
     terms: configSchema,
     nonce: nonceSchema,
     as: nameSchema,
     zone: nameSchema,
   }),
-  v.strictObject({ kind: v.literal('barrier.free'), id: nameSchema }),
+  v.strictObject({ kind: since(8, v.literal('barrier.free')), id: nameSchema }),
 ]);
 export type AnyCommand = v.InferOutput<typeof commandSchema>;
 export type RunCommand = Extract<AnyCommand, { kind: 'barrier.hold' | 'barrier.free' }>;
@@ -97,7 +97,7 @@ export type RelayedArrival = Extract<BarrierCommand, { kind: 'barrier.relay' }>[
 
 export const querySchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('barrier.status'), id: nameSchema }),
-  v.strictObject({ kind: v.literal('barrier.terms'), id: nameSchema }),
+  v.strictObject({ kind: since(8, v.literal('barrier.terms')), id: nameSchema }),
   v.strictObject({ kind: v.literal('barrier.outcome'), at: atSchema }),
   v.strictObject({ kind: v.literal('barrier.counted'), at: atSchema }),
 ]);

@@ -1,7 +1,7 @@
 /** The commands, queries and answers of the grant reducer. */
 
 import * as v from 'valibot';
-import { bytes, maxLeaseMs, minLeaseMs, name, knownNode as node, whole } from '../../../store/declare.ts';
+import { bytes, maxLeaseMs, minLeaseMs, name, knownNode as node, since, whole } from '../../../store/declare.ts';
 import { maxClaimBytes } from './path-set.ts';
 
 /** The longest time that a waiter stays queued without repeating its request. */
@@ -50,14 +50,14 @@ export const grantCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('grant.join'), id, into: id }),
   /** For a run, from the journal. It is answered with the token. Here `id` is the name. */
   v.strictObject({
-    kind: v.literal('grant.hold'),
+    kind: since(8, v.literal('grant.hold')),
     id: name,
     sort: v.picklist(['lock', 'semaphore']),
     permits: whole(1, maxPermits),
     count: whole(1, maxPermits),
     waits: v.boolean(),
   }),
-  v.strictObject({ kind: v.literal('grant.free'), id: name }),
+  v.strictObject({ kind: since(8, v.literal('grant.free')), id: name }),
 ]);
 
 /** Asks for the ids of the runs that hold or wait. */
@@ -65,10 +65,10 @@ const runs = v.optional(v.literal(true));
 
 export const grantQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('grant.standing'), node: v.pipe(v.string(), v.maxLength(64)), id }),
-  v.strictObject({ kind: v.literal('grant.inspect'), name, runs }),
+  v.strictObject({ kind: v.literal('grant.inspect'), name, runs: since(8, runs) }),
   v.strictObject({ kind: v.literal('grant.leader'), name }),
   /** Like `inspect`, but for all names above `after`, in order, and with fewer nodes for each. */
-  v.strictObject({ kind: v.literal('grant.list'), after: v.optional(name), runs }),
+  v.strictObject({ kind: v.literal('grant.list'), after: v.optional(name), runs: since(8, runs) }),
   /** Lists held and waiting claims by key. With `overlapping`, only those that overlap that pattern. */
   v.strictObject({ kind: v.literal('grant.claims'), overlapping: v.optional(name), after: v.optional(v.string()) }),
 ]);

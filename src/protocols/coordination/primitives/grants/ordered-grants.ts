@@ -1,6 +1,5 @@
 /** Locks, semaphores and elections over the ordered state. The same code runs with and without validators. */
 import * as v from 'valibot';
-import { ignoring } from '../../../../base/catching.ts';
 import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { decodeValue } from '../../../../base/encoding/codec.ts';
 import { stopped } from '../../../../base/errors.ts';
@@ -69,9 +68,7 @@ export class OrderedGrants implements Grants {
   async inspect(name: string, options: ReadOptions = {}): Promise<GrantInspection | undefined> {
     checkCall('inspect', readArguments, options);
     checkNames({ name });
-    const answer = await withRuns((runs) =>
-      this.#store.client.query({ kind: 'grant.inspect', name, ...runs }, options),
-    );
+    const answer = await this.#store.client.query({ kind: 'grant.inspect', name, runs: true }, options);
     if (!answer.ok) throw grantError(name, answer, this.#store.nameOf);
     if (answer.value === undefined) return undefined;
     return parseReply(inspection, answer.value);
@@ -80,15 +77,13 @@ export class OrderedGrants implements Grants {
   async held(options: HeldOptions = {}, prefix = ''): Promise<readonly GrantInspection[]> {
     checkCall('held', heldArguments, options);
     const { limit = 100, ...reading } = options;
-    return withRuns(async (runs) => {
-      const found: GrantInspection[] = [];
-      const pages = this.#store.client.pagesWithin(prefix, { kind: 'grant.list', ...runs }, grantsPage, reading);
-      for await (const { grants } of pages) {
-        found.push(...grants.filter(({ name }) => name.startsWith(prefix)));
-        if (found.length >= limit) break;
-      }
-      return found.slice(0, limit);
-    });
+    const found: GrantInspection[] = [];
+    const pages = this.#store.client.pagesWithin(prefix, { kind: 'grant.list', runs: true }, grantsPage, reading);
+    for await (const { grants } of pages) {
+      found.push(...grants.filter(({ name }) => name.startsWith(prefix)));
+      if (found.length >= limit) break;
+    }
+    return found.slice(0, limit);
   }
 
   /** Rejects all waits with `STOPPED`, and releases grants and queue places, so others need not wait for expiry. */
@@ -150,10 +145,6 @@ export class OrderedGrants implements Grants {
     return grant;
   }
 }
-
-/** A group whose format gives runs no grants refuses the question for them. */
-const withRuns = async <T>(read: (runs: { runs?: true }) => Promise<T>): Promise<T> =>
-  (await read({ runs: true }).catch(ignoring('WRONG_VERSION'))) ?? read({});
 
 export const leaseOption = v.optional(wholeFrom(minLeaseMs, maxLeaseMs));
 export const lockArguments = v.object({ name: givenName, leaseMs: leaseOption, ...waitingOptions });

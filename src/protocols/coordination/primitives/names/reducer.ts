@@ -22,6 +22,7 @@ import {
   maxLeaseMs,
   maxThings,
   minLeaseMs,
+  since,
   whole,
 } from '../../../store/declare.ts';
 import { refused, tooMany } from './refusals.ts';
@@ -45,7 +46,7 @@ const maxStateBytes = 8 << 20;
 
 const session = whole();
 /** The epoch of the client's process. */
-const epoch = v.optional(whole());
+const epoch = since(6, v.optional(whole()));
 
 const nameCommand = v.variant('kind', [
   v.strictObject({

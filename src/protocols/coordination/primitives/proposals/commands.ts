@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { isNodeId, type NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { bytes, maxValueBytes, name, trace, whole } from '../../../store/declare.ts';
+import { bytes, maxValueBytes, name, since, trace, whole } from '../../../store/declare.ts';
 
 /**
  * Participants in a vote. More are refused with `INVALID_ARGUMENT`.
@@ -40,7 +40,7 @@ const valueBytes = bytes(maxValueBytes);
 
 const participant = v.strictObject({ agent: name, node, zone: name, weight: whole(1, maxWeight) });
 /** With `follows`, the vote also counts from the node that holds the agent by then. Records do not show that. */
-const seat = v.strictObject({ ...participant.entries, follows: v.exactOptional(v.literal(true)) });
+const seat = v.strictObject({ ...participant.entries, follows: since(8, v.exactOptional(v.literal(true))) });
 export const ruleSchema = v.union([
   v.picklist(['majority', 'unanimous']),
   v.strictObject({ quorum: whole(1, maxParticipants) }),
@@ -69,8 +69,8 @@ export const commands = v.variant('kind', [
   }),
   v.strictObject({ kind: v.literal('proposals.withdraw'), id: name }),
   // From the journal: a run answers the invitation of this agent; a run no longer waits for the decision.
-  v.strictObject({ kind: v.literal('proposals.attend'), id: name, agent: name }),
-  v.strictObject({ kind: v.literal('proposals.free'), id: name }),
+  v.strictObject({ kind: since(8, v.literal('proposals.attend')), id: name, agent: name }),
+  v.strictObject({ kind: since(8, v.literal('proposals.free')), id: name }),
 ]);
 export type AnyCommand = v.InferOutput<typeof commands>;
 export type Command = Exclude<AnyCommand, { kind: 'proposals.attend' | 'proposals.free' }>;

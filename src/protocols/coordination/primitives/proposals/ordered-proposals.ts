@@ -6,7 +6,6 @@ import { checkCall, checked, wholeFrom } from '../../../../base/checks/arguments
 import { refuseUnknown } from '../../../../base/checks/known-names.ts';
 import { type Current, current } from '../../../../base/deprecated.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
-import { noNode } from '../../../../base/identity/node-id.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import {
@@ -56,14 +55,8 @@ export class OrderedProposals implements Proposals {
     const { client, clock, timeoutMs } = this.#store;
     const until = clock.now() + deadlineMs + timeoutMs;
     const inviting = new AbortController();
-    const open = (sent: OpenCommand) => client.repeat(sent, { withinMs: deadlineMs, signal });
     try {
-      const answer = await open(command).catch((error: unknown) => {
-        // If the validators refuse seats that follow, agents that are awake vote from their present nodes.
-        if (!isQuorateError(error, 'WRONG_VERSION') || command.participants.some(({ node }) => node === noNode))
-          throw error;
-        return open({ ...command, participants: command.participants.map(({ follows: _, ...seat }) => seat) });
-      });
+      const answer = await client.repeat(command, { withinMs: deadlineMs, signal });
       accepted(answer, errorMessages);
       void invite(this.#store, invitedBy(command), 'vote', id, inviting.signal).catch(ignoring('STOPPED'));
       return await this.#decided<Chosen>(id, until - clock.now(), signal, () => outcomeUnknown(id));

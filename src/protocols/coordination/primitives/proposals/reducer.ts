@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../../store/declare.ts';
-import { type Answer, done, type Payer, type RowReader, type RunCall, table } from '../../../store/declare.ts';
+import { type Answer, done, type Payer, type RowReader, type RunCall, since, table } from '../../../store/declare.ts';
 import {
   type AnyCommand,
   commands,
@@ -29,7 +29,10 @@ const maxScanned = 1_000;
 /** How many decided proposals `proposals.latest` names. */
 const maxLatest = 10;
 
-const rowQueries = v.variant('kind', [...queries.options, v.strictObject({ kind: v.literal('proposals.latest') })]);
+const rowQueries = v.variant('kind', [
+  ...queries.options,
+  v.strictObject({ kind: since(8, v.literal('proposals.latest')) }),
+]);
 type RowQuery = Query | { readonly kind: 'proposals.latest' };
 
 interface Stored extends StoredProposal {

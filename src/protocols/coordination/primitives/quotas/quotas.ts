@@ -59,8 +59,7 @@ export interface Quotas {
   take(request: QuotaRequest, options?: OrderingOptions): Promise<Quota>;
   /**
    * Sends a report, and retries without a deadline until the validators answer. Reports of one total are sent one at a
-   * time. Rejects with `STOPPED`, with `LIMIT_EXCEEDED` if there are too many totals, or with `WRONG_VERSION`
-   * if the validators take no calendar yet; then nothing was counted.
+   * time. Rejects with `STOPPED`, or with `LIMIT_EXCEEDED` if there are too many totals; then nothing was counted.
    */
   report(report: TotalReport): Promise<TotalState>;
 }

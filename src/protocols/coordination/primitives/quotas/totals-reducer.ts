@@ -26,6 +26,7 @@ import {
   name as limit,
   Room,
   row,
+  since,
   whole,
 } from '../../../store/declare.ts';
 import { refused, tooMany } from './refusals.ts';
@@ -75,7 +76,7 @@ const report = v.strictObject({
   reserved: amount,
   /** Further amounts to reserve. Each is granted in full or not at all, strictly in order. */
   wants: v.pipe(v.array(amount), v.maxLength(maxWants)),
-  span: v.optional(v.strictTuple([whole(), whole()])),
+  span: since(6, v.optional(v.strictTuple([whole(), whole()]))),
 });
 
 export type TotalsCommand = v.InferOutput<typeof report>;

@@ -12,6 +12,7 @@ import {
   maxLeaseMs,
   minLeaseMs,
   name,
+  since,
   storedValue,
   trace,
   whole,
@@ -113,8 +114,8 @@ const given = {
 const newTask = v.strictObject({
   ...given,
   group: v.optional(name),
-  subject: v.optional(name),
-  hasBegun: v.optional(v.literal(true)),
+  subject: since(8, v.optional(name)),
+  hasBegun: since(8, v.optional(v.literal(true))),
   delayMs: v.optional(whole(0, maxDelayMs)),
   replace: v.optional(v.literal(true)),
   /** Random, and the same when the command is resent. Without it, the key of a cancelled task starts nothing. */
@@ -173,7 +174,7 @@ export const taskCommands = v.variant('kind', [
     sent,
     keep: v.optional(keep),
     /** Shows that the sender's waiting workers are alive. */
-    epoch: v.optional(taker.epoch),
+    epoch: since(7, v.optional(taker.epoch)),
   }),
   /** Idempotent: repeating it with the same id returns the same task and renews its lease. */
   v.strictObject({
@@ -192,7 +193,7 @@ export const taskCommands = v.variant('kind', [
     ended: v.pipe(v.array(v.strictTuple([whole(), held.token, storedValue])), v.maxLength(maxExchanged)),
     count: whole(0, maxExchanged),
     /** How long to stay in the wait list if there is no task. An event may then deliver one. */
-    waitMs: v.optional(whole(1, maxWaitMs)),
+    waitMs: since(7, v.optional(whole(1, maxWaitMs))),
   }),
   /** Removes the worker from the wait list, and releases its tasks. With `token`, only that one. */
   v.strictObject({ kind: v.literal('tasks.leave'), queue, id, token: v.optional(held.token) }),
@@ -241,7 +242,7 @@ export const taskCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('tasks.cancel'), queue, key }),
   v.strictObject({ kind: v.literal('tasks.retry'), queue, key }),
   /** Ends the pause of a task after a failure, and counts its attempts anew. Answered with false for any other task. */
-  v.strictObject({ kind: v.literal('tasks.hasten'), queue, key }),
+  v.strictObject({ kind: since(8, v.literal('tasks.hasten')), queue, key }),
   v.strictObject({ kind: v.literal('tasks.delete'), queue, key }),
   /** Deletes some of the tasks in this state, oldest first. Answered with `deletedPart`. */
   v.strictObject({ kind: v.literal('tasks.deleteEnded'), queue, state: v.picklist(endedStates) }),

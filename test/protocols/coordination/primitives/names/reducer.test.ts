@@ -3,9 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import { maxNamesPerNode, NamesReducer } from '../../../../../src/protocols/coordination/primitives/names/reducer.ts';
 import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
+import { withRows } from '../../../store/local-store.ts';
 
 class Subject {
-  machine = new CoordinationMachine([new NamesReducer()]);
+  machine = new CoordinationMachine(withRows(new NamesReducer()));
   run(client: string, time: number, command: unknown): readonly unknown[] {
     const context = { seq: 1, time, client: client as never, validators: ['v1', 'v2', 'v3', 'v4'] as never };
     const answer = decodePayload(this.machine.apply(encodePayload(command, 65_536), context));

@@ -7,11 +7,13 @@ import {
   TotalsReducer,
 } from '../../../../../src/protocols/coordination/primitives/quotas/totals-reducer.ts';
 import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
+import { withRows } from '../../../store/local-store.ts';
 
 const hour = 3_600_000;
 const midnight = Date.UTC(2026, 0, 31);
 
-const machine = (maxBytes?: number): CoordinationMachine => new CoordinationMachine([new TotalsReducer()], maxBytes);
+const machine = (maxBytes?: number): CoordinationMachine =>
+  new CoordinationMachine(withRows(new TotalsReducer()), maxBytes);
 
 interface Report {
   readonly number: number;
