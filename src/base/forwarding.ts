@@ -100,8 +100,6 @@ export interface Surroundings<Workflows, Streams> {
   readonly streams: Streams;
   readonly clock: Clock;
   readonly load?: Pick<LoadControl, 'retryAfterMs'> | undefined;
-  /** Whether a node of 0.2.0 hosts the kind, and so may have to continue what is stored now. */
-  hasEarlierHosts(kind: string): boolean;
 }
 
 /** `mesh.agents` has its `DeployControl` under this key. */

@@ -24,8 +24,6 @@ export interface Ready {
   readonly heartbeatMs: number;
   readonly keepKeysMs: number;
   readonly maxBytes: number;
-  /** Whether the node takes parts, marks, and a renewal before it has answered the last. */
-  readonly marks?: true;
 }
 
 export interface Reply {
@@ -145,8 +143,6 @@ export class Connection {
   /** Resolves when the node has judged the newest token, or cannot be reached. */
   async renew(given?: string): Promise<void> {
     const token = await this.#tokens.next(given);
-    // A node of release 0.2.0 answers one token at a time.
-    while (token && this.phase === 'connected' && !this.#uplink && this.#unanswered.length > 0) await this.#answered;
     if (this.phase === 'closed') return;
     if (token === null) return this.#shutOut(signedOut());
     if (typeof token !== 'string') throw token;
@@ -258,7 +254,7 @@ export class Connection {
     this.#planRenewal();
     for (const listener of this.onAccepted) listener();
     if (this.phase === 'connected') return;
-    this.#uplink = terms.marks && new Uplink(this.#sendNow);
+    this.#uplink = new Uplink(this.#sendNow);
     this.#steadyAt = Date.now() + steadyMs;
     this.#listen(terms.heartbeatMs / 2);
     this.#tell('connected', undefined);

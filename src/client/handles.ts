@@ -58,10 +58,7 @@ export function agentOf<Ref>(requests: Requests, agent: string, members: Record<
     Object.assign(
       checked(method, (message, options) => call(agent, message, { method, ...options })),
       {
-        stream: (message: unknown, options?: RequestOptions, ...further: unknown[]) => {
-          const open = (marked: object) => stream(agent, message, { method, ...options, ...marked });
-          return hasExtraArgument(options, further) ? streamWithExtra(method, open) : open({});
-        },
+        stream: checked(method, (message, options) => stream(agent, message, { method, ...options })),
         start: checked(method, async (message, options) =>
           runOf(requests, await call<string>(agent, message, { ...options, method: `${method}.start` })),
         ),
@@ -82,30 +79,15 @@ export function agentOf<Ref>(requests: Requests, agent: string, members: Record<
   }) as Ref;
 }
 
-/** Only the node knows whether the kind refuses an extra argument. A node of release 0.2.0 refuses the mark itself. */
-const mark = { extraArgument: true };
-const isOlderNode = (error: unknown): boolean =>
-  isQuorateError(error, 'INVALID_ARGUMENT') && 'extraArgument' in Object(error.data['fields']);
 const warn = warnOnce({ warn: (text) => console.warn(text) });
 
-function checked<Reply>(method: string, send: (message: unknown, options?: object) => Promise<Reply>) {
-  return async (message: unknown, options?: ClientCallOptions, ...further: unknown[]): Promise<Reply> => {
+/** Marks a call with an extra argument, since only the node knows whether the kind refuses that. */
+function checked<Reply>(method: string, send: (message: unknown, options?: object) => Reply) {
+  return (message: unknown, options?: ClientCallOptions, ...further: unknown[]): Reply => {
     if (!hasExtraArgument(options, further)) return send(message, options);
     warn(extraArgument(method).message);
-    return send(message, { ...options, ...mark }).catch((error: unknown) =>
-      isOlderNode(error) ? send(message, options) : Promise.reject(error),
-    );
+    return send(message, { ...options, extraArgument: true });
   };
-}
-
-async function* streamWithExtra<Item>(method: string, open: (marked: object) => AsyncIterable<Item>) {
-  warn(extraArgument(method).message);
-  try {
-    yield* open(mark);
-  } catch (error) {
-    if (!isOlderNode(error)) throw error;
-    yield* open({});
-  }
 }
 
 export const runOf = <Result>(requests: Requests, id: string): ClientRun<Result> => ({

@@ -155,7 +155,7 @@ class Connection:
             self._token = token
             self._recover()
             if self.line:
-                await self.line.offer(token)
+                self.line.offer(token)
 
     def _recover(self) -> None:
         with self._changing:

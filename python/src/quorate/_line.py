@@ -20,7 +20,6 @@ Receiver = Callable[[str | None], None]
 """Gets each frame of its request, and None when the line is lost."""
 
 _REPLY = re.compile(r'\{"type":"(?:item|end|error)","id":(\d+)')
-_PART = 2**20
 
 
 class Line:
@@ -32,7 +31,7 @@ class Line:
         self._loop = asyncio.get_running_loop()
         self._outbox: deque[bytes] = deque()
         self._has_frames = asyncio.Event()
-        self._uplink = Uplink(self._outbox) if terms.get("marks") else None
+        self._uplink = Uplink(self._outbox)
         self._urgent: deque[bytes] = deque()
         self._renewals: deque[tuple[float, asyncio.Event]] = deque()
         self._accepted_at = monotonic()
@@ -51,10 +50,8 @@ class Line:
         self._outbox.append(frame)
         post(self._loop, self._has_frames.set)
 
-    async def offer(self, token: str) -> None:
+    def offer(self, token: str) -> None:
         """Send a new token ahead of the frames that wait."""
-        if not self._uplink:  # A node of release 0.2.0 answers one token at a time.
-            await self.answered()
         if not self.is_lost:
             self._renewals.append((monotonic(), asyncio.Event()))
             self._urgent.append(json.dumps({"type": "renew", "token": token}).encode())
@@ -105,29 +102,21 @@ class Line:
                 self.terms = frame
                 self._accepted_at, answer = self._renewals.popleft()
                 answer.set()
-            elif frame["type"] == "mark" and self._uplink:
+            elif frame["type"] == "mark":
                 self._uplink.on_mark(monotonic())
                 self._has_frames.set()
             elif frame["type"] == "error":
                 return dict(frame["error"])
 
     def _next_message(self) -> bytes | None:
-        if self._urgent:
-            return self._urgent.popleft()
-        if self._uplink:
-            return self._uplink.take(monotonic())
-        return self._outbox.popleft() if self._outbox else None
+        return self._urgent.popleft() if self._urgent else self._uplink.take(monotonic())
 
     async def _write(self) -> None:
         with suppress(ConnectionClosed):  # The reader reports it.
             while await self._has_frames.wait():
                 self._has_frames.clear()
                 while frame := self._next_message():
-                    # Pongs can pass between fragments.
-                    parts = (
-                        frame if len(frame) <= _PART else (frame[at : at + _PART] for at in range(0, len(frame), _PART))
-                    )
-                    await self._socket.send(parts, text=True)
+                    await self._socket.send(frame, text=True)
 
     async def _listen(self) -> None:
         # Beats and not time, so that a process that was frozen first reads what has arrived.

@@ -168,7 +168,7 @@ class _Exchange:
                 if not reply and not repeats:
                     raise _unknown(self._route, "The connection was lost.")
                 if reply and reply["error"]["code"] == "ALREADY_EXISTS" and self._route in _STARTS and has_hints(args):
-                    # Inputs are compared with their hints, but TypeScript and release 0.2.0 send none.
+                    # Inputs are compared with their hints, but TypeScript sends none, and release 0.2.0 stored none.
                     args, hinted = strip_hints(args), args
                     if args != hinted:
                         continue
@@ -199,7 +199,7 @@ class _Exchange:
         head = f'{{"type":"request","id":{self.id},"op":{json.dumps(self._route)},{keyed}"hints":true,"args":'
         while self._line is None:
             line = await self.connected()
-            frame = f"{head}{args if line.terms.get('hints') else strip_hints(args)}}}".encode()
+            frame = f"{head}{args}}}".encode()
             # The node would close the line, and so disturb the other requests.
             if len(frame) > (limit := line.terms["maxBytes"]):
                 text = f"This request is too large: its token allows {limit} bytes. Send less, or raise 'maxBytes'."

@@ -67,7 +67,6 @@ export function agentsOver<Custom>(
     streams: parts.streams,
     clock,
     load,
-    hasEarlierHosts: (kind) => !agents.sleepingKinds.takesNamedKeys(kind),
   };
   return Object.assign(agents, { [surroundings]: around });
 }

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from ..errors import InvalidArgumentError, from_code
+from ..errors import InvalidArgumentError
 from ._eager import EAGER_CALL, EagerSteps
 from ._failures import described_for_flow
 from ._flow_loop import FlowFuture, FlowLoop, outside_of_step
@@ -67,8 +67,6 @@ class Run:
 
     def patched(self, name: str) -> bool:
         self._require_own_code("patched")
-        if "patches" not in self.start:
-            raise from_code("WRONG_VERSION", "flow.patched needs a node of 0.3.0 or newer. Upgrade the node first.")
         if name not in self._patches:
             self._patches[name] = name in self.start["patches"] or self._calls_ahead <= 0
             if self._patches[name]:

@@ -190,7 +190,7 @@ class _Server:
                 elif connection.is_closed:
                     raise connection.error from None
                 elif error.code in ("INVALID_ARGUMENT", "PAYLOAD_TOO_LARGE") and self._jobs.has_kept:
-                    self._jobs.drop()  # `resumes` is too long for the token, or the node is of release 0.2.0.
+                    self._jobs.drop()  # `resumes` is too long for the token or the node.
                 elif error.code not in _PASSING or error.reason == "route" or connection.line is None:
                     raise
                 log.info("Serving was interrupted: %s", error)

@@ -29,7 +29,7 @@ export interface ChatConfig extends ChatCode<object, unknown>, ChatOptions {
 const notText = 'must be the text of a message';
 export const textArgument = v.object({ text: v.pipe(v.string(notText), v.regex(/\S/, notText)) });
 
-/** A node of 0.2.0 stores a client's own call of `turn` or `send`. No client can give a run a key like this one. */
+/** Release 0.2.0 stored a client's own call of `turn` or `send`. No client can give a run a key like this one. */
 export const checkedKey = (text: string): string => `checked.${idFrom(text)}`;
 export const hasCheckedKey = (run: string): boolean => /:checked\.\w+$/.test(run);
 
@@ -52,7 +52,7 @@ export class Conversation {
     this.node = Reflect.get(context.agents, surroundings);
     this.history = context.lists.get('messages');
     this.changes = context.streams.get(changesName, retention);
-    this.files = new Files(context, () => this.node.hasEarlierHosts(context.kind));
+    this.files = new Files(context);
   }
 
   /** Writes to the log of the node. */

@@ -24,13 +24,11 @@ const hadNoEffect = (error: unknown): boolean =>
 
 export class Files {
   readonly #chat: Pick<AgentContext, 'id' | 'streams'>;
-  readonly #mustStayInline: () => boolean;
   /** Messages take turns, so that none relies on a file which the refusal of another deletes. */
   #last: Promise<void> = Promise.resolve();
 
-  constructor(chat: Pick<AgentContext, 'id' | 'streams'>, mustStayInline: () => boolean) {
+  constructor(chat: Pick<AgentContext, 'id' | 'streams'>) {
     this.#chat = chat;
-    this.#mustStayInline = mustStayInline;
   }
 
   /** A page sends references back when it edits or regenerates. They will be read with the server's rights. */
@@ -40,7 +38,7 @@ export class Files {
 
   /** Stores the files of a message, and gives `use` the message with references. A refusal leaves no file behind. */
   store<T>(message: UIMessage, subject: string | undefined, use: (message: UIMessage) => Promise<T>): Promise<T> {
-    if (!message.parts.some(isInline) || this.#mustStayInline()) return use(message);
+    if (!message.parts.some(isInline)) return use(message);
     const storing = this.#last.then(async () => {
       const added: Stream<StoredFile>[] = [];
       try {

@@ -93,9 +93,8 @@ export async function* follow(
     }
   }
   const chat = stream.name.slice(0, stream.name.lastIndexOf('/'));
-  // A host of 0.2.0 ignores `tail`. The other fields keep its reply small.
   const openTail: OpenTail = (tail, closed) =>
-    call(chat, { tail, last: 1, loadsFiles: true }, { method: 'view', timeoutMs: tailTimeoutMs, signal: closed });
+    call(chat, { tail }, { method: 'view', timeoutMs: tailTimeoutMs, signal: closed });
   try {
     for await (const news of joined(entries(), openTail)) {
       if (news === 'restart') replayed.restart();

@@ -60,7 +60,7 @@ class Attempt {
   /** Positions: behind what the stream has brought, and behind what the reader has. */
   #stored = 0;
   #shown = 0;
-  /** Undefined if there is no tail to open. A host of 0.2.0 names none. */
+  /** Undefined if there is no tail to open. */
   #id: string | undefined;
   #tail: { readonly pieces: Lookahead<unknown>; readonly left: AbortController } | undefined;
   /** It waits for the stream to bring what precedes it. */
@@ -109,7 +109,7 @@ class Attempt {
       if (next === undefined) return undefined;
       this.#failures = 0;
       if (typeof next.value === 'string') return JSON.parse(next.value);
-      // The attempt is over. If the chat has moved to a host of 0.2.0, that has replied with a view.
+      // The attempt is over.
       this.#id = undefined;
     } catch (error) {
       if (!isQuorateError(error)) throw error;

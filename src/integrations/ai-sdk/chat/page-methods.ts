@@ -67,9 +67,7 @@ export const pageMethods: PageQueries = {
     const turn = turnOf(body, key, config.maxMessageBytes);
     if ('refused' in turn) return turn;
     const chat = agents.get<{ turn: DurableMethod<Turn, Ending> }>(kind, own);
-    // A host of 0.2.0 takes a run with a subject for a forgery.
-    const start = (stored?: object) =>
-      startTurn(chat, { ...turn, ...stored, subject }, node.hasEarlierHosts(kind) ? undefined : subject);
+    const start = (stored?: object) => startTurn(chat, { ...turn, ...stored, subject }, subject);
     // The call would be refused too, but only after its files are stored.
     const retryAfterMs = node.load?.retryAfterMs(userPatienceMs);
     if (retryAfterMs !== undefined) return busy(retryAfterMs);
