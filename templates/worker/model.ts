@@ -10,5 +10,7 @@ export function chooseModel(): LanguageModel {
     return scriptedModel();
   }
   const baseURL = MODEL_URL || 'https://api.openai.com/v1';
-  return createOpenAICompatible({ name: 'provider', baseURL, apiKey })(MODEL_NAME || 'gpt-5-mini');
+  // OpenAI reports the tokens of a stream only if it is asked to.
+  const provider = createOpenAICompatible({ name: 'provider', baseURL, apiKey, includeUsage: true });
+  return provider(MODEL_NAME || 'gpt-5-mini');
 }

@@ -44,4 +44,6 @@ const scripted = new MockLanguageModelV4({
 });
 
 const { MODEL_URL: baseURL, MODEL_KEY: apiKey, MODEL_NAME: name = 'default' } = process.env;
-export const model = baseURL ? createOpenAICompatible({ name: 'model', baseURL, apiKey })(name) : scripted;
+export const model = baseURL
+  ? createOpenAICompatible({ name: 'model', baseURL, apiKey, includeUsage: true })(name)
+  : scripted;

@@ -78,6 +78,7 @@ function inStep<T>(
   const { provider, modelId } = model;
   const attempt = ({ signal }: StepContext): Promise<T> => {
     signal.throwIfAborted();
+    steps.onRequest(params);
     return call(model, { ...params, abortSignal: signal });
   };
   steps.signal = params.abortSignal;
@@ -105,7 +106,7 @@ async function stream(steps: Steps, maxRetries: number, model: Model, params: Pa
       sent: 0,
       isStale: false,
       open: (head) => open(head, 'live'),
-      onPart: () => steps.onPart(),
+      onPart: (part) => steps.onPart(part),
       live,
     };
     const recording = inStep(steps, model, params, (...call) => record(...call, listener));

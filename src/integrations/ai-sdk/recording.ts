@@ -47,7 +47,7 @@ export interface Listener {
   /** It has parts of an earlier attempt. A step tries again by itself after a rate limit, for example. */
   isStale: boolean;
   readonly open: (head: Head) => void;
-  readonly onPart: () => void;
+  readonly onPart: (part: Part) => void;
   readonly live: Live<Part>;
 }
 
@@ -74,7 +74,7 @@ export async function record(model: Model, params: Params, listener: Listener): 
       const slice = nextSlice();
       if (slice !== undefined) await slice;
       params.abortSignal?.throwIfAborted();
-      listener.onPart();
+      listener.onPart(part);
       isHeld ||= leadsToCalls(part);
       if (part.type === 'ping') listener.live.push(part);
       else if (part.type === 'error') failure ??= part;

@@ -13,7 +13,15 @@ import {
 import { waitOpenly } from './limit-waits.ts';
 import { isProviderFault, pauseMsOf, statusOf } from './provider-errors.ts';
 import { type SharedConfig, type SharedOptions, sharedConfig } from './shared-options.ts';
-import { type CallParams, guessPart, guessTokens, type ModelPart, type Usage, usedTokens } from './token-count.ts';
+import {
+  type CallParams,
+  guessInput,
+  guessPart,
+  guessTokens,
+  type ModelPart,
+  type Usage,
+  usedTokens,
+} from './token-count.ts';
 
 /** The rate without `perMinute`. The limit exists even then, because it carries the pauses. */
 const unlimitedPerSecond = 1e6;
@@ -92,7 +100,7 @@ function guardsOf({ infrastructure }: Mesh, config: SharedConfig): Guards {
 async function admit(guards: Guards, params: CallParams): Promise<ModelCall> {
   const { config, calls, tokens } = guards;
   const { abortSignal: signal } = params;
-  const input = tokens === undefined ? 0 : guessTokens([params.prompt, params.tools, params.responseFormat]);
+  const input = tokens === undefined ? 0 : guessInput(params);
   const passage = pass(guards);
   let reserved: Reservation | undefined;
   try {

@@ -3,6 +3,7 @@ import { AISDKError, APICallError, StreamProviderError } from 'ai';
 import type { Flow, StepContext, StepOptions } from '../../index.ts';
 import { FlowSteps } from '../flow-steps.ts';
 import { packing } from '../packing.ts';
+import type { CallParams, ModelPart } from './token-count.ts';
 
 export { Live, signalOf } from '../flow-steps.ts';
 
@@ -39,8 +40,11 @@ export class Steps extends FlowSteps {
     super(flow, stored);
   }
 
+  /** Called within the step of a model, before it sends its request. */
+  onRequest(_params: CallParams): void {}
+
   /** Called for each part that a model streams. */
-  onPart(): void {}
+  onPart(_part: ModelPart): void {}
 
   runTool<T extends object>(
     { toolName }: CallOfTool,

@@ -22,12 +22,16 @@ export function guessTokens(value: unknown): number {
   return sum;
 }
 
+export const guessInput = ({ prompt, tools, responseFormat }: CallParams): number =>
+  guessTokens([prompt, tools, responseFormat]);
+
 /** Guesses the output tokens that one part of a stream adds. */
 export const guessPart = (part: ModelPart): number => ('delta' in part ? guessTokens(part.delta) : 0);
 
-/** Returns the tokens of `usage`, with a guess in the place of a number that the provider left out. */
+/** Returns the number that the provider has told, or the guess if it has left that out. */
+export const toldOr = (told: number | undefined, guess: () => number): number =>
+  told !== undefined && Number.isSafeInteger(told) && told >= 0 ? told : Math.ceil(guess());
+
 export function usedTokens(usage: Usage | undefined, input: number, output: number): number {
-  const or = (told: number | undefined, guess: number): number =>
-    told !== undefined && Number.isSafeInteger(told) && told >= 0 ? told : Math.ceil(guess);
-  return or(usage?.inputTokens?.total, input) + or(usage?.outputTokens?.total, output);
+  return toldOr(usage?.inputTokens?.total, () => input) + toldOr(usage?.outputTokens?.total, () => output);
 }

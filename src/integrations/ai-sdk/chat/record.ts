@@ -7,14 +7,16 @@ import { isDeepStrictEqual } from 'node:util';
 import { getToolName, isToolUIPart, type UIMessage } from 'ai';
 import { attempt } from '../../../base/catching.ts';
 import type { RecalledCall } from '../../../base/forwarding.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import { isRefusal } from '../provider-errors.ts';
 import type { Part, Recording } from '../recording.ts';
 import { type CallOfTool, restore, unpack } from '../steps.ts';
+import type { Cost } from './meter.ts';
 import { isStop } from './stopping.ts';
-import type { ChatUsage } from './types.ts';
+import type { ChatUsage, EndedChatTurn } from './types.ts';
 
-/** `run` has made the call. A rerun has the answers of another, and 0.2.0 names none. */
-export type ModelAnswer = Recording & { readonly run?: string };
+/** `run` has made the call. A rerun has the answers of another, and 0.2.0 names none. 0.3.0 stored no `cost`. */
+export type ModelAnswer = Recording & { readonly run?: string; readonly cost?: Cost };
 
 export interface ToolCall extends CallOfTool {
   /** As the model wrote it. */
@@ -46,11 +48,17 @@ export class TurnRecord {
   /** How many prompts the provider has refused. */
   readonly refusals: number;
   readonly wasStopped: boolean;
+  /** The attempts at model calls that have cost something, oldest first. */
+  readonly #attempts: Partial<ModelAnswer>[] = [];
 
   constructor(before: UIMessage, recalled: readonly RecalledCall[]) {
     const steps = recalled.map(unpacked);
     this.refusals = steps.filter(isRefused).length;
     this.wasStopped = steps.some((step) => isStop(errorIn(step)));
+    for (const step of steps.filter(({ name }) => name === 'model')) {
+      if (resultIn(step)) this.#attempts.push(resultIn(step) as ModelAnswer);
+      else this.addFailure(errorIn(step));
+    }
     const groups: [ModelAnswer | undefined, RecalledCall[]][] = [[undefined, []]];
     for (const step of steps) {
       if (step.name === 'model' && resultIn(step)) groups.push([resultIn(step) as ModelAnswer, []]);
@@ -66,6 +74,12 @@ export class TurnRecord {
 
   add(answer: ModelAnswer): void {
     this.rounds.push({ answer, calls: callsIn(answer), others: [] });
+    this.#attempts.push(answer);
+  }
+
+  addFailure(error: unknown): void {
+    const cost = fieldOf(error, 'cost') as Cost | undefined;
+    if (cost?.run !== undefined) this.#attempts.push({ run: cost.run, cost });
   }
 
   /** Whether the model has answered since the last refusal. */
@@ -74,15 +88,26 @@ export class TurnRecord {
   }
 
   /** Leaves out the answers that a rerun has reused, which their own run has counted. */
-  usageOf(run: string): { usage: ChatUsage; contextTokens: number } {
-    let [inputTokens, outputTokens, contextTokens] = [0, 0, 0];
-    for (const { answer } of this.rounds.filter(({ answer }) => (answer?.run ?? run) === run)) {
-      const usage = answer?.parts.findLast((part) => part.type === 'finish')?.usage;
-      const [input, output] = [usage?.inputTokens?.total ?? 0, usage?.outputTokens?.total ?? 0];
-      [inputTokens, outputTokens, contextTokens] = [inputTokens + input, outputTokens + output, input + output];
-    }
-    return { usage: { inputTokens, outputTokens, totalTokens: inputTokens + outputTokens }, contextTokens };
+  usageOf(run: string): Pick<EndedChatTurn, 'usage' | 'reportedUsage' | 'contextTokens'> {
+    const own = this.#attempts.filter((one) => (one.run ?? run) === run);
+    const costs = own.map((one) => one.cost ?? reportedIn(one));
+    return {
+      usage: sumOf(costs),
+      reportedUsage: sumOf(own.map(reportedIn)),
+      contextTokens: sumOf(costs.slice(-1)).totalTokens,
+    };
   }
+}
+
+function reportedIn({ parts }: Partial<ModelAnswer>): Omit<Cost, 'run'> {
+  const usage = parts?.findLast((part) => part.type === 'finish')?.usage;
+  return { input: usage?.inputTokens?.total ?? 0, output: usage?.outputTokens?.total ?? 0 };
+}
+
+function sumOf(costs: readonly Omit<Cost, 'run'>[]): ChatUsage {
+  const inputTokens = costs.reduce((sum, { input }) => sum + input, 0);
+  const outputTokens = costs.reduce((sum, { output }) => sum + output, 0);
+  return { inputTokens, outputTokens, totalTokens: inputTokens + outputTokens };
 }
 
 function unpacked({ outcome, input, ...step }: RecalledCall): RecalledCall {

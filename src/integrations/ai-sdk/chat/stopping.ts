@@ -21,13 +21,14 @@ export class Stop {
   readonly overdue = new AbortController();
 }
 
-export function stoppable<Given extends Flow>(flow: Given, stop: AbortSignal): Given {
+/** A stop fails a step at once. The steps named `obedient` do that themselves, so they choose their error. */
+export function stoppable<Given extends Flow>(flow: Given, stop: AbortSignal, obedient?: string): Given {
   const or = (given: AbortSignal | undefined): AbortSignal => AbortSignal.any(given ? [given, stop] : [stop]);
   const changed: Pick<Flow, 'step' | 'sleep' | 'event' | 'approve'> & { replay(): Promise<void> } = {
     step(name, run, options) {
       const attempt = (step: StepContext) => {
         stop.throwIfAborted();
-        return untilAborted(Promise.resolve(run(step)), or(undefined));
+        return name === obedient ? run(step) : untilAborted(Promise.resolve(run(step)), or(undefined));
       };
       return flow.step(name, attempt, { ...options, signal: or(options?.signal) });
     },

@@ -12,7 +12,9 @@ import { fieldOf } from '../../../base/thrown-fields.ts';
 import { type Flow, NonRetryableError, type StepContext, type StepOptions } from '../../../index.ts';
 import { waitListeners } from '../limit-waits.ts';
 import { isRefusal, statusOf } from '../provider-errors.ts';
-import { type CallOfTool, Steps } from '../steps.ts';
+import { type CallOfTool, Steps, storable } from '../steps.ts';
+import type { CallParams, ModelPart } from '../token-count.ts';
+import { Meter } from './meter.ts';
 import { errorIn, isRefused, type ModelAnswer, type Round, type ToolCall, type TurnRecord } from './record.ts';
 import { stoppable } from './stopping.ts';
 import { controlOf, recordedOr, take } from './turn-journal.ts';
@@ -66,11 +68,13 @@ export class TurnSteps extends Steps {
   /** The round that the loop has reached. */
   #at = 0;
   #silence: Alarm | undefined;
+  /** Of the latest attempt at a model call. */
+  #meter = new Meter();
   #isWaiting = false;
 
   constructor(parts: TurnStepsParts) {
     const closed = new AbortController();
-    super(stoppable(parts.flow, AbortSignal.any([parts.stop, closed.signal])));
+    super(stoppable(parts.flow, AbortSignal.any([parts.stop, closed.signal]), 'model'));
     this.record = parts.record;
     this.#parts = parts;
     this.#closed = closed;
@@ -96,7 +100,16 @@ export class TurnSteps extends Steps {
     this.#tell(null);
   }
 
-  override onPart(): void {
+  override onRequest(params: CallParams): void {
+    this.#meter.request = params;
+  }
+
+  override onPart(part: ModelPart): void {
+    this.#meter.add(part);
+    this.#expectPart();
+  }
+
+  #expectPart(): void {
     this.#silence?.set(this.#parts.clock.now() + this.#parts.stallMs);
   }
 
@@ -151,6 +164,7 @@ export class TurnSteps extends Steps {
       try {
         record.add(await this.#perform(recorded, 'model', (step) => this.#watched(work, step), options));
       } catch (error) {
+        if (recorded?.outcome === undefined) record.addFailure(error);
         // The replay finds one more refusal in the record, and so takes the next prompt.
         if (isRefusal(error) && record.refusals + 1 < prompts) await this.flow.replay();
         throw error;
@@ -160,21 +174,30 @@ export class TurnSteps extends Steps {
     return this.round.answer as ModelAnswer;
   }
 
-  /** Ends the attempt even if the provider ignores its signal. */
+  /** Ends the attempt even if the provider ignores its signal. Its answer or its error says what it has cost. */
   async #watched(work: Work<ModelAnswer>, step: StepContext): Promise<ModelAnswer> {
     const { clock, stallMs } = this.#parts;
     const late = new AbortController();
     const signal = AbortSignal.any([step.signal, late.signal]);
     const silence = new Alarm(clock, () => late.abort(stalled('The model has sent nothing', stallMs)));
     this.#silence = silence;
-    this.onPart();
+    this.#meter = new Meter();
+    this.#expectPart();
+    const run = this.flow.id;
+    let isHeldBack = false;
     waitListeners.set(signal, (refusal) => {
-      if (refusal === undefined) this.onPart();
-      else silence.cancel();
+      isHeldBack = refusal !== undefined;
+      if (isHeldBack) silence.cancel();
+      else this.#expectPart();
       this.#onLimit(refusal, clock.wallNow());
     });
     try {
-      return { ...(await untilAborted(Promise.resolve(work({ ...step, signal })), signal)), run: this.flow.id };
+      const answer = await untilAborted(Promise.resolve(work({ ...step, signal })), signal);
+      return { ...answer, run, cost: this.#meter.costFor(run) };
+    } catch (error) {
+      // A provider charges for a request that its caller has left, but not for one that it has refused.
+      const isCharged = this.#meter.hasBegun || (signal.aborted && !isHeldBack);
+      throw isCharged ? Object.assign(storable(error), { cost: this.#meter.costFor(run) }) : error;
     } finally {
       silence.cancel();
       this.#silence = undefined;

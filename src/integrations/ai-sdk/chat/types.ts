@@ -81,9 +81,15 @@ export interface ChatUsage {
 export interface EndedChatTurn extends ChatTurn {
   readonly answer: UIMessage;
   readonly outcome: 'finished' | 'stopped' | 'failed';
-  /** Of the model calls that this turn has finished. A call that was stopped or broke off reports none. */
+  /**
+   * Of this turn's model calls, also those that were stopped or broke off. Where the provider has reported no number, a
+   * token is counted for every four bytes, and 1,000 for a file. A call counts nothing if the provider fails before any
+   * output, or if the process dies during it.
+   */
   readonly usage: ChatUsage;
-  /** The input and output tokens of the last of those calls, with which the next prompt will begin. */
+  /** Without estimates: only what the provider has reported of the calls that finished. */
+  readonly reportedUsage: ChatUsage;
+  /** The input and output tokens of the last call in `usage`, with which the next prompt will begin. */
   readonly contextTokens: number;
   /** Returns what the model has read, and its answer. */
   messages(): Promise<ModelMessage[]>;
