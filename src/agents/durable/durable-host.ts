@@ -329,9 +329,6 @@ export class AgentRunner {
     execution.tenure.over.listen(() => {
       this.#executions.delete(execution);
       this.#pacing?.onOver(assignment.id);
-      // A later call of this instance may release what this one has left.
-      if (execution.tenure.locks?.isHolding && execution.tenure.endedAs === 'done')
-        record.signal.addEventListener('abort', () => execution.abandonLocks(), { once: true });
     });
     return execution;
   }

@@ -1,6 +1,7 @@
 /**
  * The locks that the code of a run takes with `coordination.lock`, and not through its flow. They belong to the process.
- * An execution that stops stays suspended for ever, so its code could never release them.
+ * An execution that stops stays suspended for ever, so its code could never release them. A run that has returned
+ * keeps its locks on purpose, for a later call to release.
  */
 
 import type { HeldLock } from '../../protocols/store/store.ts';

@@ -298,6 +298,25 @@ describe('a lock', () => {
     await team.sim.advance(1_000);
     expect([await holders(team.mesh), team.logged]).toEqual([undefined, [expect.stringContaining('flow.lock')]]);
   });
+
+  it('of the process outlasts a finished call and the sleep of its agent, as other grants do', async () => {
+    const kept: { readonly held: boolean }[] = [];
+    const take: Script = (flow) =>
+      flow.step('take', async () => {
+        const { coordination } = team.sim.nodes[1] as Mesh;
+        kept.push(
+          await coordination.lock('gpu'),
+          await coordination.semaphore('disks', { permits: 2 }),
+          await coordination.election('chair').campaign(),
+          await coordination.claim('src/**', { purpose: 'editing' }),
+        );
+      });
+    await using team = await office({ take });
+    await team.get('a').act('take');
+    await team.sim.advance(60_000);
+    expect([team.isAwake('a'), team.logged]).toEqual([false, []]);
+    expect(kept.map(({ held }) => held)).toEqual([true, true, true, true]);
+  });
 });
 
 describe('a barrier', () => {
