@@ -72,6 +72,8 @@ export const featureFormats = {
   statedFormat: 9,
   /** A restored group grants no lock until it knows the holders, and a home keeps the requests of its stand-ins. */
   reclaims: 9,
+  /** A forgotten home is closed, and never listed again. */
+  closedHomes: 9,
 } as const;
 
 export type Feature = keyof typeof featureFormats;
