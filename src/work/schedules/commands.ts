@@ -114,6 +114,9 @@ export const scheduleCommands = v.variant('kind', [
     input: storedValue,
     /** Replaces the timing by one tick, this long after the agreed time. */
     delayMs: v.optional(whole(0, maxAlarmDelayMs)),
+    /** For an alarm: the subject whose call sets it, and the run or ring that does (`alarm-subjects.ts`). */
+    subject: since(9, v.optional(anyName)),
+    cause: since(9, v.optional(anyName)),
     holder,
     recalls: since(7, recalls),
   }),

@@ -153,6 +153,12 @@ export const journalCommands = v.variant('kind', [
     subject: since(7, v.optional(name)),
     /** A run of the subject sends this, so its limits do not refuse it. */
     hasBegun: since(8, flag),
+    /** That run, unless it sends this from an undo. */
+    cause: since(9, v.optional(name)),
+    /** How long ago a subject's call has reached its agent's host. */
+    waitedMs: since(9, v.optional(whole())),
+    /** A revocation that came during that wait refuses the call. */
+    isRevocable: since(9, flag),
     /** The library made the id up, so it will not be used again. */
     generated: flag,
     /** The parent may undo this child after it has ended. */

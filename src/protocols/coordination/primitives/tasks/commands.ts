@@ -115,6 +115,8 @@ const newTask = v.strictObject({
   ...given,
   group: v.optional(name),
   subject: since(8, v.optional(name)),
+  /** As in `journal.start`. */
+  cause: since(9, v.optional(name)),
   hasBegun: since(8, v.optional(v.literal(true))),
   delayMs: v.optional(whole(0, maxDelayMs)),
   replace: v.optional(v.literal(true)),
