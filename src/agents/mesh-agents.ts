@@ -424,7 +424,6 @@ export class MeshAgents implements Agents {
     const id = `${kind}/${key}`;
     checkStart(id, undefined);
     const defined = isAgentDefinition(of) ? factsOf(of) : undefined;
-    if (!this[deploys].isCollecting) this.#parts.homes.expect(kind, defined?.home);
     return keyedRef<Api>(this.#refs, kind, id, defined);
   }
 

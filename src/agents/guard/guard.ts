@@ -2,7 +2,7 @@
  * The one check of who may act for the agents of a kind that names its hosts. The machine asks it before each command of
  * a client. It reads only rows, so every validator decides alike.
  *
- * It also keeps the root from creating what lives in another home.
+ * It also keeps the root from creating what lives in another home, and a forgotten home from storing anything.
  *
  * Every command has an entry in `checks`, or belongs to a reducer in `openReducers`. A test holds that.
  */
@@ -15,7 +15,7 @@ import type { StreamCommand } from '../../work/streams/commands.ts';
 import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
 import { agentOf, findRun } from '../../work/workflows/journal/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
-import { homeRules, isElsewhere } from '../homes/rows.ts';
+import { closed, homeRules, isElsewhere } from '../homes/rows.ts';
 import { type HostsCommand, refused } from '../ownership/commands.ts';
 import type { IndexCommand, Command as StatesCommand } from '../states/commands.ts';
 
@@ -226,6 +226,10 @@ export const isDecided = (kind: string): boolean =>
 
 /** Returns a refusal if the sender may not give this command, which has passed its reducer's schema. */
 export function guard(command: { readonly kind: string }, sender: GuardContext): Answer | undefined {
+  const home = sender.rows.get(closed, []);
+  // A closed group must still follow upgrades, so that its data stays readable.
+  if (home !== undefined && !/^(storage|homes)\./.test(command.kind))
+    return refused('NO_VALIDATORS', { reason: 'home-closed', home });
   const check = checks[command.kind as Guarded['kind']] as Check<typeof command> | undefined;
   if (check === undefined || check === open) return undefined;
   const refusal = sender.rows.first(hostRules, []) === undefined ? undefined : check(command, sender);

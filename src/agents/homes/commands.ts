@@ -1,7 +1,7 @@
 /** The requests about homes, and their answers. `docs/protocol/homes.md` describes them. */
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { type Answer, name, whole } from '../../protocols/store/declare.ts';
+import { type Answer, name, since, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';
 import { unitOf } from '../../work/homes/names.ts';
 
@@ -26,6 +26,8 @@ export const homeName = /^[\w.-]{1,64}$/;
 
 /** Has an event when a rule or the list of homes has changed. */
 export const changedTopic = 'homes/changed';
+/** Has an event in a home when it is closed. */
+export const closedTopic = 'homes/closed';
 /** Has an event, whose key is the hash of a unit, when that has been pinned. */
 export const pinnedTopic = 'homes/pinned';
 
@@ -36,6 +38,7 @@ const kind = v.pipe(v.string(), v.regex(homedKind));
 const home = v.pipe(v.string(), v.regex(homeName));
 const homeOrRoot = v.union([v.literal(''), home]);
 const rule = v.picklist(['zone', 'spread']);
+const origin = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
 const hashed = v.pipe(v.string(), v.regex(/^[\w-]{22}$/));
 /** [the number of its grant, its kind, its hash]. */
 const unit = v.strictTuple([whole(1), kind, hashed]);
@@ -43,8 +46,17 @@ const pageOf = <Item extends v.GenericSchema>(item: Item) => v.pipe(v.array(item
 
 export const homesCommands = v.variant('kind', [
   // To the root.
-  /** `isRecalled`: a root has had this rule before. */
-  v.strictObject({ kind: v.literal('homes.declare'), of: kind, rule, isRecalled: v.boolean() }),
+  v.strictObject({
+    kind: v.literal('homes.declare'),
+    of: kind,
+    rule,
+    /** A root has had this rule before. */
+    isRecalled: v.boolean(),
+    /** The sender hosts the kind with this rule, or its home has used the rule. That overrides `homes.unset`. */
+    isNeeded: since(9, v.optional(v.literal(true))),
+  }),
+  /** Removes a rule. The sender is a validator, and has found that no home uses it. */
+  since(9, v.strictObject({ kind: v.literal('homes.unset'), of: kind })),
   /** Names homes that the sender has heard of, each with whether it may have spread agents. */
   v.strictObject({ kind: v.literal('homes.mention'), homes: pageOf(v.strictTuple([home, v.boolean()])) }),
   /** Lists the sender's home, which is fenced for `term`, and pins its units that follow the grant `after`. */
@@ -52,13 +64,14 @@ export const homesCommands = v.variant('kind', [
     kind: v.literal('homes.enrol'),
     term: whole(1),
     home,
-    origin: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/)),
+    origin,
     isShard: v.boolean(),
     after: whole(),
     units: pageOf(unit),
     isLast: v.boolean(),
   }),
-  v.strictObject({ kind: v.literal('homes.forget'), home }),
+  /** With `origin`, a late or repeated command spares a group that has taken the name since. */
+  v.strictObject({ kind: v.literal('homes.forget'), home, origin: since(9, v.optional(origin)) }),
   /** Says whether the sender's home keeps agents of a kind whose rule `zone` the root has refused. */
   v.strictObject({ kind: v.literal('homes.strand'), home, of: kind, isStranded: v.boolean() }),
   /** Pins a unit to `home`, unless it has a home already. Answered with a `grant`. */
@@ -67,6 +80,8 @@ export const homesCommands = v.variant('kind', [
   // To a home.
   v.strictObject({ kind: v.literal('homes.fence'), term: whole(1) }),
   v.strictObject({ kind: v.literal('homes.settle'), unit }),
+  /** A validator reports that the root has forgotten this group. Answered with whether the group is closed now. */
+  since(9, v.strictObject({ kind: v.literal('homes.close'), home })),
 ]);
 export type HomesCommand = v.InferOutput<typeof homesCommands>;
 export type CommandOf<Verb extends string> = Extract<HomesCommand, { kind: `homes.${Verb}` }>;
@@ -77,10 +92,13 @@ export const homesQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('homes.locate'), name }),
   /** Is refused as `homes.declare` would be. A home has no rules, so it refuses `zone` if it keeps anything of the kind. */
   v.strictObject({ kind: v.literal('homes.check'), of: kind, rule }),
+  /** Whether a group was forgotten, and another has taken its name. */
+  since(9, v.strictObject({ kind: v.literal('homes.isReplaced'), origin })),
 
   // To a home.
   v.strictObject({ kind: v.literal('homes.has'), hash: hashed }),
   v.strictObject({ kind: v.literal('homes.units'), after: whole() }),
+  since(9, v.strictObject({ kind: v.literal('homes.isClosed') })),
 ]);
 export type HomesQuery = v.InferOutput<typeof homesQueries>;
 
@@ -131,9 +149,13 @@ export const { accepted, refused, tooMany, refusalError } = defineRefusals({
     'has-stranded': 'a home keeps agents of that kind',
     'other-group': 'another group of validators is listed under that name',
     forgotten: 'that home has been forgotten',
+    unset: 'a validator has removed the home of the kind',
     behind: 'the list of homes has changed',
   },
 });
+
+export const otherRuleAdvice =
+  "Correct the definition, give the kind another name, or remove an unused home with 'quorate homes unset KIND'";
 
 /** Returns why the root refuses the rule of a kind, and what to do. */
 export function whyRefused(refusal: Answer & { readonly ok: false }): string {
@@ -144,7 +166,7 @@ export function whyRefused(refusal: Answer & { readonly ok: false }): string {
     'has-agents': `The root keeps ${kept}, which cannot move. Delete what the root keeps of the kind, give the kind another name, or use home: 'spread'.`,
     'has-hosts': "The kind has hosts, which only the root can enforce. Leave out home, or first deploy hosts: 'any'.",
     'has-stranded': `The home '${home}' keeps agents of that kind from home: 'zone'. 'quorate doctor' says how to get at them.`,
-    'other-rule': `The kind has home: '${rule}', which never changes. Correct the definition, or give the kind another name.`,
+    'other-rule': `The kind has home: '${rule}', which never changes once it is used. ${otherRuleAdvice}.`,
   };
   return why[`${reason}`] ?? refusalError(refusal, {}).message;
 }

@@ -2,31 +2,17 @@
  * This node's copy of the root's rules and list of homes. The node tells the root whatever it has heard and the root
  * lacks. That declares a new kind, and also gives a restored root back what it has lost.
  */
-import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
-import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
+import type { Answer } from '../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import {
-  type CommandClient,
-  type Following,
-  isExpected,
-  isRetryable,
-  parseReply,
-} from '../../protocols/store/store.ts';
+import { type CommandClient, type Following, isExpected, isRetryable } from '../../protocols/store/store.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import type { HomeRule } from '../../work/homes/names.ts';
-import {
-  accepted,
-  changedTopic,
-  homesPage,
-  type Listing,
-  numbersPerMs,
-  pageSize,
-  refusalError,
-  whyRefused,
-} from './commands.ts';
+import { changedTopic, homesPage, type Listing, numbersPerMs, pageSize, refusalError, whyRefused } from './commands.ts';
 import type { Facts } from './facts.ts';
+import { keepsKind } from './usage.ts';
 
 export interface DirectoryParts {
   readonly clock: Clock;
@@ -58,13 +44,13 @@ export class Directory {
   homes: ReadonlyMap<string, Listing> = new Map();
   /** For each kind whose rule `zone` the root has refused, the homes that keep agents of it. */
   stranded: ReadonlyMap<string, readonly string[]> = new Map();
-  /** Why the root keeps no rules, or lists no further home. */
+  /** Why the root lists no further home. */
   problem: string | undefined;
-  /** The root's format has no homes. */
-  isTooOld = false;
   readonly #parts: DirectoryParts;
   /** Why the root has refused a rule, by `RULE KIND`. */
   readonly #refusals = new Map<string, string>();
+  /** The kinds whose rule a validator has removed. The facts that recall it no longer count. */
+  readonly #unset = new Set<string>();
   #version: number | undefined;
   #termSeenAt = 0;
   #following: Following | undefined;
@@ -80,7 +66,7 @@ export class Directory {
     this.#following ??= client.follow({
       topics: [changedTopic],
       everyMs: readMs,
-      read: (signal) => this.#reconcile(signal),
+      read: (signal) => this.reconcile(signal),
       onError: (error) => isExpected(error) || onError(error, 'reading the homes of kinds'),
     });
   }
@@ -105,6 +91,11 @@ export class Directory {
     return this.#refusals.get(`${rule} ${kind}`) ?? (isStranded ? 'The root has refused that rule.' : undefined);
   }
 
+  /** Whether a root has had this rule, and is not known to have removed it. */
+  recalls(kind: string, rule: HomeRule): boolean {
+    return this.#parts.facts.of(rule).has(kind) && !this.#unset.has(kind);
+  }
+
   /** Returns the rules that this node has heard of and the root lacks, the most trusted first. */
   unconfirmed(): WantedRule[] {
     const { facts, definedAs } = this.#parts;
@@ -113,7 +104,8 @@ export class Directory {
         [...facts.of(isRecalled ? rule : `${rule}?`)].map((of) => ({ of, rule, isRecalled })),
       );
     const rank = ({ of, rule }: WantedRule): number => (definedAs(of) === rule ? 0 : 1);
-    return [...heard(true), ...heard(false).sort((a, b) => rank(a) - rank(b))].filter(({ of }) => !this.rules.has(of));
+    const recalled = heard(true).filter(({ of, rule }) => this.recalls(of, rule));
+    return [...recalled, ...heard(false).sort((a, b) => rank(a) - rank(b))].filter(({ of }) => !this.rules.has(of));
   }
 
   /** Returns the shards that this node has heard of and the root lacks. */
@@ -121,16 +113,10 @@ export class Directory {
     return [...this.#parts.facts.of('shard')].filter((name) => this.homes.get(name)?.isShard !== true);
   }
 
-  async #reconcile(signal: AbortSignal): Promise<void> {
-    try {
-      await this.#load({ signal });
-      if (await this.#tell(signal)) await this.#load({ signal });
-    } catch (error) {
-      if (!isQuorateError(error, 'WRONG_VERSION')) throw error;
-      await this.#checkInOldFormat(signal);
-      Object.assign(this, { isTooOld: true, problem: messageOf(error) });
-      this.#parts.onChange();
-    }
+  /** Reads the root, and tells it what it lacks. */
+  async reconcile(signal = new AbortController().signal): Promise<void> {
+    await this.#load({ signal });
+    if (await this.#tell(signal)) await this.#load({ signal });
   }
 
   async #load(options: OrderingOptions): Promise<void> {
@@ -143,8 +129,10 @@ export class Directory {
     // A change between two pages leaves the older version here, so the next read makes up for it.
     this.#version = first.version;
     if (first.term !== this.term) this.#termSeenAt = this.#parts.clock.now();
-    Object.assign(this, { term: first.term, isTooOld: false, problem: undefined });
+    this.term = first.term;
+    this.problem = undefined;
     this.rules = new Map(first.rules);
+    for (const kind of this.rules.keys()) this.#unset.delete(kind);
     this.homes = new Map(read.flatMap((page) => page?.homes ?? []).map((listing) => [listing.name, listing]));
     const stranded = new Map<string, string[]>();
     for (const { name, stranded: kinds } of this.homes.values())
@@ -176,8 +164,8 @@ export class Directory {
         isRepeated && !wanted.isRecalled
           ? await client.query({ kind: 'homes.check', of, rule }, { signal })
           : undefined;
-      const answer =
-        checked?.ok === false ? checked : await client.repeat({ kind: 'homes.declare', ...wanted }, { signal });
+      const answer = checked?.ok === false ? checked : await this.#declare(wanted, signal);
+      if (answer === undefined) continue;
       if (answer.ok) this.#refusals.delete(key);
       else {
         // This comes first. Otherwise the root would answer for the agents of this home meanwhile.
@@ -190,26 +178,36 @@ export class Directory {
     return hasChanged;
   }
 
+  /** A removed rule returns only for a host, or a home that has used it meanwhile. Otherwise resolves with undefined. */
+  async #declare(wanted: WantedRule, signal: AbortSignal): Promise<Answer | undefined> {
+    const { client, facts, definedAs, onChange } = this.#parts;
+    const { of, rule } = wanted;
+    const answer = await client.repeat({ kind: 'homes.declare', ...wanted }, { signal });
+    if (answer.ok || answer.data['reason'] !== 'unset') return answer;
+    const isKept = await this.#ownKeeps(of, signal);
+    if (isKept || definedAs(of) === rule)
+      return client.repeat({ kind: 'homes.declare', of, rule, isRecalled: false, isNeeded: true }, { signal });
+    if (isKept === undefined) return undefined;
+    this.#unset.add(of);
+    facts.delete(`${rule}?`, of);
+    onChange();
+    return undefined;
+  }
+
+  /** Resolves with whether this node's home keeps anything of a kind, or with undefined if it has no quorum. */
+  async #ownKeeps(kind: string, signal: AbortSignal): Promise<boolean | undefined> {
+    const { own } = this.#parts;
+    if (own === undefined || this.homes.get(own.name)?.isForgotten) return false;
+    return keepsKind(own, kind, { signal, timeoutMs: askOwnMs }).catch(ignoring(isRetryable, 'TIMED_OUT'));
+  }
+
   /** A home may have used the rule `zone` while it was cut off. Without a quorum, it tells the root later. */
   async #tellStranded(of: string, signal: AbortSignal): Promise<void> {
     const { own, client } = this.#parts;
-    const asking = own?.store.client.query({ kind: 'homes.check', of, rule: 'zone' }, { signal, timeoutMs: askOwnMs });
-    const answer = await asking?.catch(ignoring(isRetryable, 'TIMED_OUT', 'WRONG_VERSION'));
-    if (own === undefined || answer === undefined) return;
-    const isStranded = !answer.ok && answer.data['reason'] === 'has-agents';
+    const isStranded = await this.#ownKeeps(of, signal);
+    if (own === undefined || isStranded === undefined) return;
     if (isStranded === (this.stranded.get(of)?.includes(own.name) === true)) return;
     const told = await client.repeat({ kind: 'homes.strand', home: own.name, of, isStranded }, { signal });
     if (told.ok) await this.#load({ signal });
-  }
-
-  /** Such a root cannot keep the rule `zone`. But it can say whether that would hide agents of its own. */
-  async #checkInOldFormat(signal: AbortSignal): Promise<void> {
-    const hasAgents = whyRefused({ ok: false, code: 'CONFLICT', data: { reason: 'has-agents', sort: 'agents' } });
-    for (const { of, rule } of this.unconfirmed()) {
-      if (rule !== 'zone') continue;
-      const answer = await this.#parts.client.query({ kind: 'states.count', of }, { signal });
-      if (parseReply(v.number(), accepted(answer)) > 0) this.#refusals.set(`zone ${of}`, hasAgents);
-      else this.#refusals.delete(`zone ${of}`);
-    }
   }
 }

@@ -1,10 +1,13 @@
-/** Lists this node's home in the root, and hands a restored root the pins that it has lost. Any node of the home may. */
+/**
+ * Lists this node's home in the root, hands a restored root the pins that it has lost, and closes a home that the root
+ * has forgotten. Any node of the home may.
+ */
 
-import { isOneOf } from '../../base/catching.ts';
+import * as v from 'valibot';
 import { messageOf } from '../../base/errors.ts';
-import { type Following, isExpected, parseReply } from '../../protocols/store/store.ts';
+import { type Following, isExpected, parseReply, type Sent } from '../../protocols/store/store.ts';
 import type { Home } from '../../work/homes/homes.ts';
-import { accepted, pageSize, refusalError, unitsPage } from './commands.ts';
+import { accepted, closedTopic, pageSize, refusalError, unitsPage } from './commands.ts';
 import { type Directory, readMs } from './directory.ts';
 
 export interface EnrolmentParts {
@@ -15,6 +18,8 @@ export interface EnrolmentParts {
   readonly directory: Directory;
   /** The home's group was restored, and may lack units. */
   readonly onRestored: () => void;
+  /** The home's group is closed. It is called at each look. */
+  readonly onClosed: () => void;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -30,19 +35,34 @@ export class Enrolment {
   readonly #parts: EnrolmentParts;
   #following: Following | undefined;
   #fenced: { readonly term: number; readonly group: string } | undefined;
+  /** The origin of a group that is known to be forgotten, whatever the list says. This node may later follow another. */
+  #forgotten: string | undefined;
 
   constructor(parts: EnrolmentParts) {
     this.#parts = parts;
   }
 
+  /** Returns why the home's group will never serve again, and what to do. */
+  get closure(): string | undefined {
+    const { root, own, directory } = this.#parts;
+    const listing = directory.homes.get(own.name);
+    // A root in format 8 takes a site back.
+    const isFinal = listing?.isForgotten && (listing.isShard || root.store.client.isKnownToSupport('closedHomes'));
+    const forgotten = this.#forgotten ?? (isFinal ? listing.origin : undefined);
+    if (forgotten === undefined || forgotten !== originOf(own)) return undefined;
+    return `the home '${own.name}' has been forgotten, so others may have its keys and locks. Copy what you need of its data, and start all its nodes with empty directories`;
+  }
+
   /** Returns why the home's group must not serve. */
   get obstacle(): string | undefined {
+    return this.closure ?? this.#otherGroup();
+  }
+
+  #otherGroup(): string | undefined {
     const { own, directory } = this.#parts;
     const listing = directory.homes.get(own.name);
     const origin = listing?.origin && originOf(own);
     if (listing === undefined || origin === undefined) return undefined;
-    if (listing.isForgotten && listing.isShard && listing.origin === origin)
-      return `the home '${own.name}' has been forgotten, so its keys may have new homes. Start its nodes with empty directories`;
     if (listing.isForgotten || listing.origin === origin) return undefined;
     return `the home '${own.name}' was founded anew, without the state of its former validators. Restore that, or give it up with 'quorate homes forget ${own.name}'`;
   }
@@ -52,18 +72,44 @@ export class Enrolment {
     const { own, onError } = this.#parts;
     this.#following?.read();
     this.#following ??= own.store.client.follow({
-      topics: [],
+      topics: [closedTopic],
       everyMs: readMs,
-      read: (signal) => this.#enrol(signal),
-      onError: (error) => {
-        if (isOneOf(error, 'WRONG_VERSION')) this.problem = messageOf(error);
-        else if (!isExpected(error)) onError(error, `listing the home '${own.name}'`);
+      read: async (signal) => {
+        await this.#closeIfForgotten(signal);
+        await this.#enrol(signal);
       },
+      onError: (error) => isExpected(error) || onError(error, `listing the home '${own.name}'`),
     });
   }
 
   stop(): void {
     this.#following?.stop();
+  }
+
+  /** The home's own row tells the nodes that cannot reach the root, also after a restart. */
+  async #closeIfForgotten(signal: AbortSignal): Promise<void> {
+    const { root, own, directory, onClosed } = this.#parts;
+    const canClose = ({ store }: Home): Promise<boolean> => store.client.supports('closedHomes', { signal });
+    const confirms = async (group: Home, query: Sent): Promise<boolean> =>
+      (await canClose(group)) && parseReply(v.boolean(), accepted(await group.store.client.query(query, { signal })));
+    const origin = originOf(own);
+    if (this.#forgotten !== origin) this.#forgotten = undefined;
+    const isReplaced = { kind: 'homes.isReplaced', origin };
+    if (!this.closure && this.#otherGroup() && (await confirms(root, isReplaced))) this.#forgotten = origin;
+    if (!(await confirms(own, { kind: 'homes.isClosed' }))) {
+      if (!(await canClose(own)) || this.closure === undefined) return;
+      // Only validators are heard. The event of the closing leads here again.
+      await own.store.client.repeat({ kind: 'homes.close', home: own.name }, { signal });
+      return;
+    }
+    this.#forgotten = originOf(own);
+    onClosed();
+    // A restored root may list the home again, and would wait for it.
+    const listing = directory.homes.get(own.name);
+    if (listing?.isForgotten === false && listing.origin === this.#forgotten && (await canClose(root)))
+      accepted(
+        await root.store.client.repeat({ kind: 'homes.forget', home: own.name, origin: listing.origin }, { signal }),
+      );
   }
 
   async #enrol(signal: AbortSignal): Promise<void> {
@@ -91,6 +137,10 @@ export class Enrolment {
       isLast = units.length < pageSize;
       const answer = await root.store.client.repeat({ ...enrolment, after, units, isLast }, { signal });
       this.problem = !answer.ok && answer.code === 'LIMIT_EXCEEDED' ? messageOf(refusalError(answer, {})) : undefined;
+      if (!answer.ok && answer.data['reason'] === 'forgotten') {
+        this.#forgotten = enrolment.origin;
+        return this.#closeIfForgotten(signal);
+      }
       // The list says the other reasons, and a change of it leads here again.
       if (!answer.ok) return this.problem === undefined ? directory.read() : undefined;
       after = units.at(-1)?.[0] ?? after;

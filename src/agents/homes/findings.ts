@@ -6,7 +6,7 @@ import type { KnownHomes } from './known-homes.ts';
 const check = 'home rules';
 
 export const homesFindings = (homes: KnownHomes): Finding[] =>
-  worstOf([...ofStranded(homes), ...ofOwnHome(homes), ...ofDefinitions(homes), ...ofRoot(homes)]);
+  worstOf([...ofOwnHome(homes), ...ofStranded(homes), ...ofDefinitions(homes), ...ofRoot(homes)]);
 
 /** An obstacle is a reason, and then the advice. */
 function failed(what: string, obstacle: string): Finding {
@@ -34,17 +34,15 @@ function* ofDefinitions(homes: KnownHomes): Generator<Finding> {
     const [rule, conflict] = [homes.ruleOf(kind), homes.conflictOf(kind)];
     if (conflict !== undefined) yield failed(`this node runs no agents of the kind '${kind}'`, conflict);
     else if (defined === undefined && rule !== undefined) {
-      const advice = `Its agents stay in their homes, because a home never changes. Add home: '${rule}' to the definition.`;
+      const advice = `Its agents stay in their homes. Add home: '${rule}' to the definition. If no home has any, 'quorate homes unset ${kind}' removes the rule.`;
       yield warn(check, `the kind '${kind}' has home: '${rule}', and this node's code says none`, advice);
     }
   }
 }
 
 function* ofRoot(known: KnownHomes): Generator<Finding> {
-  const { homes, problem, isTooOld } = known.directory;
-  const isSpread = [...known.kinds()].some((kind) => known.ruleOf(kind) === 'spread');
-  if (isTooOld && isSpread) yield fail(check, "kinds with home: 'spread' wait for the root's upgrade", `${problem}`);
-  else if (problem !== undefined) yield warn(check, 'the root does not keep all homes and their rules', problem);
+  const { homes, problem } = known.directory;
+  if (problem !== undefined) yield warn(check, 'the root does not keep all homes and their rules', problem);
   for (const { name, owesAfter, conflicts, isForgotten } of homes.values()) {
     if (owesAfter !== undefined) {
       const advice = `Start its nodes. If it is gone for good, run 'quorate homes forget ${name}'.`;

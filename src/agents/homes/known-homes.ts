@@ -5,7 +5,7 @@
  * by those of other hosts. So a site works before it has ever met the root. A node that has heard of no rule sends nothing.
  */
 import { ignoring } from '../../base/catching.ts';
-import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
+import { QuorateError, stopped } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
@@ -19,12 +19,14 @@ import { type HomeRule, rootName, zoneIn } from '../../work/homes/names.ts';
 import { kindAbove } from '../../work/host-rules.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
 import { isKindKey, kindKey, kindOfKey } from '../supervision/entries.ts';
-import { accepted, hashOfUnit, homeName, pinnedTopic } from './commands.ts';
+import { readKind } from '../supervision/kind-hosts.ts';
+import { accepted, hashOfUnit, homeName, otherRuleAdvice, pinnedTopic } from './commands.ts';
 import { Directory, readMs } from './directory.ts';
 import { Enrolment, originOf } from './enrolment.ts';
 import { type Fact, Facts } from './facts.ts';
 import { PinCache } from './pin-cache.ts';
 import { type Delay, hasQuorum, Pins } from './pins.ts';
+import { hasUsed } from './usage.ts';
 
 export interface KnownHomesParts {
   readonly clock: Clock;
@@ -92,7 +94,9 @@ export class KnownHomes implements Homes {
     this.#cache = cache;
     this.directory = directory;
     const onRestored = (): void => cache.drop(own?.name ?? rootName);
-    this.enrolment = own && new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onError });
+    const onClosed = (): void => groups.yieldOwn?.();
+    this.enrolment =
+      own && new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onClosed, onError });
     const hosting = (kind: string): Set<string> => this.#homesOfHosts(kind);
     this.#pins = new Pins({ groups, directory, cache, facts: this.#facts, hosting });
   }
@@ -101,7 +105,7 @@ export class KnownHomes implements Homes {
   start(former: readonly FormerFeed[]): void {
     const { groups, entries, rules } = this.#parts;
     const facts = this.#facts;
-    const readKind = (key: string): boolean => {
+    const readClaims = (key: string): boolean => {
       const claims = isKindKey(key) ? [...entries.of(key).values()].map((entry) => Object(entry).home) : [];
       return (
         claims.filter((rule) => (rule === 'zone' || rule === 'spread') && this.#claim(kindOfKey(key), rule)).length > 0
@@ -113,11 +117,11 @@ export class KnownHomes implements Homes {
     };
     this.#unsubscribes = [
       facts.listen(former, () => this.#onNews()),
-      entries.onAnyKey((key) => readKind(key) && this.#onNews()),
+      entries.onAnyKey((key) => readClaims(key) && this.#onNews()),
       groups.onAnnounced(() => readNames() && this.#onNews()),
       rules.onChange(() => this.#update()),
     ];
-    for (const key of entries.keys()) readKind(key);
+    for (const key of entries.keys()) readClaims(key);
     readNames();
     this.#phase = 'started';
     this.#onNews();
@@ -137,22 +141,18 @@ export class KnownHomes implements Homes {
   declare(kind: string, rule: HomeRule | undefined): () => void {
     const definition = { rule };
     this.definitions.set(kind, definition);
-    this.expect(kind, rule);
+    if (rule !== undefined) {
+      this.#facts.firstHand.add(kind);
+      this.#claim(kind, rule);
+      this.#onNews();
+    }
     return () => void (this.definitions.get(kind) === definition && this.definitions.delete(kind));
-  }
-
-  /** Notes the rule in a definition that this node calls. */
-  expect(kind: string, rule: HomeRule | undefined): void {
-    if (rule === undefined) return;
-    const isNew = !this.#facts.firstHand.has(kind);
-    this.#facts.firstHand.add(kind);
-    if (this.#claim(kind, rule) || isNew) this.#onNews();
   }
 
   #claim(kind: string, rule: HomeRule): boolean {
     const { clock, groups } = this.#parts;
     if (this.directory.rules.has(kind) || !this.#facts.add(`${rule}?`, kind)) return false;
-    if (rule === 'zone' && !groups.isAlone && !this.#facts.of('zone').has(kind) && hasQuorum(this.root)) {
+    if (rule === 'zone' && !groups.isAlone && !this.directory.recalls(kind, rule) && hasQuorum(this.root)) {
       const trust = (): void => {
         this.#doubts.delete(kind);
         this.#update();
@@ -188,7 +188,7 @@ export class KnownHomes implements Homes {
     // After a restart, this makes the node ask the root before it wakes such an agent.
     for (const kind of directory.stranded.keys()) kept.push(['zone?', kind]);
     for (const [kind, timer] of this.#doubts) {
-      if (rules.has(kind) && !directory.rules.has(kind) && !directory.isTooOld) continue;
+      if (rules.has(kind) && !directory.rules.has(kind)) continue;
       timer.cancel();
       this.#doubts.delete(kind);
     }
@@ -197,7 +197,7 @@ export class KnownHomes implements Homes {
     this.#rules = rules;
     for (const name of this.#facts.of('home')) kept.push([this.#facts.of('shard').has(name) ? 'shard' : 'home', name]);
     if (!groups.isAlone) this.#facts.write(kept);
-    if (directory.term) this.enrolment?.look();
+    if (!groups.isAlone) this.enrolment?.look();
 
     this.#nextUpdate.resolve();
     this.#nextUpdate = Promise.withResolvers();
@@ -306,9 +306,7 @@ export class KnownHomes implements Homes {
       const updated = this.#nextUpdate.promise;
       const options = { signal, timeoutMs: timeoutMs && Math.max(1, Math.ceil(leftMs())) };
       const found =
-        this.ruleOf(kindAbove(name)) === 'zone'
-          ? await this.#searchZone(name, options)
-          : await search(options).catch(waitForUpgrade);
+        this.ruleOf(kindAbove(name)) === 'zone' ? await this.#searchZone(name, options) : await search(options);
       if (typeof found === 'string') return this.at(found);
       await untilAborted(within(clock, Math.max(0, Math.min(againMs, leftMs())), updated), signal);
       if (leftMs() <= 0 && this.known(name) === undefined)
@@ -324,7 +322,7 @@ export class KnownHomes implements Homes {
     if (homeName.test(home)) {
       const text = `${lives}. This node knows none of that name, and cannot ask the root. See 'quorate doctor'.`;
       if (!hasQuorum(this.root)) throw new QuorateError('NO_QUORUM', text, { home });
-      await this.directory.caughtUp(options).catch(ignoring('WRONG_VERSION'));
+      await this.directory.caughtUp(options);
     }
     const known = this.known(name);
     if (known !== undefined) return known.name;
@@ -351,12 +349,17 @@ export class KnownHomes implements Homes {
     ].join('. ');
   }
 
+  closureOf(id: string): string | undefined {
+    const closure = this.enrolment?.closure;
+    return closure !== undefined && this.known(id) === this.own ? closure : undefined;
+  }
+
   conflictOf(kind: string): string | undefined {
     const [defined, rule] = [this.definitions.get(kind)?.rule, this.ruleOf(kind)];
     if (defined === undefined || defined === rule || this.isAlone) return undefined;
     const refusal = rule === undefined ? this.directory.refusalOf(kind, defined)?.slice(0, -1) : undefined;
-    const instead = rule === undefined ? 'none' : `home: '${rule}', which never changes`;
-    const advice = refusal ?? 'Correct the definition, or give the kind another name';
+    const instead = rule === undefined ? 'none' : `home: '${rule}', which never changes once it is used`;
+    const advice = refusal ?? otherRuleAdvice;
     return `its definition has home: '${defined}', but the kind has ${instead}. ${advice}`;
   }
 
@@ -373,8 +376,7 @@ export class KnownHomes implements Homes {
     const { own, root, directory } = this;
     if (own === undefined) return undefined;
     const isEarly = this.#parts.clock.now() - (this.#usedAt ?? 0) < patienceMs;
-    if (isEarly && directory.term === undefined && !directory.isTooOld && hasQuorum(root))
-      return 'it has not read the list of homes yet';
+    if (isEarly && directory.term === undefined && hasQuorum(root)) return 'it has not read the list of homes yet';
     const isUnknown = directory.homes.get(own.name)?.origin !== undefined && originOf(own) === undefined;
     return isUnknown ? `it has not found the validators of the home '${own.name}' yet` : undefined;
   }
@@ -404,19 +406,47 @@ export class KnownHomes implements Homes {
     const NOT_FOUND = (): string => `The mesh lists no home '${name}'. 'quorate homes' names them.`;
     if (typeof name !== 'string' || !homeName.test(name))
       throw new QuorateError('NOT_FOUND', NOT_FOUND(), { home: name });
+    await this.directory.caughtUp(options);
+    const listed = this.directory.homes.get(name)?.origin;
     if (groups.announced().includes(name)) {
       // A node learns which group runs under a name when it first asks that group.
       const home = this.at(name);
       const asking = home.store.client.query({ kind: 'homes.has', hash: hashOfUnit('') }, options);
-      await asking.catch(ignoring(isRetryable, 'WRONG_VERSION'));
-      const [listed, running] = [this.directory.homes.get(name)?.origin, originOf(home)];
+      await asking.catch(ignoring(isRetryable));
+      const running = originOf(home);
       if (listed === undefined || running === undefined || listed === running) {
         const text = `Validators of the home '${name}' are running, so it is not gone. Stop its nodes for good first.`;
         throw new QuorateError('CONFLICT', text, { home: name });
       }
     }
-    accepted(await this.root.store.client.repeat({ kind: 'homes.forget', home: name }, options), { NOT_FOUND });
+    const { client } = this.root.store;
+    const which = (await client.supports('closedHomes', options)) && { origin: listed };
+    accepted(await client.repeat({ kind: 'homes.forget', home: name, ...which }, options), { NOT_FOUND });
     await this.directory.caughtUp(options);
+  }
+
+  async unset(kind: string, options: OrderingOptions = {}): Promise<boolean> {
+    const { entries } = this.#parts;
+    await this.directory.caughtUp(options);
+    const rule = this.directory.rules.get(kind);
+    if (rule === undefined) return false;
+    const stays = (why: string): QuorateError =>
+      new QuorateError('CONFLICT', `The kind '${kind}' keeps home: '${rule}', because ${why}.`, { kind });
+    for (const home of this.all(kind)) {
+      if (home !== this.root && (await hasUsed(home, kind, rule, options)))
+        throw stays(`the home '${home.name}' has used it. Give the kind another name`);
+    }
+    for (const [node, entry] of entries.of(kindKey(kind))) {
+      if (readKind(entry)?.servesHome !== undefined)
+        throw stays(
+          `${entries.nameOf(node)} hosts it in a home or with that option, and may use it at any time. Stop such hosts first`,
+        );
+    }
+    const NOT_PERMITTED = (): string =>
+      "Only a validator of the root removes the home of a kind, and this node is not one. 'quorate validators' lists them.";
+    accepted(await this.root.store.client.repeat({ kind: 'homes.unset', of: kind }, options), { NOT_PERMITTED });
+    await this.directory.reconcile(options.signal);
+    return true;
   }
 
   onChange(listener: () => void): () => void {
@@ -432,11 +462,4 @@ export class KnownHomes implements Homes {
     const unsubscribe = this.onChange(look);
     look();
   }
-}
-
-function waitForUpgrade(error: unknown): Delay {
-  if (!isQuorateError(error, 'WRONG_VERSION')) throw error;
-  return {
-    why: "home: 'spread' needs every validator to run this release. Upgrade the others; 'quorate doctor' names them",
-  };
 }

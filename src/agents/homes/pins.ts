@@ -201,7 +201,7 @@ export class Pins {
     if (home !== groups.own?.name && !groups.announced().includes(home)) return undefined;
     const options = { signal, timeoutMs: Math.min(askMs, timeoutMs ?? askMs), consistency: 'local' } as const;
     const asking = groups.at(home).store.client.query({ kind: 'homes.has', hash: hashOfUnit(name) }, options);
-    const answer = await asking.catch(ignoring(isRetryable, 'WRONG_VERSION'));
+    const answer = await asking.catch(ignoring(isRetryable));
     return answer && parseReply(v.boolean(), accepted(answer));
   }
 }

@@ -7,11 +7,13 @@
  * earlier grants, and hands the root its units that are later than the backup.
  *
  * Invariants:
- * - A rule never changes or goes, and no kind has both a rule and `hosts`.
+ * - A rule never changes, and only a validator removes it. No kind has both a rule and `hosts`.
+ * - A group that was forgotten is never listed again, and one that is closed stays so.
  * - The root grants nothing while a shard owes it units. Otherwise it has a pin for each unit of each listed shard.
  * - So a unit is settled in one home at most.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { maxFaulty } from '../../protocols/pbft/quorum.ts';
 import type {
   QuotaClass,
   RowCommandContext,
@@ -25,6 +27,7 @@ import { hostsOfKind, kindAbove } from '../../work/host-rules.ts';
 import {
   type CommandOf,
   changedTopic,
+  closedTopic,
   type HomesCommand,
   type HomesQuery,
   hashOfUnit,
@@ -38,7 +41,7 @@ import {
   refused,
   tooMany,
 } from './commands.ts';
-import { hasUnit, homeRules, keptOfKind, listings, pinOf, pins, stranded } from './rows.ts';
+import { closed, hasUnit, homeRules, keptOfKind, listings, pinOf, pins, stranded, unsetRules } from './rows.ts';
 
 interface Head {
   readonly term: number;
@@ -53,8 +56,11 @@ interface Head {
 // In the root.
 const head = table<[], Head>('homes.head');
 const debts = table<[home: string], number>('homes.debt');
+/** The forgotten groups whose listing another group has taken. */
+const replaced = table<[origin: string]>('homes.replaced');
 // In a home.
 const fence = table<[], number>('homes.fence');
+const closers = table<[validator: NodeId]>('homes.closer');
 const units = table<[hash: string]>('homes.unit');
 const unitsByGrant = table<[grant: number], readonly [kind: string, hash: string]>('homes.settled');
 
@@ -69,13 +75,15 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
 
   quotaClassOf({ kind }: HomesCommand): QuotaClass {
     if (kind === 'homes.pin' || kind === 'homes.settle') return 'new';
-    return kind === 'homes.forget' || kind === 'homes.fence' ? 'end' : 'open';
+    return kind === 'homes.forget' || kind === 'homes.fence' || kind === 'homes.close' ? 'end' : 'open';
   }
 
   apply(command: HomesCommand, context: RowCommandContext): Answer {
     switch (command.kind) {
       case 'homes.declare':
         return declare(command, context);
+      case 'homes.unset':
+        return unset(command, context);
       case 'homes.mention':
         return mention(command, context);
       case 'homes.enrol':
@@ -91,6 +99,8 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         return done();
       case 'homes.settle':
         return settle(command, context);
+      case 'homes.close':
+        return close(command, context);
     }
   }
 
@@ -99,13 +109,17 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
       case 'homes.page':
         return done(page(query, rows));
       case 'homes.locate': {
-        const [pinned] = pinOf(rows, hashOfUnit(query.name)) ?? [];
+        const [pinned] = pinOf(rows, kindAbove(query.name), hashOfUnit(query.name)) ?? [];
         const home = pinned ?? (hasUnit(rows, query.name) ? rootName : undefined);
         const awaited = rows.first(debts, [])?.[0][0];
         return done({ term: termOf(rows), home, isPinned: pinned !== undefined, awaited });
       }
       case 'homes.check':
         return refusalOf({ ...query, isRecalled: false }, rows) ?? done();
+      case 'homes.isReplaced':
+        return done(rows.has(replaced, [query.origin]));
+      case 'homes.isClosed':
+        return done(rows.has(closed, []));
       case 'homes.has':
         return done(rows.has(units, [query.hash]));
       case 'homes.units': {
@@ -178,11 +192,23 @@ const kindsStranded = (rows: RowReader, home: string): string[] => [
 function declare(command: CommandOf<'declare'>, context: RowContext): Answer {
   const { of, rule } = command;
   const { rows } = context;
+  const isUnset = rows.has(unsetRules, [of]) && !rows.has(homeRules, [of]);
+  if (isUnset && !command.isNeeded) return refused('CONFLICT', { reason: 'unset' });
   const refusal = refusalOf(command, rows);
   if (refusal !== undefined || rows.has(homeRules, [of])) return refusal ?? done();
   rows.put(homeRules, [of], rule, ofMesh);
   for (const home of homesStranding(rows, of)) rows.delete(stranded, [home, of]);
   return changed(context, { rules: 1 }) ?? done();
+}
+
+/** A row marks the removal, or a node that remembers the rule would declare it again. */
+function unset({ of }: CommandOf<'unset'>, context: RowCommandContext): Answer {
+  const { rows, client, validators } = context;
+  if (!validators.includes(client)) return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
+  if (!rows.has(homeRules, [of])) return done();
+  rows.delete(homeRules, [of]);
+  rows.put(unsetRules, [of], headOf(context).last, ofMesh);
+  return changed(context, { rules: -1 }) ?? done();
 }
 
 /** Only a kind that may still become `zone` is noted, because that or an emptied home ends the conflict. */
@@ -217,8 +243,9 @@ function enrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
   const { rows } = context;
   if (term !== termOf(rows)) return refused('STALE_TOKEN', { reason: 'behind' });
   const row = rows.get(listings, [home]);
-  // The keys of a forgotten shard may have new homes by now.
-  if (row?.isForgotten && row.isShard && row.origin === origin) return refused('CONFLICT', { reason: 'forgotten' });
+  if (wasForgotten(command, context)) return refused('CONFLICT', { reason: 'forgotten' });
+  if (row?.isForgotten && row.origin !== undefined && context.features.closedHomes)
+    rows.put(replaced, [row.origin], true, ofMesh);
   const before = row?.isForgotten ? undefined : row;
   if ((before?.origin ?? origin) !== origin) return refused('CONFLICT', { reason: 'other-group' });
   const isShard = command.isShard || before?.isShard === true || command.units.length > 0;
@@ -229,13 +256,16 @@ function enrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
   const news = command.units.filter(([number]) => number > (owed ?? 0));
   let conflicts = before?.conflicts ?? 0;
   for (const [number, kind, hash] of news) {
-    const [other, granted = 0] = pinOf(rows, hash) ?? [];
+    const [other, granted = 0] = pinOf(rows, kind, hash) ?? [];
     if (other === home) continue;
     // An earlier grant is from a backup that was passed over. A later one was made while nobody knew of this home.
     if (granted > number) conflicts += 1;
     else rows.put(pins, [hash], [home, number], { ...ofMesh, name: kind });
     if (!rows.has(homeRules, [kind])) {
-      const answer = declare({ kind: 'homes.declare', of: kind, rule: 'spread', isRecalled: true }, context);
+      const answer = declare(
+        { kind: 'homes.declare', of: kind, rule: 'spread', isRecalled: true, isNeeded: true },
+        context,
+      );
       if (!answer.ok && answer.code === 'LIMIT_EXCEEDED') return answer;
     }
   }
@@ -247,12 +277,31 @@ function enrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
   return changed(context, { homes: before === undefined ? 1 : 0 }) ?? done();
 }
 
+/** The keys of a forgotten shard may have new homes by now, and the locks of a site other holders. */
+function wasForgotten({ home, origin, units }: CommandOf<'enrol'>, { rows, features }: RowContext): boolean {
+  const row = rows.get(listings, [home]);
+  if (!features.closedHomes) return row?.isForgotten === true && row.isShard && row.origin === origin;
+  // A restored root may have known only the name. A new group has no units.
+  return rows.has(replaced, [origin]) || (row?.isForgotten === true && (row.origin === origin || units.length > 0));
+}
+
+/** The guard refuses the commands of a closed group. The root has this reducer too, so one liar must not be enough. */
+function close({ home }: CommandOf<'close'>, { rows, emit, client, validators }: RowCommandContext): Answer {
+  if (!validators.includes(client)) return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
+  rows.put(closers, [client], true, ofMesh);
+  if (validators.filter((one) => rows.has(closers, [one])).length > maxFaulty(validators.length)) {
+    rows.put(closed, [], home, ofMesh);
+    emit(closedTopic, true);
+  }
+  return done(rows.has(closed, []));
+}
+
 /** The row stays, or a node that remembers the home would mention it again. */
-function forget({ home }: CommandOf<'forget'>, context: RowContext): Answer {
+function forget({ home, origin }: CommandOf<'forget'>, context: RowContext): Answer {
   const { rows } = context;
   const before = rows.get(listings, [home]);
   if (before === undefined) return refused('NOT_FOUND', { home });
-  if (before.isForgotten) return done();
+  if (before.isForgotten || (origin ?? before.origin) !== before.origin) return done();
   rows.put(listings, [home], { ...before, isForgotten: true }, ofMesh);
   rows.delete(debts, [home]);
   for (const kind of kindsStranded(rows, home)) rows.delete(stranded, [home, kind]);
@@ -266,7 +315,7 @@ function pin({ term, name, home: wanted }: CommandOf<'pin'>, context: RowCommand
   const behind = refused('STALE_TOKEN', { reason: 'behind' });
   if (term !== termOf(rows) || rows.get(homeRules, [kind]) !== 'spread' || rows.first(debts, []) !== undefined)
     return behind;
-  const [pinned] = pinOf(rows, hash) ?? [];
+  const [pinned] = pinOf(rows, kind, hash) ?? [];
   const isOld = pinned === undefined && hasUnit(rows, name);
   const home = pinned ?? (isOld ? rootName : wanted);
   if (home === undefined) return behind;

@@ -16,11 +16,17 @@ export const listings = table<[home: string], Omit<Listing, 'name' | 'owesAfter'
 /** The kinds whose agents a home keeps, although the root has refused their rule `zone`. */
 export const stranded = table<[home: string, kind: string]>('homes.stranded');
 export const pins = table<[hash: string], readonly [home: string, grant: number]>('homes.pin');
+/** The kinds whose rule a validator has removed, each with the last grant before that. */
+export const unsetRules = table<[kind: string], number>('homes.unset');
+/** Only a home that was forgotten has this row, which holds its name. */
+export const closed = table<[], string>('homes.closed');
 
-/** The pins of a forgotten home are void. */
-export function pinOf(rows: RowReader, hash: string): readonly [home: string, grant: number] | undefined {
+/** The pins of a forgotten home are void, and so are those from before a rule was removed. */
+export function pinOf(rows: RowReader, kind: string, hash: string): readonly [home: string, grant: number] | undefined {
   const pin = rows.get(pins, [hash]);
-  return pin && rows.get(listings, [pin[0]])?.isForgotten === true ? undefined : pin;
+  if (pin === undefined) return undefined;
+  const [home, grant] = pin;
+  return rows.get(listings, [home])?.isForgotten || grant <= (rows.get(unsetRules, [kind]) ?? 0) ? undefined : pin;
 }
 
 type Names = Table<[name: string], unknown>;
@@ -68,6 +74,6 @@ export function hasUnit(rows: RowReader, name: string): boolean {
 export function isElsewhere(rows: RowReader, name: string): boolean {
   const rule = rows.get(homeRules, [kindAbove(name)]);
   if (rule !== 'spread') return rule === 'zone';
-  const pin = pinOf(rows, hashOfUnit(name));
+  const pin = pinOf(rows, kindAbove(name), hashOfUnit(name));
   return pin === undefined ? !hasUnit(rows, name) : pin[0] !== rootName;
 }

@@ -57,6 +57,7 @@ export const { accepted, refused, tooMany } = defineRefusals({
   limits: { 'host-rules': 'kinds with hosts', 'host-rules-per-node': 'kinds whose hosts one node has named' },
   reasons: {
     'locks-out': 'a node cannot name hosts without naming itself',
-    'has-home': 'the kind has a home, which never changes, and only the root can enforce hosts. Give it another name',
+    'has-home':
+      "the kind has a home, and only the root can enforce hosts. Give it another name, or remove an unused home with 'quorate homes unset KIND'",
   },
 });

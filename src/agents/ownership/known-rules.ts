@@ -8,7 +8,7 @@
  * rollback alike, and old and new processes do not undo each other for ever.
  */
 import * as v from 'valibot';
-import { ignoring, isOneOf } from '../../base/catching.ts';
+import { isOneOf } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -35,7 +35,7 @@ export interface Declaration {
   readonly nodes: readonly NodeId[] | undefined;
   /** The validators have had this list. */
   isMade: boolean;
-  /** Why they do not take it. */
+  /** Why the validators refuse this list. */
   problem?: string | undefined;
 }
 
@@ -162,8 +162,7 @@ export class KnownRules {
   async #read(signal: AbortSignal): Promise<void> {
     const { client, entries } = this.#parts;
     const pages = client().pages({ kind: 'hosts.page' }, rulesPage, ({ next }) => next, { signal });
-    // Validators of 0.2.0 have no rules.
-    const read = (await Array.fromAsync(pages).catch(ignoring('WRONG_VERSION'))) ?? [];
+    const read = await Array.fromAsync(pages);
     signal.throwIfAborted();
     const rules = new Map(read.flatMap((page) => page.rules));
     const isSame = ([kind, nodes]: [string, NodeId[]]): boolean => isSameList(nodes, this.inForce.get(kind) ?? []);
@@ -198,7 +197,7 @@ export class KnownRules {
     } catch (error) {
       // Another node has changed the rule first.
       if (isQuorateError(error, 'NOT_PERMITTED')) return true;
-      if (!isOneOf(error, 'WRONG_VERSION', 'LIMIT_EXCEEDED', 'CONFLICT')) throw error;
+      if (!isOneOf(error, 'LIMIT_EXCEEDED', 'CONFLICT')) throw error;
       declaration.problem = messageOf(error);
       return false;
     }

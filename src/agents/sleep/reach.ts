@@ -66,6 +66,12 @@ export class Reach {
     return servedBy(this.#parts.homes).some((one) => one.name === home && !hasQuorum(one.coordination.status()));
   }
 
+  /** Whether an agent on that node may belong to a forgotten home. The node may not have heard of that yet. */
+  mayBeGivenUp(id: AgentId, node: NodeId): boolean {
+    const { homes, membership } = this.#parts;
+    return homes.isForgotten(membership.get(node)?.home ?? rootName) && this.homeOf(id) !== rootName;
+  }
+
   isEdge(node: NodeId): boolean {
     return Object(this.#parts.entries.of(reportKey).get(node)).isHybrid === true;
   }

@@ -344,7 +344,8 @@ export class Sleep {
     if (this.#hosted.size === 0) return;
     const awake = new Set([...this.#hosted.keys()].filter((kind) => !this.kinds.sleeps(kind)));
     for (const id of this.#host.ids()) {
-      if (!this.#parts.rules.allows(this.#self, kindOfId(id))) void this.#host.end(id, { why: 'lost' });
+      if (!this.#parts.rules.allows(this.#self, kindOfId(id)) || this.#parts.homes.closureOf(id) !== undefined)
+        void this.#host.end(id, { why: 'lost' });
       else if (this.#parts.homes.strandingOf(id) !== undefined) void this.#host.end(id, { why: 'leaving' });
       else if ((awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) && this.#needsSpec(id))
         void this.#host.end(id, { why: 'leaving' });
@@ -359,14 +360,15 @@ export class Sleep {
   }
 
   /** Whether a message to an agent of the kind may have to reach another home. */
-  mayCrossHomes(kind: string): boolean {
-    return this.#parts.homes.ruleOf(kind) !== undefined || this.#reach.isOutsideRoot;
+  mayCrossHomes(kind: string, facts = this.kinds.factsOf(kind)): boolean {
+    return (this.#parts.homes.ruleOf(kind) ?? facts?.home) !== undefined || this.#reach.isOutsideRoot;
   }
 
   /** Lets messages to a kind without a live host wait or fail as across a cut, if they may have to cross one. */
   expect(kind: string, defined: KindFacts | undefined): void {
     // A name alone may be a mistake. It counts only while this node cannot have heard of the kind.
-    if (this.mayCrossHomes(kind) && (defined || this.#reach.lacksQuorum(rootName))) this.kinds.assume(kind, defined);
+    if (this.mayCrossHomes(kind, defined) && (defined || this.#reach.lacksQuorum(rootName)))
+      this.kinds.assume(kind, defined);
   }
 
   /** Rejects with `AGENT_FAILED`, `TIMED_OUT`, and `NOT_DELIVERED` across a cut. */

@@ -118,8 +118,9 @@ export class MeshWaker implements Waker {
 
   /** A host that leaves may close its connection at any time, and a call that this cuts has an unknown outcome. */
   #told(id: AgentId): AgentRecord | undefined {
-    const { registry, kinds } = this.#parts;
+    const { registry, kinds, reach } = this.#parts;
     const record = registry.unlisted?.told.get(id);
+    if (record !== undefined && reach.mayBeGivenUp(id, record.node)) return undefined;
     return record && kinds.hosts.stays(record.node, kindOfId(id)) ? record : undefined;
   }
 
@@ -206,11 +207,12 @@ export class MeshWaker implements Waker {
   }
 
   async #try(request: WakeRequest, first: NodeId | undefined, search: WakeAttempt): Promise<Found> {
-    const { kinds, supervised, failures, reach } = this.#parts;
+    const { kinds, supervised, failures, reach, homes } = this.#parts;
     const { id } = request;
     const kind = kindOfId(id);
-    const known = reach.homeOf(id);
-    if (known === undefined) search.home ??= await this.#settle(id, search);
+    const unlessForgotten = (name: string | undefined) => (name && homes.isForgotten(name) ? undefined : name);
+    const known = unlessForgotten(reach.homeOf(id));
+    if (known === undefined) search.home = unlessForgotten(search.home) ?? (await this.#settle(id, search));
     const home = known ?? search.home;
     if (home === undefined) return undefined;
     if (reach.isCutOff(kind, home)) return this.#cutOff(id, home, search);

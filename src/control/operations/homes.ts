@@ -72,6 +72,17 @@ export const homes: readonly Operation[] = [
     },
     text: ({ forgotten }) => `The home ${forgotten} is forgotten.\n`,
   }),
+  operation({
+    name: 'homes unset',
+    access: 'administration',
+    summary: "remove the option 'home' from a kind that no home has used",
+    help: '\nRun it on a validator of the root, while all homes answer.',
+    input: { kind: argument('<kind>', 'the name of the kind', text), timeoutMs: timeout() },
+    async run(mesh, { kind, ...options }, { signal }) {
+      return { kind, removed: await mesh.homes.unset(kind, { ...options, signal }) };
+    },
+    text: ({ kind, removed }) => `The kind ${kind} ${removed ? 'no longer has a' : 'has no'} home.\n`,
+  }),
 ];
 
 function describeHomes(all: readonly AskedHome[], { nameOf }: Reader): string {

@@ -18,7 +18,7 @@ import type { Groups, Home, Homes, Seats } from '../../work/homes/homes.ts';
 import { rootName } from '../../work/homes/names.ts';
 import { ofAgreement } from './group.ts';
 import { type HomeReport, readReport, reportKey } from './home-report.ts';
-import { aimedAt, ofAbsence, ofUnhosted } from './homes.ts';
+import { aimedAt, ofAbsence, ofForgotten, ofUnhosted } from './homes.ts';
 import type { HomeGroup, HomeStatus, MeshHomes } from './mesh-homes.ts';
 
 /** The hosts of each kind. */
@@ -42,6 +42,7 @@ const ofArguments = v.object({
 });
 
 const forgetArguments = v.object({ name: v.string('must be the name of a home'), ...orderingOptions });
+const unsetArguments = v.object({ kind: v.string('must be the name of a kind'), ...orderingOptions });
 
 const stateOf = ({ present, quorum }: Seats): HomeStatus['state'] =>
   present.length === 0 ? 'absent' : present.length < quorum ? 'noQuorum' : 'up';
@@ -109,6 +110,11 @@ export class HomeDirectory implements MeshHomes {
     await this.#parts.homes.forget(name, options);
   }
 
+  async unset(kind: string, options?: OrderingOptions): Promise<boolean> {
+    checkCall('unset', unsetArguments, options, { kind });
+    return this.#parts.homes.unset(kind, options);
+  }
+
   #require(name: string): Home {
     const names = [...this.#known().keys()].sort();
     if (name === rootName || names.includes(name)) return this.#parts.homes.at(name);
@@ -147,6 +153,7 @@ export class HomeDirectory implements MeshHomes {
     const nameOf = (node: string): string => entries.nameOf(node as NodeId);
     const lost = ofAgreement({ validators, present, quorum, pending: 0, waitingMs: 0 }, undefined, nameOf);
     const found = [
+      ...(homes.isForgotten(name) ? [ofForgotten] : []),
       ...(lost === undefined ? [] : [lost]),
       ...(own === undefined ? [] : this.#parts.work()),
       ...reports.flatMap(({ node, findings }) =>

@@ -28,6 +28,12 @@ export function ofAbsence(home: string, isEdge: boolean): Finding {
     : fail('agreement', 'no validator can be reached', `Start its nodes, or repair the network to them. ${lost}`);
 }
 
+export const ofForgotten: Finding = fail(
+  'forgotten',
+  'validators still run, although the home has been forgotten',
+  'Copy what you need of its data. Then stop its nodes, or start all of them with empty directories.',
+);
+
 export function ofUnhosted(kinds: HomeStatus['kinds']): Finding[] {
   const unhosted = kinds.flatMap(({ kind, hosts }) => (hosts.length === 0 ? [`'${kind}'`] : []));
   if (unhosted.length === 0) return [];

@@ -24,9 +24,16 @@ export interface MeshHomes {
   of(id: string, options?: OrderingOptions & { readonly settle?: boolean | undefined }): Promise<string>;
   /**
    * Gives up a home that is gone for good, so that health and listings no longer wait for it. Its agents are lost,
-   * and its `spread` keys begin anew in other homes. Rejects with `CONFLICT` while its validators run, and `NOT_FOUND`.
+   * and its `spread` keys begin anew in other homes. If it returns, it is closed as soon as it reaches the root, and
+   * stores nothing more. Rejects with `CONFLICT` while its validators run, and `NOT_FOUND`.
    */
   forget(name: string, options?: OrderingOptions): Promise<void>;
+  /**
+   * Removes the `home` of a kind that no home has used, as after a deploy by mistake. Resolves with false if the
+   * validators keep none. Call it on a validator of the root, while all homes answer. Rejects with `CONFLICT` if a home
+   * has used it, and while a node hosts the kind in a home or with that option.
+   */
+  unset(kind: string, options?: OrderingOptions): Promise<boolean>;
 }
 
 /** The validators of one home. */

@@ -76,6 +76,7 @@ export function clusterCoordination<Custom>(
       isAlone: host.isAlone === true,
       at,
       announced: () => announcedHomes(parts),
+      yieldOwn: () => own?.ordering.yieldToRival(),
       seatsOf: (name) => announcedSeats(entriesOf(parts, name)),
       onAnnounced: (listener) => onAnnouncement(parts.entries, listener),
     },

@@ -6,7 +6,7 @@
  * empty one would answer in its place.
  */
 
-import { homesPage } from '../../agents/homes/commands.ts';
+import { homesPage, type Listing } from '../../agents/homes/commands.ts';
 import { ignoring, whenSettled } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { delay } from '../../base/runtime/clock.ts';
@@ -121,10 +121,13 @@ export class HomeFounding<Custom> {
     const { entries, membership, root } = this.#parts;
     const key = keyIn(this.#home, validatorsKey);
     const isSilent = ([node]: readonly [NodeId, unknown]): boolean => entries.livenessOf(node) === 'silent';
-    const [validator] = [...entries.of(key), ...[...entries.hiddenOf(key)].filter(isSilent)][0] ?? [];
+    const listing = await listingOf(root.store.client, this.#home, this.#stopping.signal);
+    // The silent validators of a forgotten home are closed if they return.
+    const silent = listing?.isForgotten ? [] : [...entries.hiddenOf(key)].filter(isSilent);
+    const [validator] = [...entries.of(key), ...silent][0] ?? [];
     if (validator !== undefined)
       return `Its validator ${membership.nameOf(validator)} does not answer. Restore the link to it`;
-    if (!(await isEnrolled(root.store.client, this.#home, this.#stopping.signal))) return undefined;
+    if (listing?.origin === undefined || listing.isForgotten) return undefined;
     return `The root lists it, but none of its validators runs. Start them with their data, restore the home, or give it up with 'quorate homes forget ${this.#home}'`;
   }
 
@@ -149,12 +152,10 @@ export class HomeFounding<Custom> {
   }
 }
 
-/** Returns true if the root lists a group for the home. One that refuses the query keeps no list. */
-async function isEnrolled(client: CommandClient, home: string, signal: AbortSignal): Promise<boolean> {
+async function listingOf(client: CommandClient, home: string, signal: AbortSignal): Promise<Listing | undefined> {
   const pages = client.pages({ kind: 'homes.page' }, homesPage, (page) => page?.next, { signal });
-  const all = await Array.fromAsync(pages).catch(ignoring('WRONG_VERSION'));
-  const listing = all?.flatMap((page) => page?.homes ?? []).find(({ name }) => name === home);
-  return listing?.origin !== undefined && !listing.isForgotten;
+  const all = await Array.fromAsync(pages);
+  return all.flatMap((page) => page?.homes ?? []).find(({ name }) => name === home);
 }
 
 /** Resolves when no reachable node is left that could report the zone's validators, or after a timeout. */

@@ -28,7 +28,7 @@ export class Homed<Handle> {
   readonly #make: (home: Home) => Handle;
   #last: { readonly home: string; readonly handle: Handle } | undefined;
   /** Uses that wait together share a question, and later ones queue behind its answer. So all keep their order. */
-  readonly #asked: { [Asked in Question]?: Promise<Handle> | undefined } = {};
+  #asked: { [Asked in Question]?: Promise<Handle> | undefined } = {};
 
   constructor(homes: Homes, name: string, make: (home: Home) => Handle) {
     this.#homes = homes;
@@ -43,6 +43,10 @@ export class Homed<Handle> {
 
   /** Reads `find` the home, and writes `settle` it. */
   use<T>(question: Question, options: OrderingOptions | undefined, act: (handle: Handle) => Promise<T>): Promise<T> {
+    if (this.#last !== undefined && this.#homes.isForgotten(this.#last.home)) {
+      this.#last = undefined;
+      this.#asked = {};
+    }
     const home = this.#asked[question] === undefined ? this.#homes.known(this.#name) : undefined;
     return home === undefined ? this.#useLater(question, options, act) : act(this.#at(home));
   }

@@ -33,6 +33,8 @@ export interface Groups {
   onAnnounced(listener: () => void): () => void;
   /** Returns the validators of such a home as they announce themselves, without following it. */
   seatsOf(name: string): Seats;
+  /** Lets a rival of the group of `own` prevail, if one is present. */
+  readonly yieldOwn?: (() => void) | undefined;
 }
 
 export interface ListedHome {
@@ -63,6 +65,8 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   conflictOf(kind: string): string | undefined;
   /** Returns why no node may wake an agent, and what to do, if a site may keep a state of it that the root hides. */
   strandingOf(id: string): string | undefined;
+  /** Returns why this node must not run an agent, and what to do, if that lives in its own home and this was forgotten. */
+  closureOf(id: string): string | undefined;
   /** Returns why this node may not wake the agents of a kind in a home now. The default is a `zone` kind's own home. */
   obstacle(kind: string, home?: string): string | undefined;
   /** Returns the homes other than the root, also absent ones, by name. It is empty while no kind has a rule. */
@@ -72,6 +76,8 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
    * `NOT_FOUND`, and with `CONFLICT` while its validators run.
    */
   forget(name: string, options?: OrderingOptions): Promise<void>;
+  /** As `MeshHomes.unset`. */
+  unset(kind: string, options?: OrderingOptions): Promise<boolean>;
   /** Whether the root has said that the home was given up. */
   isForgotten(name: string): boolean;
   /** Returns the homes that may have agents of a kind, or all homes. Some may be cut off. The root comes first. */

@@ -8,7 +8,7 @@ import { alarmsOf } from '../../../src/work/schedules/alarm-names.ts';
 import { allReducers } from '../../protocols/store/machine/everything.ts';
 import { runs } from '../../simulation/seeds.ts';
 
-const validators = ['v'] as NodeId[];
+const validators = ['v', 'w', 'x', 'y'] as NodeId[];
 const value = encodeValue(1);
 const behind = ['STALE_TOKEN', { reason: 'behind' }];
 const otherHome = ['NOT_PERMITTED', { reason: 'other-home', kind: 'chat' }];
@@ -32,8 +32,8 @@ class Group {
     return entry(this.#machine);
   }
 
-  send(command: object) {
-    const context = { seq: this.log.length + 1, time: ++now, client: 'a' as NodeId, validators };
+  send(command: object, client = 'a') {
+    const context = { seq: this.log.length + 1, time: ++now, client: client as NodeId, validators };
     return decoded(this.#run((machine) => machine.apply(encodeValue(command), context)));
   }
 
@@ -144,6 +144,17 @@ describe('a rule', () => {
     expect(guarded.declare('spread', true)).toEqual(['CONFLICT', { reason: 'has-hosts' }]);
   });
 
+  it('that a validator has removed returns only where it is needed, and without its pins', () => {
+    const { root } = mesh();
+    root.pin('chat/a', 'eu');
+    root.send({ kind: 'homes.unset', of: 'chat' }, 'v');
+    for (const isRecalled of [true, false])
+      expect(root.declare('spread', isRecalled)).toEqual(['CONFLICT', { reason: 'unset' }]);
+    expect(root.take('chat/a')).toHaveLength(1);
+    root.send({ kind: 'homes.declare', of: 'chat', rule: 'spread', isRecalled: false, isNeeded: true });
+    expect([root.homeOf('chat/a'), root.take('chat/b')]).toEqual(['', otherHome]);
+  });
+
   it('is unknown in format 7', () => {
     expect(new Group(7).declare('zone')[1]).toMatchObject({ reason: 'malformed' });
   });
@@ -193,6 +204,53 @@ describe('a pin', () => {
     root.pin('chat/a', '');
     root.send(root.enrolment('eu', eu));
     expect([root.homeOf('chat/a'), root.page.homes[0].conflicts]).toEqual(['', 1]);
+  });
+});
+
+describe('a forgotten group', () => {
+  it('is never listed again, whichever groups take its name', () => {
+    const step = fc.tuple(fc.boolean(), fc.constantFrom('1', '2', '3').map(originOf), fc.boolean());
+    const property = fc.property(fc.array(step, { minLength: 15 }), (steps) => {
+      const root = new Group();
+      root.declare('zone');
+      const enrolment = root.enrolment('eu', new Group());
+      const forgotten = new Set<string>();
+      let listed: string | undefined;
+      for (const [forgets, origin, isShard] of steps) {
+        root.send(forgets ? { kind: 'homes.forget', home: 'eu', origin } : { ...enrolment, origin, isShard });
+        if (forgets && listed === origin) {
+          forgotten.add(origin);
+          listed = undefined;
+        } else if (!forgets && !forgotten.has(origin)) listed ??= origin;
+        const [listing] = root.page.homes;
+        expect(listing?.isForgotten ? undefined : listing?.origin).toBe(listed);
+      }
+    });
+    fc.assert(property, { numRuns: runs(50) });
+  });
+
+  it('is known by its units if the root had only its name', () => {
+    const { root: lost, eu } = mesh();
+    eu.settle('chat/a', lost.pin('chat/a', 'eu')[0]);
+    const root = lost.restored(1);
+    root.send({ kind: 'homes.mention', homes: [['eu', true]] });
+    root.send({ kind: 'homes.forget', home: 'eu' });
+    expect(root.send(root.enrolment('eu', eu))).toEqual(['CONFLICT', { reason: 'forgotten' }]);
+  });
+
+  it('of a site comes back in format 8', () => {
+    const root = new Group(8);
+    root.declare('zone');
+    const enrolment = { ...root.enrolment('shop', new Group(8)), isShard: false };
+    for (const command of [enrolment, { kind: 'homes.forget', home: 'shop' }, enrolment])
+      expect(root.send(command)).toEqual([undefined]);
+  });
+
+  it('is closed by more validators than may lie, and stays so after a restore', () => {
+    const home = new Group();
+    const answers = ['a', 'v', 'v', 'w'].map((client) => home.send({ kind: 'homes.close', home: 'eu' }, client)[0]);
+    expect(answers).toEqual(['NOT_PERMITTED', false, false, true]);
+    expect(home.restored().take('chat/a')).toEqual(['NO_VALIDATORS', { reason: 'home-closed', home: 'eu' }]);
   });
 });
 

@@ -32,11 +32,6 @@ it('is remembered, with the names of homes, by nodes that restart alone and host
   await sim.nodes[0].homes.forget('shop');
   expect(await sim.nodes[0].agents.deleteAll('till')).toBe(0);
   await expect(sim.nodes[0].homes.of('till/shop/1')).rejects.toMatchObject({ code: 'NO_VALIDATORS' });
-  // A site has no pins, so nothing is wrong with its return.
-  sim.heal();
-  sim.nodes[1].agents.host(inZones);
-  await sim.advance(60_000);
-  expect(await sim.nodes[0].agents.get(inZones, 'shop/1').sell()).toBe(2);
 });
 
 it('that a site has used offline is reported, and hides no agent of the root', async () => {

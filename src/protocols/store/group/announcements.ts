@@ -117,6 +117,8 @@ export class GroupAnnouncements {
   #holding: Timer | undefined;
   /** This node's claim, as text. */
   #claimed: string | undefined;
+  /** A group that this node no longer announces, although it may validate it. */
+  #retired: string | undefined;
   /** The group that each live validator announces. Undefined until it is needed after a change. */
   #announced: ReadonlyMap<NodeId, string> | undefined;
   #present: readonly PresentGroup[] | undefined;
@@ -157,6 +159,7 @@ export class GroupAnnouncements {
   }
 
   claim({ group, validators, f, since, isBlank }: PresentGroup): void {
+    if (group === this.#retired) return;
     const g = new Uint8Array(Buffer.from(group, 'hex'));
     this.#parts.entries.set(validatorsKey, { g, v: validators, f, s: since, b: isBlank });
     this.#supersede(JSON.stringify([group, validators, f, since, isBlank]));
@@ -165,6 +168,13 @@ export class GroupAnnouncements {
   withdraw(): void {
     this.#parts.entries.delete(validatorsKey);
     this.#supersede(undefined);
+  }
+
+  /** If a rival is present, withdraws the claim for this node's group, and makes no further one. */
+  yieldToRival(): void {
+    if (this.#splitBrain === undefined) return;
+    this.#retired = this.#parts.own();
+    if (this.#claimed !== undefined) this.withdraw();
   }
 
   judge(): void {

@@ -239,6 +239,11 @@ export class GroupOrdering implements Ordering {
     this.#finder.ask(nodes);
   }
 
+  /** Lets a rival that is present prevail, whatever its size and age. */
+  yieldToRival(): void {
+    this.#finder.announcements.yieldToRival();
+  }
+
   /** Returns the validators of an epoch, if this node has a proof of it. */
   groupAt(epoch: number): Group | undefined {
     return this.#client?.driver.groupAt(epoch);

@@ -24,6 +24,8 @@ const commonReasons = {
   'not-a-host': ({ kind }: ErrorData) => `this node is not among the hosts of '${kind}'`,
   'other-home': ({ kind }: ErrorData) =>
     `the kind '${kind}' has a home, and this belongs to another group than the root. Run this release, with that kind's home in its definition`,
+  'home-closed': ({ home }: ErrorData) =>
+    `the home '${home}' has been forgotten, and stores nothing more. See 'quorate doctor' on one of its nodes`,
   'client-limit': 'its subject has reached a limit',
   'lives-elsewhere': 'it lives on another node',
   'value-expired': 'a large value in it is no longer reserved',
