@@ -11,8 +11,8 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Sleepers } from '../../protocols/store/store.ts';
-import type { Homes } from '../../work/homes/homes.ts';
-import { rootName } from '../../work/homes/names.ts';
+import { type Homes, servedBy } from '../../work/homes/homes.ts';
+import { rootName, zoneIn } from '../../work/homes/names.ts';
 import type { Assembly } from '../parts.ts';
 
 const firstPauseMs = 50;
@@ -43,6 +43,13 @@ export function sleepersOver<Custom>(
   return (home) => ({
     has,
     mayBeElsewhere: (agent) => has(agent) && homes().known(agent)?.name !== home,
+    async isHostOf(agent, within) {
+      const kind = kindOfId(agent);
+      if (entries.own(kindKey(kind)) === undefined) return false;
+      const isInKey = homes().ruleOf(kind) === 'zone' && !homes().isAlone;
+      const livesIn = isInKey ? zoneIn(agent) : (await homes().find(agent, within)).name;
+      return servedBy(homes()).some(({ name }) => name === livesIn) && homes().closureOf(agent) === undefined;
+    },
     async invite(agent, to, id, signal) {
       const kind = kindOfId(agent);
       for (let tries = 0; !signal.aborted; tries++) {

@@ -17,6 +17,7 @@ import type { AgentRecord } from '../../crdt/registry/record.ts';
 import type { CommandClient } from './client/client.ts';
 import type { Sessions } from './client/session.ts';
 import type { Suspects } from './client/suspects.ts';
+import type { OrderingOptions } from './options.ts';
 
 export {
   decodeStored,
@@ -78,6 +79,8 @@ export interface Sleepers {
   has(agent: AgentId): boolean;
   /** Whether the agent may live in another home than this store's, which then cannot tell who speaks for it. */
   mayBeElsewhere(agent: AgentId): boolean;
+  /** Resolves with whether this node hosts the agent's kind in the agent's home. Rejects as queries do. */
+  isHostOf(agent: AgentId, options?: OrderingOptions): Promise<boolean>;
   /**
    * Wakes an agent, and has it consider the vote or auction with this id. It tries until the agent has stored the
    * invitation, or `signal` aborts. It rejects only with `STOPPED`.

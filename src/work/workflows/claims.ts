@@ -1,11 +1,14 @@
 /** The owner's side of holdings (`journal/holdings.ts`): it sends the command with which a wait takes something. */
 
 import type { Answer } from '../../protocols/store/declare.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Sent } from '../../protocols/store/store.ts';
 import type { Execution } from './execution.ts';
 import { encodeFailure, notOwner } from './failures.ts';
 
 export interface Claim {
+  /** Runs before `command`, and again while validators are unavailable. Any other rejection fails the wait. */
+  readonly check?: ((options: OrderingOptions) => Promise<void>) | undefined;
   /** It is called once the wait is about to be stored, and may look things up or throw. */
   command(call: number): Sent & { readonly id: string };
   errorOf(refusal: Answer & { ok: false }): Error;
@@ -22,6 +25,8 @@ export async function sendClaim(
   const { id, token, tenure } = execution;
   const { call, name } = wait;
   try {
+    if (claim.check)
+      await tenure.run.store.client.retry(claim.check, { ...resendForever, signal: tenure.over.share() });
     const command = { kind: 'journal.hold', id, token, ...wait, command: claim.command(call) };
     const answer = await tenure.run.store.client.repeat(command, { ...resendForever, signal: tenure.over.share() });
     if (answer.ok) return await execution.readUpTo(Number(answer.value));

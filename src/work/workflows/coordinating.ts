@@ -31,7 +31,7 @@ import {
   openingOf,
   proposeNames,
 } from '../../protocols/coordination/primitives/proposals/terms.ts';
-import { idOf, invite } from '../../protocols/coordination/primitives/voices.ts';
+import { idOf, invite, isAway, requireHost, roams } from '../../protocols/coordination/primitives/voices.ts';
 import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
 import type { InScope } from '../../protocols/store/options.ts';
 import { givenName, parseReply, type Store } from '../../protocols/store/store.ts';
@@ -184,10 +184,11 @@ export class Coordinator implements Coordinating {
     return { name, token: Number(token), release, [Symbol.asyncDispose]: release };
   }
 
+  /** A stand-in passes the zone of the run for which it arrives. That run's node has checked `as`. */
   async arrive(
     name: string,
     options: Parameters<MeshFlow['arrive']>[1],
-    zone = this.store.zone,
+    standsInZone?: string,
   ): ReturnType<MeshFlow['arrive']> {
     refuseUnknown('flow.arrive', options, arriveNames);
     const { as = this.#agent ?? this.#execution.id, timeoutMs, signal, scope, ...terms } = { ...options };
@@ -195,12 +196,17 @@ export class Coordinator implements Coordinating {
     checked(v.object({ as: nameSchema, ...patience.entries }), { as, timeoutMs, signal });
     const [{ id, isHere }, label] = [this.#place(name, scope), `barrier ${name}`];
     const config = configFromOptions({ ...terms, id });
+    const { store } = this;
+    const zone = standsInZone ?? store.zone;
+    const isForOther = standsInZone === undefined && config.who.kind === 'list' && as !== this.#agent;
+    const needsHost = isForOther && roams(store, as) && isAway(store, as);
+    const check: Claim['check'] = needsHost ? (within) => requireHost(store, id, as, within) : undefined;
     if (!isHere) {
       const request = { what: 'arrive', name, options: { ...terms, as } } as const;
-      return delegate(this, label, request, { timeoutMs, signal }).outcome<BarrierPassage>(`outcome of ${name}`);
+      return delegate(this, label, request, { timeoutMs, signal }, check).outcome<BarrierPassage>(`outcome of ${name}`);
     }
     const command = () => ({ kind: 'barrier.hold', id, terms: config, nonce: this.store.rng.bytes(16), as, zone });
-    const outcome = await this.hold(label, { command, errorOf: barrierError }, { timeoutMs, signal }).outcome;
+    const outcome = await this.hold(label, { check, command, errorOf: barrierError }, { timeoutMs, signal }).outcome;
     return passageOf({ id }, parseReply(outcomeSchema, outcome));
   }
 

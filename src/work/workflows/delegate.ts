@@ -40,13 +40,14 @@ export function delegate(
   label: string,
   request: Pick<StandInRequest, 'what' | 'name' | 'options'>,
   patience: Patience,
+  check?: Claim['check'],
 ): Delegated {
   const { home, zone, services, clock } = coordinator.tenure.run.store;
   // A dry run has no services, but begins no step either.
   const workflows = (): ReturnType<FlowServices['workflows']> => (services as FlowServices).workflows();
   const idAt = (call: number): string => `${standInWorkflow}-${coordinator.hashOf(call, label).slice(0, 32)}`;
   const command = (call: number) => ({ kind: 'standIns.hold', id: idAt(call) });
-  const wait = coordinator.hold(label, { command, errorOf: (refusal) => refusalError(refusal, {}) }, patience);
+  const wait = coordinator.hold(label, { check, command, errorOf: (refusal) => refusalError(refusal, {}) }, patience);
   const asking = coordinator.whileOpen(wait, `ask the mesh for ${request.name}`, async (signal) => {
     const options = { id: idAt(wait.call), signal, timeoutMs: askMs };
     for (; !signal.aborted; await delay(clock, askMs, signal)) {

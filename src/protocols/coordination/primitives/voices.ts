@@ -1,6 +1,6 @@
 /** Who may vote, bid and arrive for a participant. A plain agent lives on one node. A stored one moves, as people do. */
 import * as v from 'valibot';
-import { ignoring } from '../../../base/catching.ts';
+import { QuorateError } from '../../../base/errors.ts';
 import { type NodeId, noNode } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { type CommandContext, knownNode, personPrefix, type Voice } from '../../store/declare.ts';
@@ -17,7 +17,7 @@ export function speaksFor({ client, voiceOf }: Speaker, id: string, named: NodeI
   const voice = voiceOf(id);
   if (voice?.hosts !== undefined) return voice.hosts.includes(client);
   if (named === client) return true;
-  // The record of an agent in another home is out of sight. Any member could take it, so any may speak.
+  // The record of an agent in another home is out of sight, so the sending node checks itself (`requireHost`).
   if (voice === undefined) return (named ?? noNode) === noNode;
   return isPerson(id) ? (named ?? noNode) === noNode : voice.holder === client;
 }
@@ -39,13 +39,30 @@ export const nodeOf = (store: Store, id: string): NodeId | undefined =>
 
 const voiceSchema = v.optional(v.object({ holder: v.optional(knownNode), hosts: v.optional(v.array(knownNode)) }));
 
-/** Resolves with undefined for a plain agent, and in a group whose format has no voices. */
+async function readVoice(store: Store, id: string, options?: OrderingOptions) {
+  return parseReply(voiceSchema, unwrap(await store.client.query({ kind: 'voice', agent: id }, options)));
+}
+
+/** Resolves with undefined for a plain agent. */
 export async function fetchVoice(store: Store, id: string, options?: OrderingOptions): Promise<Voice | undefined> {
   if (!roams(store, id)) return undefined;
-  const answer = await store.client.query({ kind: 'voice', agent: id }, options).catch(ignoring('WRONG_VERSION'));
-  const voice = answer && parseReply(voiceSchema, unwrap(answer));
-  const hasVoice = voice !== undefined || (answer !== undefined && store.sleepers?.mayBeElsewhere(id));
+  const voice = await readVoice(store, id, options);
+  const hasVoice = voice !== undefined || store.sleepers?.mayBeElsewhere(id);
   return hasVoice ? { holder: voice?.holder, hosts: voice?.hosts } : undefined;
+}
+
+/** Whether a participant is an agent that does not run on this node now. */
+export const isAway = (store: Store, id: string): boolean => !isPerson(id) && store.locate(id)?.node !== store.self;
+
+/**
+ * Rejects with `NOT_PERMITTED` unless this node could run the agent that takes part in `id`. Call it for an agent that
+ * roams and is away: the validators cannot check one whose record is in another home, or that has none yet.
+ */
+export async function requireHost(store: Store, id: string, agent: AgentId, options?: OrderingOptions): Promise<void> {
+  if (await store.sleepers?.isHostOf(agent, options)) return;
+  if ((await readVoice(store, agent, options))?.hosts?.includes(store.self)) return;
+  const text = `This node cannot speak for '${agent}' in '${id}', because it does not host that agent's kind in the agent's home. Let the agent answer, or use one of its hosts.`;
+  throw new QuorateError('NOT_PERMITTED', text, { id, agent, reason: 'lives-elsewhere' });
 }
 
 /** Invites those of the participants that may be asleep. Resolves when each has it, or `signal` aborts. */

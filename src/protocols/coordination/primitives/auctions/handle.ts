@@ -10,7 +10,7 @@ import type { Certificate } from '../../../store/certificates/certificate.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import type { Sent, Store } from '../../../store/store.ts';
 import { orderingArguments, orderingOptions, parseReply, signalArguments } from '../../../store/store.ts';
-import { fetchVoice, roams } from '../voices.ts';
+import { fetchVoice, isAway, requireHost, roams } from '../voices.ts';
 import { errorMessages, publicTerms, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionResult, AuctionState, AuctionTerms, BidOptions, BidReceipt } from './auctions.ts';
 import { topics } from './commands.ts';
@@ -49,7 +49,9 @@ export class AuctionHandle implements Auction {
   async bid(amount: number, given: BidOptions): Promise<BidReceipt> {
     const { as, amount: offered, ...options } = checkCall('bid', bidArguments, given, { amount });
     options.signal?.throwIfAborted();
-    this.#requireHere(as);
+    if (!roams(this.#store, as)) this.#requireHere(as);
+    else if (isAway(this.#store, as) && this.#namedNodeOf(as) !== this.#store.self)
+      await requireHost(this.#store, this.id, as, options);
     const { mechanism } = this.terms;
     const isOpen = mechanism === 'english' || mechanism === 'dutch';
     const taken = await (isOpen ? this.#bidOpenly(as, amount, options) : this.#commit(as, offered, options));
@@ -152,13 +154,14 @@ export class AuctionHandle implements Auction {
     return viewFrom(await this.#store.client.query(query, { signal }));
   }
 
-  /** Throws `NOT_PERMITTED` unless the agent bids from this node. Of one that roams, only the validators know that. */
+  #namedNodeOf(agent: string): NodeId | undefined {
+    return this.terms.bidders?.find((bidder) => bidder.agent === agent)?.node;
+  }
+
+  /** Throws `NOT_PERMITTED` unless a plain agent bids from this node. */
   #requireHere(agent: string): void {
-    if (roams(this.#store, agent)) return;
-    const { self } = this.#store;
-    const named = this.terms.bidders?.find((bidder) => bidder.agent === agent);
-    const node = this.terms.bidders === undefined ? this.#store.locate(agent)?.node : named?.node;
-    if (node === self) return;
+    const node = this.terms.bidders === undefined ? this.#store.locate(agent)?.node : this.#namedNodeOf(agent);
+    if (node === this.#store.self) return;
     const reason = this.terms.bidders === undefined ? 'lives-elsewhere' : 'not-invited';
     throw refusalError({ code: 'NOT_PERMITTED', data: { reason, id: this.id, agent } }, errorMessages);
   }

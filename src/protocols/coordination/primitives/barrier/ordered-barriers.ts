@@ -9,7 +9,7 @@ import { neverUnhandled } from '../../../../base/runtime/emitter.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';
 import { orderingArguments, orderingOptions } from '../../../store/store.ts';
-import { isPerson, roams } from '../voices.ts';
+import { isAway, isPerson, requireHost, roams } from '../voices.ts';
 import type {
   ArriveOptions,
   Barrier,
@@ -124,6 +124,8 @@ export class OrderedBarriers implements Barriers {
     }
     if (generation !== undefined)
       throw invalid('Invalid arguments', { generation: 'is only for a person whom the barrier names' });
+    if (who.kind === 'list' && roams(this.#store, as) && isAway(this.#store, as))
+      await requireHost(this.#store, barrier.id, as, { timeoutMs, signal });
     const key = `${as}\0${barrier.id}`;
     if (this.#waiting.has(key)) {
       throw new QuorateError(

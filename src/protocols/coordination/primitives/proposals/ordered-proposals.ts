@@ -17,14 +17,14 @@ import {
   type Store,
   waitingOptions,
 } from '../../../store/store.ts';
-import { invite } from '../voices.ts';
+import { invite, isAway } from '../voices.ts';
 import { decisionTopic, type OpenCommand, type ProposalRecord, readRecord } from './commands.ts';
 import { type Decided, toDecided, toProposal } from './decisions.ts';
 import type { Decision, Proposal, Proposals, ProposeOptions, Voter } from './proposals.ts';
 import { errorMessages, fetchRecord, listOpen, requireRecord } from './queries.ts';
 import { accepted } from './refusals.ts';
 import { checkTerms, invitedBy, openingOf, proposeNames } from './terms.ts';
-import { castBallot, checkBallot, Voters } from './voters.ts';
+import { castBallot, checkBallot, requireSeat, Voters } from './voters.ts';
 
 const voteNames = { as: true, accept: true, value: true, reason: true, timeoutMs: true, signal: true } as const;
 
@@ -80,7 +80,9 @@ export class OrderedProposals implements Proposals {
     const { as, timeoutMs, signal, ...ballot } = given;
     checkCall('vote', orderingArguments, { timeoutMs, signal });
     checkNames({ id, as });
-    await castBallot(this.#store, id, as, checkBallot(ballot), { timeoutMs, signal });
+    checkBallot(ballot);
+    if (isAway(this.#store, as)) await requireSeat(this.#store, id, as, { timeoutMs, signal });
+    await castBallot(this.#store, id, as, ballot, { timeoutMs, signal });
   }
 
   async openProposals(

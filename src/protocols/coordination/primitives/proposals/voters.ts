@@ -12,9 +12,10 @@ import { OwnContext } from '../../../../base/runtime/own-context.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import { maxValueBytes } from '../../../store/declare.ts';
+import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';
 import { encodedWithin, type Following, isExpected, type RetryOptions } from '../../../store/store.ts';
-import { fetchVoice, roams } from '../voices.ts';
+import { fetchVoice, requireHost, roams } from '../voices.ts';
 import { maxReasonLength, nodeTopic, type ProposalRecord } from './commands.ts';
 import { toProposal } from './decisions.ts';
 import type { Ballot, Voter } from './proposals.ts';
@@ -181,6 +182,12 @@ const votingOn = ({ id, trace }: ProposalRecord, agent: AgentId): Work => ({
   agent: { id: agent, kind: undefined },
   details: { 'quorate.proposal': id },
 });
+
+/** The validators check a seat that names a node. The seat also tells a node that has not heard of the agent's kind. */
+export async function requireSeat(store: Store, id: string, agent: AgentId, options: OrderingOptions): Promise<void> {
+  const seat = (await fetchRecord(store, id, options))?.participants.find((one) => one.agent === agent);
+  if (seat?.node === noNode) await requireHost(store, id, agent, options);
+}
 
 /** Submits a ballot to the validators. Rejects like `Proposals.vote`. */
 export async function castBallot(
