@@ -74,6 +74,15 @@ const more: Readonly<Record<Release, readonly string[]>> = {
     'workflows list --agent judge',
     'storage',
   ],
+  '9a22271f': [
+    'access ban eve',
+    'access banned',
+    'access unban eve',
+    'access usage',
+    'access export eve',
+    'agents search capabilities=judging',
+    'homes list',
+  ],
 };
 
 /** Returns the path of each field, with the type of its value. */

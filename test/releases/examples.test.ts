@@ -38,6 +38,7 @@ const forAnySpeed: Readonly<Record<Release, readonly Edit[]>> = {
   bfe389bf: [...inBoth, ...racesOfLater],
   '40d65591': [...racesOfAll, ...racesOfLater],
   ca58568b: [],
+  '9a22271f': [],
 };
 
 /** Returns the text of an example, and of the files that it names. */

@@ -1,4 +1,4 @@
-/** The layout of the data directory did not change with formats 6 to 8. So a release itself must know when it cannot go on. */
+/** The layout of the data directory did not change with formats 6 to 9. So a release itself must know when it cannot go on. */
 import { expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { realClock } from '../../src/base/runtime/clock.ts';

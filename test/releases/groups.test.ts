@@ -157,7 +157,7 @@ test.each(['stop', 'kill'] as const)(
   },
 );
 
-test.each(['bfe389bf', '40d65591'] as const)(
+test.each(['bfe389bf', '40d65591', 'ca58568b'] as const)(
   'validators of %s go on without one that comes back later',
   async (release) => {
     const from = await releasedPackage(release);

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { type Edit, edit } from './sources.ts';
 
 /** Oldest first. Programs written against these commits keep working, and their data opens whole. */
-export const releases = ['d54ad5b0', 'bfe389bf', '40d65591', 'ca58568b'] as const;
+export const releases = ['d54ad5b0', 'bfe389bf', '40d65591', 'ca58568b', '9a22271f'] as const;
 export type Release = (typeof releases)[number];
 /** The only release whose running nodes can share a mesh with today's. */
 export const lastRelease = releases.at(-1) as Release;
@@ -24,20 +24,27 @@ interface Shortcuts {
   /** Matches the `devDependencies` that the build needs. Installing the others would take most of the time. */
   readonly needs: RegExp;
   /** Leaves out the type check and the declarations, which no test reads. */
-  readonly withoutTypes: Edit;
+  readonly withoutTypes: readonly Edit[];
 }
 const shortcuts: Readonly<Record<Release, Shortcuts>> = {
   d54ad5b0: {
     needs: /^(typescript|@types\/node)$/,
-    withoutTypes: ['tsconfig.build.json', '"declaration": true,\n    "declarationMap": true', '"noCheck": true'],
+    withoutTypes: [['tsconfig.build.json', '"declaration": true,\n    "declarationMap": true', '"noCheck": true']],
   },
   bfe389bf: {
     // It bundles its libraries, so it needs all but the tools.
     needs: /^(?!@arethetypeswrong|@biomejs|@types|dependency-cruiser|knip|node$|playwright|publint|typescript|vitest)/,
-    withoutTypes: ['scripts/build.ts', "execFileSync('tsc'", '// '],
+    withoutTypes: [['scripts/build.ts', "execFileSync('tsc'", '// ']],
   },
-  '40d65591': { needs: /^(esbuild|preact)$/, withoutTypes: ['scripts/build.ts', "execSync('tsc", '// '] },
-  ca58568b: { needs: /^(esbuild|preact)$/, withoutTypes: ['scripts/build.ts', "execSync('tsc", '// '] },
+  '40d65591': { needs: /^(esbuild|preact)$/, withoutTypes: [['scripts/build.ts', "execSync('tsc", '// ']] },
+  ca58568b: { needs: /^(esbuild|preact)$/, withoutTypes: [['scripts/build.ts', "execSync('tsc", '// ']] },
+  '9a22271f': {
+    needs: /^(esbuild|preact)$/,
+    withoutTypes: [
+      ['scripts/build.ts', "execSync('tsc", '// '],
+      ['scripts/build.ts', 'for (const file of unreachedDeclarations', '// '],
+    ],
+  },
 };
 
 async function build(checkout: string, { needs, withoutTypes }: Shortcuts): Promise<void> {
@@ -46,7 +53,7 @@ async function build(checkout: string, { needs, withoutTypes }: Shortcuts): Prom
   const { devDependencies, workspaces, overrides, ...manifest } = JSON.parse(released);
   const needed = Object.fromEntries(Object.entries(devDependencies).filter(([name]) => needs.test(name)));
   writeFileSync(file, JSON.stringify({ ...manifest, devDependencies: needed }));
-  edit(checkout, withoutTypes);
+  for (const one of withoutTypes) edit(checkout, one);
   const quickly = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
   await run(checkout, 'npm', 'ci', ...quickly);
   await run(checkout, 'npm', 'run', 'build');

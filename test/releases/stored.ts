@@ -11,6 +11,7 @@ import { verifyDecision } from '../../src/certificates.ts';
 import { defineStateMachine } from '../../src/index.ts';
 import { defineLedger, type Filled, hourMs } from './contents.ts';
 import type { Holdings } from './holdings.ts';
+import { freeAddress } from './hosts.ts';
 import type { OpenCalls } from './open-calls.ts';
 import type { Release } from './releases.ts';
 import { type NodeSetup, RemoteNode } from './remote-node.ts';
@@ -149,6 +150,36 @@ const archived = (kept: 'both' | 'archive', secret: { readonly encryptionKey?: s
   },
 });
 
+/** The root and a home, each on one node. They find each other on the ports that they are given at each start. */
+async function withHome<T>(setup: Setup, use: (office: RemoteNode) => Promise<T>): Promise<T> {
+  const address = await freeAddress();
+  await using office = start(setup, { ...ownDirectory(setup), listen: [address] });
+  await office.call('joinTeam', false);
+  const folder = join(setup.folder, 'eu');
+  await using host = start({ ...setup, folder }, { home: 'eu', dataDir: join(folder, 'data'), bootstrap: [address] });
+  await host.call('joinTeam', true);
+  return await use(office);
+}
+
+const teamInHome: Stored = {
+  release: '9a22271f',
+  write: (setup) =>
+    withHome(setup, async (office) => {
+      await office.call('openTeamWork', 'early');
+      await office.call('learn');
+      for (let sale = 1; sale <= 40; sale++) await office.call('sell', { till: 'a', key: `sale-${sale}` });
+      await office.call('openTeamWork', 'late');
+      return ['early', 'late'];
+    }),
+  read: (setup, tags: string[]) =>
+    withHome(setup, async (office) => {
+      await office.call('checkLearnt');
+      assert.equal(await office.call('sell', { till: 'a', key: 'sale-7' }), 7);
+      assert.equal(await office.call('sell', { till: 'a', key: 'next' }), 41);
+      for (const tag of tags) await office.call('finishTeamWork', tag);
+    }),
+};
+
 export const stored: Readonly<Record<string, Stored>> = {
   'd54ad5b0-killed': {
     release: 'd54ad5b0',
@@ -215,4 +246,9 @@ export const stored: Readonly<Record<string, Stored>> = {
   'ca58568b-encrypted': archived('both', { encryptionKey }),
   'ca58568b-archive': archived('archive', {}),
   'ca58568b-encrypted-archive': archived('archive', { encryptionKey }),
+  '9a22271f-killed': { ...withHoldings, release: '9a22271f' },
+  '9a22271f-backup': backupOf({ ...withHoldings, release: '9a22271f' }),
+  '9a22271f-encrypted': { ...archived('both', { encryptionKey }), release: '9a22271f' },
+  '9a22271f-archive': { ...archived('archive', {}), release: '9a22271f' },
+  '9a22271f-home': teamInHome,
 };

@@ -179,7 +179,7 @@ export function decide(input: DecisionInput): Decision {
 export function wrongVersion(mine: Hello, theirs: Hello): Refusal | undefined {
   // Release 0.2.0 has the wire version of its successor, so only its name tells them apart.
   if (theirs.version === '0.2.0') {
-    const detail = `this node (quorate ${mine.version}) needs peers of 0.3.0 or later, and the other runs 0.2.0`;
+    const detail = `this node (quorate ${mine.version}) needs peers of 0.3.0 or later, and the other is quorate 0.2.0`;
     return { type: 'refuse', code: 'WRONG_VERSION', detail };
   }
   if (mine.wireMax >= theirs.wireMin && theirs.wireMax >= mine.wireMin) return undefined;
