@@ -119,12 +119,6 @@ export class SleepingKinds {
     return this.#mayBeDurable.has(kind);
   }
 
-  /** Whether every host of the kind can continue a call whose keys are named. A host of 0.2.0 cannot. */
-  takesNamedKeys(kind: string): boolean {
-    const entries = this.#entries.of(kindKey(kind)).values();
-    return entries.every((entry) => Object(entry).namedKeys === true);
-  }
-
   has(kind: string): boolean {
     return this.#kinds.has(kind);
   }
