@@ -7,7 +7,7 @@ import pytest
 from pydantic import create_model
 from states import woken
 
-from quorate._storing import check_storable
+from quorate._storing import lossless
 from quorate._types import convert, schema_of
 from quorate._values import dumps, loads
 
@@ -20,7 +20,7 @@ CALL = {"id": "c1", "type": "function", "function": {"name": "search", "argument
 def returned(request):
     def through(messages, kind):
         if request.param == "argument":
-            check_storable(messages, list[kind], "item", exactly=True)
+            assert lossless(messages, list[kind], "item") is messages
             assert schema_of(list[kind])["type"] == "array"
             return convert(loads(dumps(messages)), list[kind])
         if request.param == "model":

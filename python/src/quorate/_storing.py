@@ -10,11 +10,12 @@ from typing import Any
 from ._hints import Hinted, is_array
 from ._parts import ATOMS, ROWS, change_parts, declared_fields, is_model, is_record, parts_of
 from ._types import Unresolved, convert, invalid
-from ._values import Exact, Refusal, dumps, loads
+from ._values import Exact, Refusal, dumps, loads, with_types
+from .errors import InvalidArgumentError
 
 
-def check_storable(value: object, annotation: Any, name: str, *, exactly: bool = False) -> None:
-    """Raise `INVALID_ARGUMENT` unless the annotation reads the value back: with its classes, or `exactly`."""
+def check_storable(value: object, annotation: Any, name: str) -> None:
+    """Raise `INVALID_ARGUMENT` unless the annotation reads the value back with its classes."""
     if annotation is Any:
         return
     restored = convert(loads(dumps(value)), annotation, name)
@@ -22,7 +23,19 @@ def check_storable(value: object, annotation: Any, name: str, *, exactly: bool =
     if annotation is Unresolved:
         _check(_same, value, restored, name, ", since its type cannot be found outside of TYPE_CHECKING")
     else:
-        _check(_same if exactly else _same_classes, value, restored, name)
+        _check(_same_classes, value, restored, name)
+
+
+def lossless(value: object, annotation: Any, name: str) -> object:
+    """Return a form of the value that the annotation reads back exactly, or raise `INVALID_ARGUMENT`."""
+    restored = convert(loads(dumps(value)), annotation, name)
+    try:
+        check_same(value, restored, name)
+    except InvalidArgumentError:
+        typed = with_types(value, restored)
+        check_same(value, convert(loads(dumps(typed)), annotation, name), name)
+        return typed
+    return value
 
 
 def check_classes(value: object, restored: object, name: str) -> None:

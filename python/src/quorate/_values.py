@@ -158,6 +158,36 @@ def _add_order(part: Any, shared: Container[str] = ()) -> None:
             part[_ORDER] = [name for name in part if name != _NOTE]
 
 
+def with_types(value: object, restored: object, shared: Container[str] = ()) -> Foreign:
+    """Return a value that is `Exact` where its annotation is too vague, as for a UUID in a field of the type `Any`.
+
+    `restored` is what the annotation has made of its plain form. The other parts stay plain for other languages, and
+    so do the fields in `shared`.
+    """
+
+    def merged(plain: Any, exact: Any, read: Any, shared: Container[str] = ()) -> Any:
+        if exact == read:
+            return plain
+        if type(plain) is type(exact) is type(read) is list and len(exact) == len(read):
+            return list(map(merged, plain, exact, read))
+        if type(plain) is type(exact) is type(read) is dict and plain.keys() == exact.keys():
+            inner = shared if _is_hinted(plain) else ()
+            return {
+                at: one if at in shared else merged(one, exact[at], read.get(at), inner) for at, one in plain.items()
+            }
+        return exact
+
+    plain, exact, read = (json.loads(dumps(form)) for form in (value, Exact(value), Exact(restored)))
+    return Foreign(merged(plain, exact, read, shared))
+
+
+def has_types(part: Any) -> bool:
+    """Tell whether `loads` has returned one of the `TEXTS`, which only `Exact` keeps."""
+    if isinstance(part, dict):
+        return any(map(has_types, part.values())) or any(type(key) is not str and has_types(key) for key in part)
+    return any(map(has_types, part)) if isinstance(part, (list, tuple, set, frozenset)) else type(part) in TEXTS
+
+
 def has_hints(text: str) -> bool:
     return f'"{_HINT}":' in text
 
@@ -305,7 +335,7 @@ def _lower_instance(value: Any, depth: int, mode: _Mode) -> Any:
         data: Any = value.value
         if value.at_top and isinstance(data := _data_of(data, value.unknown), dict):
             data.update(value.at_top | data)
-        return _lower(data, depth, _Mode(unknown=value.unknown))
+        return _lower(data, depth, mode._replace(unknown=value.unknown))
     if isinstance(value, Foreign):
         return value.json
     if isinstance(value, datetime):

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any, Generic
 
 from .._fields import Duration, T, given, milliseconds, moment, typed
-from .._storing import check_storable
+from .._storing import check_storable, lossless
 from .._values import ordered
 from ..errors import NotPermittedError
 from ._link import described
@@ -70,10 +70,14 @@ class AgentList(Generic[T]):
         await self.extend([item])
 
     async def extend(self, items: Iterable[T]) -> None:
-        added = list(items)
-        for item in added:
-            check_storable(item, self._of or Any, "item", exactly=own_state().is_strict)
-        await self._change("list.push", ordered(added))
+        await self._change("list.push", ordered(list(map(self._checked, items))))
+
+    def _checked(self, item: T) -> object:
+        annotation: Any = self._of or Any
+        if own_state().is_strict and annotation is not Any:
+            return lossless(item, annotation, "item")
+        check_storable(item, annotation, "item")
+        return item
 
     async def truncate(self, length: int) -> None:
         """Keep only the first items."""

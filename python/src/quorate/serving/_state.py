@@ -8,7 +8,7 @@ from .._hints import revived
 from .._parts import ATOMS, UnknownFields, is_record, parts_of
 from .._storing import adopt, check_classes, check_same, has_made_defaults
 from .._types import convert
-from .._values import Exact, Refusal, Whole, dumps, loads, ordered
+from .._values import Exact, Refusal, Whole, dumps, has_types, loads, ordered, with_types
 from ..errors import InvalidArgumentError
 
 log = logging.getLogger("quorate")
@@ -47,7 +47,7 @@ class State:
         return loads(dumps(Exact(self._defaults | state if isinstance(state, dict) else state)))
 
     def to_journal(self) -> object:
-        return [self._version, self.known]
+        return [self._version, self._loaded or self.known]
 
     def load_journaled(self, entry: Any) -> None:
         """Release 0.2.0 has journaled the state itself."""
@@ -55,12 +55,15 @@ class State:
         self._load(self._migrated(stored, version))
 
     def _load(self, stored: object) -> None:
+        self._has_types = self.is_strict and has_types(stored)
         self._unknown = UnknownFields()
         self.value = self._read(stored, self._unknown)
         self._unknown_at_top = self._unknown.of(self.value)
         self._records = self._records_now()
         self.has_list_changes = self._wakes_changed = False
         self.known = self.text()
+        # `known` has a UUID in an `Any` field as text. Only actions change a strict state, and each loads its own.
+        self._loaded = dumps(self._with_types()) if self._has_types else None
 
     def _read(self, stored: object, unknown: UnknownFields | None = None) -> Any:
         return convert(stored, self._annotation, "state", unknown or UnknownFields())
@@ -72,21 +75,32 @@ class State:
         # No annotation turns a UUID or whole float back. Each field is wrapped, as the node copies them one by one.
         return Exact({name: part if name in self._published else Exact(part) for name, part in self.value.items()})
 
+    def _with_types(self) -> object:
+        if isinstance(sent := self._sent, Exact):
+            return sent
+        unknown = UnknownFields()
+        woken = self._read(loads(self.text()), unknown)
+        return with_types(sent, Whole(woken, unknown, unknown.of(woken)), self._published)
+
     def to_store(self) -> object:
         """Raises if the agent could not load it again."""
-        woken = self._read(loads(self.text()))
+        sent = self._with_types() if self._has_types else self._sent
+        woken = self._read(loads(dumps(sent)))
         try:
             check_same(self.value, woken, "state")
         except InvalidArgumentError as error:
             check_classes(self.value, woken, "state")
-            if self.is_strict:
+            if self._has_types:
                 raise
+            if self.is_strict:
+                self._has_types = True
+                return self.to_store()
             if self._definition.name not in _warned_kinds:
                 _warned_kinds.add(self._definition.name)
                 log.warning("Agent '%s' has saved a state that @quorate.agent would refuse: %s", self.agent, error)
             self._wakes_changed = True
         self._check_unknown()
-        return ordered(self._sent, self._published)
+        return ordered(sent, self._published)
 
     def on_idle(self) -> None:
         """Give the next call what it would find after a sleep, so that a quick test shows the difference."""
@@ -127,4 +141,4 @@ class State:
         return self.has_list_changes or self.text() != self.known
 
     def restore(self) -> None:
-        self._load(loads(self.known))
+        self._load(loads(self._loaded or self.known))
