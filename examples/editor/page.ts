@@ -6,12 +6,7 @@ import { openDocument } from 'quorate/client-documents';
 import { yCollab, yUndoManagerKeymap } from 'y-codemirror.next';
 import { element, get, showDemo } from './demo.ts';
 
-async function token(): Promise<string> {
-  const response = await fetch(`token${location.search}`, { method: 'POST' });
-  if (!response.ok) throw new Error('you are not logged in');
-  return response.text();
-}
-
+const token = () => fetch(`token${location.search}`, { method: 'POST' });
 const client = connect(await (await fetch('nodes.json')).json(), { token });
 const plan = await openDocument(client, 'plan').catch((error) => {
   get('state').textContent = error.message;

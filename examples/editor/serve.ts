@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { build } from 'esbuild';
-import { createMesh } from 'quorate';
+import { createMesh, isQuorateError } from 'quorate';
 import { layCable, listen } from './cable.ts';
 import { tokenFor } from './login.ts';
 
@@ -88,6 +88,8 @@ const server = createServer(async (request, response) => {
     if (file === undefined) response.writeHead(404).end();
     else response.writeHead(200, { 'content-type': `${file[0]}; charset=utf-8` }).end(file[1]);
   } catch (error) {
+    if (isQuorateError(error) && error.data['isBanned'])
+      return void response.writeHead(403).end('Your account is banned.');
     console.error(`Cannot serve ${url}. In Quorate's repository, run 'npm run build' first. ${error}`);
     response.writeHead(500).end();
   }

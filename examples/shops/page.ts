@@ -4,8 +4,11 @@ import type { till } from './agents.ts';
 
 const get = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
 const { shop, prices } = await (await fetch('shop.json')).json();
-const token = async (): Promise<string> => (await fetch('token', { method: 'POST' })).text();
-const client = connect(`ws://${location.host}`, { token });
+const token = () => fetch('token', { method: 'POST' });
+const client = connect(`ws://${location.host}`, { token, keepTrying: true });
+client.onStatus((_, error) => {
+  get('note').textContent = error?.message ?? '';
+});
 
 async function sell(item: string): Promise<void> {
   get('note').textContent = 'Selling…';

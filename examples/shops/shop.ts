@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { build } from 'esbuild';
-import { createMesh } from 'quorate';
+import { createMesh, isQuorateError } from 'quorate';
 import { serveClients } from 'quorate/http';
 import { courier, prices, till } from './agents.ts';
 import { common, office } from './mesh.ts';
@@ -33,6 +33,8 @@ const server = createServer(async ({ method, url }, response) => {
     if (type === undefined) response.writeHead(404).end();
     else response.writeHead(200, { 'content-type': `${type}; charset=utf-8` }).end(content);
   } catch (error) {
+    if (isQuorateError(error) && error.data['isBanned'])
+      return void response.writeHead(403).end('Your account is banned.');
     console.error(`Cannot serve ${url}. ${error}`);
     response.writeHead(500).end();
   }

@@ -34,8 +34,11 @@ export interface ClientOptions {
   /**
    * A token of `mesh.access.grant`, or of a trusted identity provider. A function is asked again before the token
    * expires, and when it is refused. It returns null while nobody is signed in.
+   *
+   * It may also return the response of a route, as in `() => fetch('/token')`. Status 401 then means that nobody is
+   * signed in. 403 makes the client `refused`, with the response's text as its error. Other failures are retried.
    */
-  readonly token: string | (() => string | null | Promise<string | null>);
+  readonly token: string | (() => string | null | Response | Promise<string | null | Response>);
   /**
    * Makes a `refused` client ask for a token every few seconds, while loops, `result` and documents wait as in an
    * outage. By default those fail, and the client rests until its next request or `renew`, so that a process can exit.
@@ -52,9 +55,9 @@ export interface ClientOptions {
 }
 
 /**
- * - `refused`: the node has refused a fixed token, or three of a function in a row. Requests reject with `error`, until
- *   a new token is accepted. A client has one subject for life, so the token of another is refused too, with the reason
- *   `subject`. That ends all loops and documents.
+ * - `refused`: the node has refused a fixed token, or three of a function in a row, or the token's route has answered
+ *   403. Requests reject with `error`, until a new token is accepted. A client has one subject for life, so the token of
+ *   another is refused too, with the reason `subject`. That ends all loops and documents.
  * - `signed-out`: the token function has returned null. That ends all requests, loops and documents. The function is
  *   asked again every few seconds.
  * - `closed`: the application has called `close`. Only this is final.

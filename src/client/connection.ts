@@ -6,7 +6,7 @@ import type { Rng } from '../base/runtime/clock.ts';
 import type { Thrown } from '../base/thrown.ts';
 import type { ClientOptions, ClientPhase, ClientStatus } from './client.ts';
 import { read, revived } from './json.ts';
-import { claimedBy, isJwt, noToken, otherSubject, signedOut, Tokens } from './tokens.ts';
+import { claimedBy, isJwt, noToken, otherSubject, Tokens } from './tokens.ts';
 import { Uplink } from './uplink.ts';
 
 interface Problem {
@@ -144,7 +144,7 @@ export class Connection {
   async renew(given?: string): Promise<void> {
     const token = await this.#tokens.next(given);
     if (this.phase === 'closed') return;
-    if (token === null) return this.#shutOut(signedOut());
+    if (typeof token !== 'string' && token.code === 'NOT_PERMITTED') return this.#shutOut(token);
     if (typeof token !== 'string') throw token;
     if (token === this.#token) return this.#answered;
     if (given === undefined && isJwt(this.#token) && !isJwt(token)) throw noToken('what it returned is not a token');
@@ -178,8 +178,8 @@ export class Connection {
     this.#next(attemptMs, () => this.#retry(noToken('it has not answered')));
     const token = this.#token ?? (await this.#tokens.next());
     if (attempt !== this.#attempt) return;
-    if (token === null) this.#shutOut(signedOut());
-    else if (typeof token === 'string') this.#open(token);
+    if (typeof token === 'string') this.#open(token);
+    else if (token.code === 'NOT_PERMITTED') this.#shutOut(token);
     else this.#retry(token);
   }
 

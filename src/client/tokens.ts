@@ -10,7 +10,7 @@ export const noToken = (why: string, cause?: unknown): QuorateError =>
     { cause },
   );
 
-export const signedOut = (): QuorateError =>
+const signedOut = (): QuorateError =>
   new QuorateError('NOT_PERMITTED', 'Nobody is signed in. Sign in first.', { reason: 'signed-out' });
 
 export const otherSubject = (): QuorateError =>
@@ -28,9 +28,23 @@ export const isJwt = (given: unknown): boolean => typeof given === 'string' && /
 export const claimedBy = (token: string): unknown =>
   readable(() => JSON.parse(atob(`${token.split('.')[1]}`.replaceAll('-', '+').replaceAll('_', '/'))).sub);
 
+/** Returns the token in what a token function has returned, or why the user gets none. Throws if that has failed. */
+async function tokenIn(given: string | null | Response): Promise<string | QuorateError> {
+  if (given === null) return signedOut();
+  if (isToken(given)) return given.trim();
+  if (typeof given?.text !== 'function') throw new Error('it must return only the token, as a string or a response');
+  const text = await given.text();
+  if (given.ok) return tokenIn(text);
+  if (given.status === 401) return signedOut();
+  if (given.status !== 403) throw new Error(`its route has answered with status ${given.status}`);
+  // Pages show this message, so it must not be JSON, or the error page of a proxy.
+  const message = /^[^<{]{1,500}$/.test(text.trim()) ? text.trim() : 'The server refuses this user a token.';
+  return new QuorateError('NOT_PERMITTED', message, { reason: 'token' });
+}
+
 export class Tokens {
   readonly #source: ClientOptions['token'];
-  #latest: string | null = null;
+  #latest: string | QuorateError = '';
   #asked = 0;
   #answered = 0;
 
@@ -43,15 +57,17 @@ export class Tokens {
     return typeof this.#source === 'string';
   }
 
-  /** Resolves with the newest token, with null if nobody is signed in, or with the failure of the function. */
-  async next(given?: string): Promise<string | null | QuorateError> {
+  /** Resolves with the newest token, with `NOT_PERMITTED` if the user gets none, or with the failure of the function. */
+  async next(given?: string): Promise<string | QuorateError> {
     const source = this.#source;
     const turn = ++this.#asked;
     try {
-      const token = given ?? (typeof source === 'string' ? this.#latest : await source());
-      if (token !== null && !isToken(token)) return noToken('it must return only the token, as a string');
+      const token = await tokenIn(given ?? (typeof source === 'string' ? (this.#latest as string) : await source()));
       // A slow answer must not bring back a user who has left since.
-      if (turn > this.#answered) [this.#answered, this.#latest] = [turn, token?.trim() ?? null];
+      if (turn > this.#answered) {
+        this.#answered = turn;
+        this.#latest = token;
+      }
       return this.#latest;
     } catch (cause) {
       return noToken(messageOf(cause), cause);

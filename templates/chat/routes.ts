@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, RequestListener } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import type { Mesh } from 'quorate';
+import { isQuorateError, type Mesh } from 'quorate';
 import { tokenFor } from './chat.ts';
 import { userOf } from './login.ts';
 
@@ -47,6 +47,7 @@ async function replyTo(mesh: Mesh, request: IncomingMessage): Promise<Reply> {
 export function routes(mesh: Mesh): RequestListener {
   return async (request, response) => {
     const [status, body, type = 'text/plain'] = await replyTo(mesh, request).catch((error): Reply => {
+      if (isQuorateError(error) && error.data['isBanned']) return [403, 'Your account is banned.'];
       console.error('A request failed:', error);
       return [500, "The request failed. The server's log has the cause."];
     });

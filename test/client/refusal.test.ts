@@ -22,6 +22,24 @@ it('rests when it is refused, says so once, and recovers with its next request',
   expect(statuses).toEqual(['connecting', 'connecting', 'closed', 'connected']);
 });
 
+it("tells from a route's response whether its user is refused or signed out, or the route has failed", async () => {
+  const { url, token } = await served();
+  let answer = { status: 502, text: 'down' };
+  using client = connect(url, { token: () => new Response(answer.text, answer), keepTrying: true });
+  await pollUntil(() => client.error !== undefined);
+  expect([client.phase, client.error?.message]).toEqual(['connecting', expect.stringContaining('status 502')]);
+  answer = { status: 403, text: 'Banned.' };
+  await expect(client.call('echo')).rejects.toMatchObject({ code: 'NOT_PERMITTED', message: 'Banned.' });
+  answer = { status: 200, text: token };
+  await pollUntil(() => client.phase === 'connected');
+  answer = { status: 403, text: '<html>Forbidden</html>' };
+  await client.renew();
+  expect([client.phase, client.error?.message]).toEqual(['refused', 'The server refuses this user a token.']);
+  answer = { status: 401, text: '' };
+  await client.renew();
+  expect(client.phase).toBe('signed-out');
+});
+
 it('takes a new fixed token, unless the application has closed it', async () => {
   const { url, token } = await served();
   using client = connect(url, { token: `${token}x` });

@@ -188,6 +188,13 @@ it.skipIf(chromiumProgram === undefined)('chat: keeps two users apart, and goes 
   await ada.getByRole('button', { name: 'bob' }).click();
   await expect.poll(() => ada.locator('nav a, article').allTextContents()).toEqual([his]);
 
+  await quorate('access', 'ban', 'bob');
+  await bob.getByText('Your account is banned.').waitFor();
+  await bob.reload();
+  await bob.getByText('Your account is banned.').waitFor();
+  await quorate('access', 'unban', 'bob');
+  await expect.poll(() => conversation(bob)).toEqual([his, 'I found a room in Rome.', 'Your room in Rome is booked.']);
+
   // Bob's page asks for Ada's chat, with his token.
   await bob.route(/\/user\?/, (route) => route.fulfill({ body: 'ada' }));
   await bob.reload();

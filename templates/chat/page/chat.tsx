@@ -19,10 +19,11 @@ export function Chat({ user, chatKey }: { user: string; chatKey: string }) {
     sendAutomaticallyWhen: lastAssistantMessageIsCompleteWithApprovalResponses,
   });
   const history = useChatHistory(chat, transport, { last: 100 });
-  const isConnecting = useClient().phase === 'connecting';
+  const client = useClient();
+  const isConnecting = client.phase === 'connecting';
   const isBusy = chat.status === 'submitted' || chat.status === 'streaming';
-  const canSend = history.isLoaded && !isBusy;
-  const error = chat.error ?? history.error;
+  const canSend = history.isLoaded && !isBusy && client.phase !== 'refused';
+  const error = client.error ?? chat.error ?? history.error;
 
   function show(part: Message['parts'][number], index: number) {
     if (part.type === 'text') return <p key={index}>{part.text}</p>;

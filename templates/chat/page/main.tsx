@@ -5,16 +5,12 @@ import { StrictMode, useState } from 'react';
 import { createRoot } from 'react-dom/client';
 import { Chats } from './chats.tsx';
 
-/** Resolves with null if nobody is signed in. */
-async function get(path: string): Promise<string | null> {
-  // Only the stand-in for a login needs the query. A real one has a cookie.
-  const response = await fetch(path + location.search);
-  if (response.status === 401) return null;
-  if (!response.ok) throw new Error(await response.text());
-  return (await response.text()) || null;
-}
+// Only the stand-in for a login needs the query. A real one has a cookie.
+const get = (path: string) => fetch(path + location.search);
 
-const signedIn = await get('/user');
+const response = await get('/user');
+if (!response.ok) throw new Error(await response.text());
+const signedIn = (await response.text()) || null;
 
 function App() {
   const [user, setUser] = useState(signedIn);
