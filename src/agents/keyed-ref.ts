@@ -5,7 +5,7 @@
  */
 
 import * as v from 'valibot';
-import { offeredKey, runIdOf, startSuffix } from '../base/access/owned-ids.ts';
+import { generatedKey, generatedOffer, runIdOf, startSuffix } from '../base/access/owned-ids.ts';
 import { checkCall, checked, text } from '../base/checks/arguments.ts';
 import { heldCopyOf } from '../base/effects.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
@@ -138,7 +138,7 @@ function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unk
     return { ...run, result };
   };
   const start = async (given: unknown, options: StartCallOptions | undefined): Promise<WorkflowRun<never>> => {
-    const { idempotencyKey = newKey(callee) } = checkCall('start', startArguments, options);
+    const { idempotencyKey = generatedKey(newKey(callee)) } = checkCall('start', startArguments, options);
     const held = heldCopyOf(given);
     const message = held === undefined ? given : await held;
     // A fallback may take the call.
@@ -161,7 +161,7 @@ function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unk
 
 /** Calls a method that may be durable. Only a durable one can be started, so a start shows that it may be sent again. */
 function callMaybeDurable(callee: Callee, message: unknown, options: CallOptions): Promise<unknown> {
-  const offer = options.idempotencyKey === undefined && { idempotencyKey: offeredKey(newKey(callee)) };
+  const offer = options.idempotencyKey === undefined && { idempotencyKey: generatedOffer(newKey(callee)) };
   const { method = '' } = options;
   const sent = { ...options, ...offer };
   if (!method.endsWith(startSuffix)) return resent(callee, message, sent, [method + startSuffix]);

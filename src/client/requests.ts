@@ -7,6 +7,8 @@ import { read, write } from './json.ts';
 import { positions } from './resuming.ts';
 import { hasUserLeft } from './tokens.ts';
 
+const hex = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
+
 /** These routes only read, and need no idempotency key. An unlisted read gets a key, which the node ignores. */
 const reads = /\/(get|suggest|search|list|info|status|result|attach|show|steps|input|questions)$/;
 
@@ -14,7 +16,8 @@ export class Requests {
   readonly #connection: Connection;
   readonly #offlineMs: number;
   /** `randomUUID` is missing in pages without TLS. */
-  readonly #keyPrefix = Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(36)).join('');
+  /** A node knows a generated key by its form (`generatedKey`). */
+  readonly #keyPrefix = Array.from(crypto.getRandomValues(new Uint8Array(11)), (byte) => hex(byte, 2)).join('');
   /** A lane keeps the writes to one resource in order. Its last write resolves with whether the next may follow. */
   readonly #lanes = new Map<string, Promise<unknown>>();
   #count = 0;
@@ -40,7 +43,7 @@ export class Requests {
   async ask<T>(route: string, args: object, options: ClientCallOptions = {}, turn?: Promise<unknown>): Promise<T> {
     const id = ++this.#count;
     const isCall = route === 'agents/call';
-    const key = reads.test(route) ? undefined : (options.idempotencyKey ?? `${this.#keyPrefix}-${id.toString(36)}`);
+    const key = reads.test(route) ? undefined : (options.idempotencyKey ?? `auto.${this.#keyPrefix}${hex(id, 10)}`);
     // A call has its key in its fields, where only a durable method heeds it. So other calls store nothing.
     let fields = write(isCall ? { key, ...args } : args);
     const exchange = new Exchange(

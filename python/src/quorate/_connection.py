@@ -126,7 +126,7 @@ class Connection:
         """Begin to connect, unless that has happened."""
         if self._home is None:
             # Not earlier, since the workers that a server forks would share their idempotency keys.
-            self.key_prefix, self._pid = secrets.token_urlsafe(16), os.getpid()
+            self.key_prefix, self._pid = secrets.token_hex(11), os.getpid()
             self._home, self.offline_since = asyncio.get_running_loop(), monotonic()
             spawn(self._run())
         elif self._pid != os.getpid():

@@ -68,7 +68,7 @@ class Requests:
         is_write = repeat == "never" or (repeat == "keyed" and not _READS.search(route))
         exchange = _Exchange(self, route, is_write=is_write, is_patient=route.endswith("/result"), timeout=timeout)
         if key is None and is_write and repeat == "keyed":
-            key = f"{self.connection.key_prefix}-{exchange.id}"
+            key = f"auto.{self.connection.key_prefix}{exchange.id:010x}"  # A node knows a generated key by this form.
         # A call has its key in its fields, where only a durable method heeds it. So other calls store nothing.
         if route == "agents/call" and key is not None:
             fields, key = {"key": key, **fields}, None

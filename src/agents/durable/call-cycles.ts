@@ -8,7 +8,7 @@
  */
 
 import * as v from 'valibot';
-import { offeredKey, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
+import { generatedOffer, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
@@ -103,7 +103,7 @@ export class CallCycles {
     const { store } = this.#parts.homes.root;
     const { clock, self, onError } = store;
     const id = `${self} ${`${++this.#count}`.padStart(16)}`;
-    const { method = '', idempotencyKey: key = caller.offersKeys ? offeredKey(newId(store)) : undefined } =
+    const { method = '', idempotencyKey: key = caller.offersKeys ? generatedOffer(newId(store)) : undefined } =
       options ?? {};
     const edge = { id, agent, method, key, at: clock.wallNow(), isDurable };
     const open = this.#open.get(lane) ?? new Map<Edge, () => boolean>();

@@ -27,13 +27,29 @@ export const calledMethod = ({ agent, method }: { readonly agent: AgentId; reado
 /** Returns a key that counts only if the method is durable. The caller may not know that. `key` is hexadecimal. */
 export const offeredKey = (key: string): string => `\t${key}`;
 
+/**
+ * A call without a key gets a generated one, so that it can be resent. Nobody repeats that key later, so its run may be
+ * forgotten first. `random` is 32 hexadecimal digits. The clients generate keys of the same form.
+ */
+export const generatedKey = (random: string): string => `auto.${random}`;
+
+/** Like `generatedKey`, for an offered key. The mark is not part of the run's id. */
+export const generatedOffer = (random: string): string => offeredKey(`00${random}`);
+
+export const isGeneratedKey = (key: string): boolean => /^(auto\.|\t00)[\da-f]{32}$/.test(key);
+
+export const withoutMark = (key: string): string =>
+  key.startsWith('\t') && isGeneratedKey(key) ? offeredKey(key.slice(3)) : key;
+
 /** Returns a call's idempotency key. Hashing keeps it apart from the keys of other subjects, members and outboxes. */
-export const callKeyOf = (subject: string | undefined, key: string): string =>
-  offeredKey(digestOf(JSON.stringify([subject, key])).slice(1));
+export function callKeyOf(subject: string | undefined, key: string): string {
+  const digest = digestOf(JSON.stringify([subject, key])).slice(1);
+  return isGeneratedKey(key) ? generatedOffer(digest) : offeredKey(digest);
+}
 
 /** No two durable calls share an id: the last part has one colon and no slash. */
 export const runIdOf = (agent: AgentId, method: string, key: string): string =>
-  `${agentInIds(agent)}/${short(method)}:${short(key)}`;
+  `${agentInIds(agent)}/${short(method)}:${short(withoutMark(key))}`;
 
 /** Reports whether a reply is the id of a run of that method. */
 export const isRunOf = (reply: unknown, agent: AgentId, method: string): reply is string =>

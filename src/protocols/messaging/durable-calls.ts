@@ -2,7 +2,7 @@
  * Messages to durable methods. They take no place in the mailbox, and their keys are not remembered here: the
  * validators queue and deduplicate them. The method `NAME.start` answers with the id of the run once that is stored.
  */
-import { startSuffix } from '../../base/access/owned-ids.ts';
+import { isGeneratedKey, startSuffix } from '../../base/access/owned-ids.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';
 import { senderOf } from './caller.ts';
@@ -27,6 +27,8 @@ export interface DurableCall {
   readonly agent: AgentId;
   readonly method: string;
   readonly key: string | undefined;
+  /** No caller has chosen the key, so none relies on it later. */
+  readonly isKeyless: boolean;
   readonly message: unknown;
   readonly trace: string | undefined;
   readonly subject?: string | undefined;
@@ -85,6 +87,7 @@ export async function answerDurably(
       agent,
       method,
       key,
+      isKeyless: sender !== undefined || key === undefined || isGeneratedKey(key),
       subject,
       hasBegun: hasBegun && subject !== undefined,
       isAwaited,

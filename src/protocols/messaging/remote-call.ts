@@ -1,5 +1,6 @@
 /** A call or cast to an agent of another node, from sending until its promise is settled. */
 
+import { withoutMark } from '../../base/access/owned-ids.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
@@ -39,6 +40,8 @@ export class PendingCalls {
 export interface RemoteCallHost {
   readonly limits: MessagingLimits;
   readonly clock: Clock;
+  /** Returns false for a peer of 0.3.0, which would take the mark of a generated key for a part of it. */
+  readsKeyMarks(peer: NodeId): boolean;
   /** Reports that the peer replied, and is therefore alive. */
   onAnswered(peer: NodeId): void;
   /** Resolves when the peer's registry feed is replicated up to `head`. Returns undefined if it already is. */
@@ -122,7 +125,9 @@ export class RemoteCall implements LinkedCall {
         this.isCast ? frameType.cast : frameType.request,
         id,
         outgoing.agent,
-        outgoing,
+        outgoing.idempotencyKey === undefined || this.#host.readsKeyMarks(link.peer)
+          ? outgoing
+          : { ...outgoing, idempotencyKey: withoutMark(outgoing.idempotencyKey) },
         remaining,
         outgoing.message,
         this.#host.limits.maxMessageBytes,
