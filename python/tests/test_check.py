@@ -31,6 +31,7 @@ class Account(quorate.Agent[Balance]):
 
     @quorate.action
     async def close(self) -> None:
+        self.flow.patched("loud")
         await self.flow.step("warn", print, "EFFECT")
         await self.flow.event("go")
 
@@ -73,6 +74,11 @@ async def test_it_names_what_a_deploy_would_break(start_node, tmp_path):
 
     code, said = check(APP.replace("in ids:", "in __import__('os')._exit(0):"))
     assert code != 0, said
+
+    rolled_back = APP.replace('self.flow.patched("loud")', "pass")
+    for option, problem in ("", "never asks for"), (", patches=[]", "lacks"):
+        code, said = check(rolled_back.replace('"account"', f'"account"{option}'))
+        assert (code, f"the patch 'loud', which this code {problem}" in said) == (1, True), said
 
     code, said = check("import missing_module")
     assert code != 0

@@ -265,6 +265,35 @@ async def test_a_patch_applies_unless_the_run_has_passed_it(node, mesh, name):
         await anext(status async for status in run.watch() if status.state == "done")
 
 
+@pytest.mark.parametrize(
+    ("first", "second", "why"),
+    [
+        ("retired", "old", "has taken the patch"),
+        ("old", "retired", "needs the old path"),
+        ("old", "unlisted", "Add it"),
+    ],
+)
+async def test_a_patch_stops_a_run_although_its_steps_match(node, mesh, name, first, second, why):
+    def release(stage):
+        async def code(flow):
+            unit = 100 if stage != "old" and flow.patched("cents", retired=stage == "retired") else 1
+            price = await flow.step("price", lambda: 12 * unit)
+            await flow.event("go")
+            return price / unit
+
+        return process(node, name, code, patches=[] if stage in ("old", "unlisted") else ["cents"])
+
+    async with release(first):
+        run = await mesh.workflows.start(name)
+        await waiting(run)
+    async with release(second):
+        await run.signal("go")
+        status = await anext(status async for status in run.watch() if status.state in ("stuck", "done"))
+        assert why in status.reason
+    async with release("guarded"):
+        assert await run.result() == 12
+
+
 class Declined(LookupError):
     def __init__(self, api_key, amount, *, reason):
         super().__init__(f"{amount} is too much")

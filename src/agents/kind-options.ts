@@ -16,6 +16,7 @@ import { isPlainObject } from '../crdt/registry/record.ts';
 import { fieldNames } from '../crdt/registry/record-fields.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import { metadataProblems } from '../protocols/registry/metadata.ts';
+import { patchList } from '../work/workflows/patches.ts';
 import type { PlainContext } from './context.ts';
 import { homedKind } from './homes/commands.ts';
 import type { AgentKindOptions } from './options.ts';
@@ -56,6 +57,7 @@ const own = {
   order: v.optional(oneOf('arrival', 'turns'), 'arrival'),
   initialState: v.optional(v.custom<object>(isPlainObject, 'must be a plain object, such as { count: 0 }')),
   stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
+  patches: patchList,
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
   publish: v.optional(functionOf<NonNullable<AgentKindOptions['publish']>>()),
   metadata: v.optional(functionOf<NonNullable<AgentKindOptions['metadata']>>()),
@@ -154,7 +156,7 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
     problems['stateVersion'] = 'needs migrate, which is (state) => state if older states still fit';
   if (given['migrate'] !== undefined && given['stateVersion'] === undefined)
     problems['migrate'] = 'needs stateVersion: 2 for the first change of the state';
-  for (const option of ['publish', 'metadata', 'hosts', 'home']) {
+  for (const option of ['publish', 'metadata', 'patches', 'hosts', 'home']) {
     if (given[option] !== undefined && given['idleMs'] === undefined)
       problems[option] = 'needs idleMs, so that the validators keep the state';
   }

@@ -112,6 +112,12 @@ export interface AgentKindOptions<State = Value, View = unknown>
   readonly stateVersion?: number;
   /** Returns a state of the earlier version `from` in today's shape. It runs before the factory. Needed from version 2 on. */
   readonly migrate?: (state: never, from: number) => NoInfer<State>;
+  /**
+   * The names of all changes that the durable methods have or had behind `flow.patched`. A call that has taken another
+   * patch is `stuck` until a host lists it. Write `[]` from the first release on, so that a rollback to it is safe.
+   * Default: no list, and any call goes on whose steps match.
+   */
+  readonly patches?: readonly string[];
   /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
   readonly concurrency?: number;
   /** How many messages may wait for each agent. Default: the node's limit. */

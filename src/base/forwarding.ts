@@ -54,7 +54,7 @@ export interface ClientControl {
   readonly patches: readonly string[];
   /** How many more calls earlier code may have made. No other patch applies until this code has made as many. */
   readonly callsAhead: number;
-  takePatch(name: string): void;
+  takePatch(name: string, isRetired: boolean): void;
   /**
    * Stores marks with the step or child that `call` makes; with `isNoteDue`, before it begins. Returns undefined unless
    * the journal has that call.

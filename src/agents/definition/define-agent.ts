@@ -29,6 +29,7 @@ const schema = v.strictObject({
   serverOnly: namesOfMethods,
   sharedCalls: namesOfMethods,
   order: ofKind,
+  patches: ofKind,
   ...{ methods: ofKind, description: ofKind, publish: ofKind, metadata: ofKind, stateVersion: ofKind, migrate: ofKind },
   ...hostOptions,
 });
@@ -54,6 +55,7 @@ const schema = v.strictObject({
  * export const account = defineAgent({
  *   name: 'account',
  *   state: { credits: 0 },
+ *   patches: [], // The names that flow.patched gets.
  *   local: () => ({ rates: new Map<string, number>() }), // Kept only while the agent is awake.
  *   actions: {
  *     async topUp({ state, flow, lists, alarms }, amount: number) {

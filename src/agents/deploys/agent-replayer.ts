@@ -22,6 +22,7 @@ import {
   readingStore,
 } from '../../work/workflows/dry-run.ts';
 import type { Execution } from '../../work/workflows/execution.ts';
+import type { PatchList } from '../../work/workflows/patches.ts';
 import type { AgentAlarms } from '../alarms/alarms.ts';
 import type { AgentFeatures, PlainContext } from '../context.ts';
 import { changesIn, newDraft } from '../durable/drafts.ts';
@@ -59,6 +60,10 @@ export class AgentReplayer implements Replayer {
     return forwarded in (this.kinds.get(kindOfId(agent))?.factory ?? {});
   }
 
+  patchesOf({ agent = '' }: RunToReplay): PatchList {
+    return this.kinds.get(kindOfId(agent))?.config.patches;
+  }
+
   /** Resolves with the reason why this code cannot open the stored state of an agent, if there is one. */
   async problemOfState(id: AgentId, reader: StateReader, openInClient?: OpenInClient): Promise<string | undefined> {
     const { config, factory } = this.kinds.get(kindOfId(id)) as KindCode;
@@ -77,7 +82,7 @@ export class AgentReplayer implements Replayer {
     const id = run.agent as AgentId;
     const kind = this.kinds.get(kindOfId(id));
     if (kind === undefined) return { problem: cannotWake(id, 'This process no longer defines its kind.') };
-    const { name, startTimeoutMs, stopTimeoutMs } = kind.config;
+    const { name, patches, startTimeoutMs, stopTimeoutMs } = kind.config;
     const store = readingStore(this.#store, options.reader);
     const record = await ReadOnlyRecord.read(store, id, name);
     const memory = new Memory(id, kind.config, record);
@@ -106,7 +111,7 @@ export class AgentReplayer implements Replayer {
         execution = self;
         return code.call(handler, flow, input);
       };
-      const replayed = await dryRun(store, run, { code: call as never, context }, options);
+      const replayed = await dryRun(store, run, { code: call as never, patches, context }, options);
       return options.isFinished ? { ...replayed, changes: changesIn(draft) } : replayed;
     } finally {
       over.abort(new QuorateError('STOPPED', 'The dry run is over.'));

@@ -3,13 +3,16 @@
 import type { OpenInClient } from '../../base/forwarding.ts';
 import { Semaphore } from '../../base/runtime/semaphore.ts';
 import { done } from '../../protocols/store/declare.ts';
-import { isRetryable, type StateReader, type Store } from '../../protocols/store/store.ts';
+import { isRetryable, parseReply, type StateReader, type Store } from '../../protocols/store/store.ts';
 import { reportAbsent } from '../../work/homes/listing.ts';
 import { rootName } from '../../work/homes/names.ts';
 import { dryStallMs, openRuns, type Replayer, readingStore } from '../../work/workflows/dry-run.ts';
+import { foundSchema, listSchema } from '../../work/workflows/journal/commands.ts';
+import { ignoresPatch } from '../../work/workflows/patches.ts';
 import { standInWorkflow } from '../../work/workflows/stand-in-requests.ts';
 import { whyRefused } from '../homes/commands.ts';
 import { AgentRecords } from '../states/agent-records.ts';
+import { kindsSchema } from '../states/commands.ts';
 import type { AgentReplayer } from './agent-replayer.ts';
 import type { DeployCheckOptions, DeployProblem, DeployReport } from './report.ts';
 
@@ -40,6 +43,8 @@ export async function check(
   const counts = { runs: 0, states: 0, broken: 0 };
   const problems: DeployProblem[] = [];
   const skipped = new Map<string, number>();
+  const skippedKinds = new Set<string>();
+  let undoing = 0;
 
   function report(problem: DeployProblem): void {
     counts.broken += 1;
@@ -69,16 +74,28 @@ export async function check(
     const reader = paced(source, signal);
     const reading = readingStore(store, reader);
     if (only === undefined && (source.home ?? rootName) === rootName) await checkRules(reader);
+    const unlisted = only === undefined ? await possiblyUndoing(reading) : new Set<string>();
     await forEach(openRuns(reading.client, only), failed, signal, async (run) => {
       const { id, workflow: name } = run;
+      unlisted.delete(id);
       // Its code is the library's, and no deploy changes it.
       if (name === standInWorkflow) return;
       const code = [agents, workflows].find((one) => one.defines(run) && (openInClient || !one.isForwarded(run)));
-      const replayed = await code?.replay(run, { reader, signal, stallMs: dryStallMs });
+      // A rerun has the outcomes of its original before any node has begun it.
+      const hasBegun = run.hasBegun || run.settled > 0;
+      const replayed = await code?.replay({ ...run, hasBegun }, { reader, signal, stallMs: dryStallMs });
       if (replayed === undefined || replayed.isUnknown) skipped.set(name, (skipped.get(name) ?? 0) + 1);
-      else count('runs', { id, name }, replayed.problem);
+      else
+        count(
+          'runs',
+          { id, name },
+          replayed.problem ?? (replayed.ignoredPatch && ignoresPatch(id, replayed.ignoredPatch)),
+        );
     });
-    for (const name of openOnly ? [] : agents.kinds.keys()) {
+    for (const id of unlisted) if (await isOpen(reading, id)) undoing += 1;
+    if (openOnly) return;
+    for await (const name of storedKinds(reading)) if (!agents.kinds.has(name)) skippedKinds.add(name);
+    for (const name of agents.kinds.keys()) {
       await forEach(new AgentRecords(reading).list(name, { prefix: `${name}/` }), failed, signal, async ({ id }) =>
         count('states', { id, name }, await agents.problemOfState(id, reader, openInClient)),
       );
@@ -94,7 +111,34 @@ export async function check(
     });
   }
   reportAbsent(absent, onAbsent);
-  return { ...counts, problems, skipped: Object.fromEntries(skipped) };
+  return {
+    ...counts,
+    problems,
+    skipped: Object.fromEntries(skipped),
+    ...(undoing > 0 && { undoing }),
+    ...(skippedKinds.size > 0 && { skippedKinds: [...skippedKinds] }),
+  };
+}
+
+/** `openRuns` leaves out the runs that are being undone. These are the ids of all runs whose state allows that. */
+async function possiblyUndoing({ client }: Store): Promise<Set<string>> {
+  const ids = new Set<string>();
+  for (const state of ['waiting', 'undoing', 'paused', 'stuck']) {
+    const query = { kind: 'journal.list', open: true, state };
+    for await (const { runs } of client.pages(query, listSchema, ({ next }) => next))
+      for (const { id } of runs) ids.add(id);
+  }
+  return ids;
+}
+
+async function isOpen({ client }: Store, id: string): Promise<boolean> {
+  const answer = await client.query({ kind: 'journal.get', id });
+  return answer.ok && parseReply(foundSchema, answer.value).head.endedAt === undefined;
+}
+
+async function* storedKinds(store: Store): AsyncGenerator<string, void> {
+  for await (const { kinds } of store.client.pages({ kind: 'states.kinds' }, kindsSchema, ({ next }) => next))
+    for (const [name] of kinds) if ((await new AgentRecords(store).count(name)) > 0) yield name;
 }
 
 /** The first failure aborts `failed`, and with it `signal`. */

@@ -15,7 +15,10 @@ export interface DeployProgress {
   readonly runs: number;
   /** How many stored states of agents were opened and migrated. */
   readonly states: number;
-  /** How many of both would break. A kind whose `home` the mesh refuses counts once more. */
+  /**
+   * How many of both would break, or go past a patch that the code does not know.
+   * A kind whose `home` the mesh refuses counts once more.
+   */
   readonly broken: number;
 }
 
@@ -24,6 +27,10 @@ export interface DeployReport extends DeployProgress {
   readonly problems: readonly DeployProblem[];
   /** The open runs that were not checked, counted by name: the code lacks them, or calls an agent outside of a step. */
   readonly skipped: Readonly<Record<string, number>>;
+  /** How many runs were not checked because they are being undone. Left out if there are none. */
+  readonly undoing?: number;
+  /** The kinds whose stored states were not checked because the code lacks them. Left out if there are none. */
+  readonly skippedKinds?: readonly string[];
 }
 
 export interface DeployCheckOptions extends AcrossHomes {

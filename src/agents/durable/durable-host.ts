@@ -302,6 +302,7 @@ export class AgentRunner {
     let commit: Commit | undefined;
     const execution: Execution = worker.executionOf(assignment, owned, {
       slots: this.#slots,
+      patches: config.patches,
       optimistic: Object(found).optimistic === true,
       mayLookAhead: Object(found).mayLookAhead,
       context: context.run(() => drafts.run(draft, () => new OwnContext()), undefined),

@@ -48,7 +48,7 @@ async function checkDeployedCode(mesh: Mesh, signal: AbortSignal): Promise<Findi
   const all = "'quorate check FILE' tries all open calls against a module.";
   if (first !== undefined) {
     const count = `${isWhole && silent.length === 0 ? '' : 'At least '}${plural(problems.length, 'waiting call')}`;
-    return [warn('deploy', `${count} would get stuck on the deployed code. ${first}`, all)];
+    return [warn('deploy', `${count} would break on the deployed code. ${first}`, all)];
   }
   if (silent.length > 0) {
     const names = silent.map((node) => mesh.membership.nameOf(node)).join(', ');

@@ -69,7 +69,11 @@ const flowCall = v.variant('type', [
   v.object({ type: v.literal('approve'), call, name: v.string(), value, options: v.object({ timeoutMs: number }) }),
   v.object({ type: v.literal('child'), call, marks, name: v.string(), value, options: v.object({ undo: flag }) }),
   v.object({ type: v.literal('withdraw'), call }),
-  v.object({ type: v.literal('patch'), name: v.pipe(v.string(), v.minLength(1), v.maxLength(256)) }),
+  v.object({
+    type: v.literal('patch'),
+    name: v.pipe(v.string(), v.minLength(1), v.maxLength(256)),
+    retired: v.optional(v.boolean()),
+  }),
   v.object({ type: v.literal('differs'), call }),
   v.object({ type: v.literal('continue'), call, value, state: value }),
   v.object({ type: v.literal('end'), value, error: value, state: value }),

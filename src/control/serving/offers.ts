@@ -15,6 +15,7 @@ const notAList = <Schema extends v.GenericSchema>(schema: Schema) =>
     schema,
   ]);
 const fields = notAList(v.record(v.string(), v.any()));
+const patches = v.exactOptional(v.array(name));
 const description = v.exactOptional(v.string());
 /** The task keys, runs or agents whose work the client still has from a lost session. */
 const resumes = v.exactOptional(v.pipe(v.array(v.string()), v.maxLength(20_000)));
@@ -43,6 +44,7 @@ export const offerSchema = v.variant('type', [
     idleMs: v.number(),
     home: v.exactOptional(v.picklist(['zone', 'spread'])),
     stateVersion: number,
+    patches,
     initialState: v.exactOptional(fields),
     /** The state fields that watchers see, each with its default value. */
     publish: v.exactOptional(fields),
@@ -62,6 +64,7 @@ export const offerSchema = v.variant('type', [
     keepMs: number,
     optimistic: flag,
     namedKeys: flag,
+    patches,
     resumes,
   }),
   v.strictObject({ type: v.literal('queue'), name, concurrency: number, resumes }),

@@ -99,7 +99,7 @@ class RunProxy {
       if ('state' in made) await this.#target.save?.(made.state as never);
       if (made.type === 'withdraw') await this.#withdrawals.get(made.call)?.();
       else if (made.type === 'end') return this.#end(made);
-      else if (made.type === 'patch') this.#control.client.takePatch(made.name);
+      else if (made.type === 'patch') this.#control.client.takePatch(made.name, made.retired === true);
       else if (made.type === 'differs') this.#doubted.get(made.call)?.refuse();
       else {
         const make = () =>

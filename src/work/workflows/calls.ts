@@ -49,13 +49,15 @@ export interface Flow {
    * before the change, and otherwise true. The answer for a name stays the same for the whole run.
    *
    * @remarks
-   * Ask just before the calls that differ. A run that has taken the new path needs code that has it, so after a rollback
-   * it is `stuck` until that code is back. Delete the line and the old path once no open run needs them: `quorate check`
-   * tells you. Recording the answer costs one commit.
+   * Ask just before the calls that differ. Put the name into the option `patches` of the workflow or kind. A run that has
+   * taken the new path is `stuck` under code whose list lacks it, as after a rollback. Recording the answer costs one commit.
+   *
+   * When you delete the old path, leave `flow.patched(name, { retired: true })` in its place. New runs then still record
+   * the patch, and a run that needs the old path is `stuck`, which `quorate check` tells you before.
    *
    * A run also gets false if its process was lost right at this line, because the old path may have begun.
    *
-   * Its type is `(name: string) => boolean`. Your own `Flow`, such as a test double, may leave it out.
+   * Its type is that in `MeshFlow`. Your own `Flow`, such as a test double, may leave it out.
    *
    * @example
    * if (flow.patched('screen')) await flow.step('screen', () => screen(order));

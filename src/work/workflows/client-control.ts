@@ -19,6 +19,8 @@ interface ClientParts {
   /** Returns whether an owner was lost that had come as far as the code has now. */
   readonly wasLostHere: () => boolean;
   readonly refuse: (why: StuckReason) => void;
+  /** Stops the run if the code may not take this patch. */
+  readonly checkPatch: (name: string, isRetired: boolean) => void;
 }
 
 export class ClientCode implements ClientControl {
@@ -39,7 +41,8 @@ export class ClientCode implements ClientControl {
     return wasLostHere() ? Number.MAX_SAFE_INTEGER : Math.max(0, replay.highestCall + 1 - calls.made);
   }
 
-  takePatch(name: string): void {
+  takePatch(name: string, isRetired: boolean): void {
+    this.#parts.checkPatch(name, isRetired);
     this.#parts.replay.patched(name, false);
   }
 

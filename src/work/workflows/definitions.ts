@@ -8,6 +8,7 @@ import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import { givenName } from '../../protocols/store/store.ts';
 import { maxServed } from './journal/commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
+import { type PatchList, patchList } from './patches.ts';
 import type { WorkflowOptions } from './workflows.ts';
 
 export interface Definition {
@@ -17,6 +18,7 @@ export interface Definition {
   readonly keepMs: number | undefined;
   readonly optimistic: boolean;
   readonly namedKeys: boolean;
+  readonly patches: PatchList;
   readonly slots: Semaphore;
   readonly code: (flow: MeshFlow, input: never) => unknown;
 }
@@ -33,6 +35,7 @@ const definitionArguments = v.object({
   keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 1000, or Infinity')),
   optimistic: v.optional(v.boolean('must be true or false'), false),
   namedKeys: v.optional(v.boolean('must be true or false'), false),
+  patches: patchList,
   replace: v.optional(v.boolean('must be true or false'), false),
 });
 
@@ -55,7 +58,7 @@ export class Definitions {
   /** Returns the new definition, and those that it has replaced. */
   add(name: string, code: Definition['code'], options: WorkflowOptions): readonly [Definition, readonly Definition[]] {
     const given = checkCall('define', definitionArguments, options, { name, code });
-    const { version, since = version, concurrency, keepMs, optimistic, namedKeys, replace } = given;
+    const { version, since = version, concurrency, keepMs, optimistic, namedKeys, patches, replace } = given;
     checked(v.object({ since: wholeFrom(1, version) }), { since });
     if (forwarded in code && this.#all.some((one) => one.name === name && !(forwarded in one.code)))
       throw new QuorateError('ALREADY_EXISTS', `The node's own code defines '${name}'. Serve another name.`, { name });
@@ -78,6 +81,7 @@ export class Definitions {
       keepMs,
       optimistic,
       namedKeys,
+      patches,
       code,
       slots: same?.slots ?? this.#newSlots(concurrency),
     };

@@ -17,6 +17,7 @@ import { flowOver } from './flow.ts';
 import { SlowSteps } from './jobs.ts';
 import { openRunsSchema } from './journal/commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
+import type { PatchList } from './patches.ts';
 import { dryToken, type Verdict } from './tenure.ts';
 
 export type OpenRun = v.InferOutput<typeof openRunsSchema>['runs'][number];
@@ -35,6 +36,8 @@ export interface DryRunOptions {
 export interface Replayed extends Verdict {
   /** Why the code cannot continue the run, and what to do about it. */
   readonly problem?: string | undefined;
+  /** A patch of the run that the code would go past, because it has no list of patches. */
+  readonly ignoredPatch?: string | undefined;
   /** What a durable call would commit. */
   readonly changes?: Value;
 }
@@ -45,6 +48,7 @@ export interface Replayer {
   defines(run: RunToReplay): boolean;
   /** Returns whether the code runs in a client, whose effects a dry run cannot hold back. */
   isForwarded(run: RunToReplay): boolean;
+  patchesOf(run: RunToReplay): PatchList;
   replay(run: RunToReplay, options: DryRunOptions): Promise<Replayed>;
 }
 
@@ -79,6 +83,7 @@ export const readingStore = (store: Store, reader: StateReader): ReadingStore =>
 
 export interface DryCode {
   readonly code: (flow: MeshFlow, input: never, execution: Execution) => unknown;
+  readonly patches: PatchList;
   /** The asynchronous context of the code. Default: that of the caller. */
   readonly context?: OwnContext;
 }
@@ -86,7 +91,7 @@ export interface DryCode {
 export async function dryRun(
   store: ReadingStore,
   run: RunToReplay,
-  { code, context = new OwnContext() }: DryCode,
+  { code, patches, context = new OwnContext() }: DryCode,
   { signal, stallMs, isFinished }: DryRunOptions,
 ): Promise<Replayed> {
   const { clock, client } = store;
@@ -99,6 +104,7 @@ export async function dryRun(
     ...{ optimistic: false, leaseMs: 0, context, agreedNow: () => 0, outcomesOf: () => new Map() },
     ...{ startChild: never, childrenOf: () => undefined, endOf: () => undefined, onEnded: () => undefined },
     code: (self, input) => code(flowOver(self, run, never), input as never, self),
+    patches,
     stall: { ms: stallMs, isExcused: () => client.reads > 0 },
     onSend() {
       if (isFinished) return; // A test wants to see what a crash would do.
@@ -114,7 +120,7 @@ export async function dryRun(
   try {
     // Many dry runs share the given signal, and Node.js 22 warns of many listeners.
     const found = await untilAborted(Promise.race([verdict.promise, client.failed]), AbortSignal.any([signal]));
-    return { ...found, problem: problemIn(run, found) };
+    return { ...found, problem: problemIn(run, found), ignoredPatch: execution.ignoredPatch };
   } finally {
     stopLooking();
     over.abort();

@@ -41,6 +41,7 @@ import { Marks } from './marks.ts';
 import { type Call, OpenCalls } from './open-calls.ts';
 import { Optimism, type OptimismParts } from './optimism.ts';
 import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
+import type { PatchConflict, PatchList } from './patches.ts';
 import { nextRecorded, recall } from './recall.ts';
 import { Replay } from './replay.ts';
 import { type KeyScheme, StepKeys } from './step-keys.ts';
@@ -56,6 +57,7 @@ export interface ExecutionParts
     Pick<OwnJournalParts, 'sendEnd'> {
   readonly code: (execution: Execution, input: Value) => unknown;
   readonly optimistic: boolean;
+  readonly patches: PatchList;
   /** Set for code that has no effects between its steps. It is asked for each result. */
   readonly mayLookAhead?: (() => boolean) | undefined;
   /** The asynchronous context in which the code and the undos start. */
@@ -100,7 +102,7 @@ export class Execution implements RunControl {
     this.#parts = parts;
     const { calls } = this;
     const keys = new StepKeys(parts, (call, name) => calls.predecessorsOf(call, name));
-    const replay = new Replay(parts.onVerdict !== undefined);
+    const replay = new Replay(parts.onVerdict !== undefined, parts.patches);
     [this.keys, this.#replay] = [keys, replay];
     const early: OptimismParts = {
       calls,
@@ -169,6 +171,7 @@ export class Execution implements RunControl {
       isUnhindered: () => !this.#delivery.isFrozen && this.calls.made < maxCalls && this.#isolation.crashes.count === 0,
       wasLostHere: () => this.#replay.wasLostAfter(this.#delivery.lastOutcome),
       refuse: (why) => this.#refuse(why),
+      checkPatch: (name, isRetired) => this.#checkPatch(name, isRetired),
     });
     return this.#client;
   }
@@ -197,6 +200,11 @@ export class Execution implements RunControl {
   /** Whether the code has received every entry of the journal. */
   get hasRetraced(): boolean {
     return this.now > 0 && this.delivered === this.#journal.entries.length;
+  }
+
+  /** A patch in the journal that the code has gone past without knowing it. */
+  get ignoredPatch(): string | undefined {
+    return this.hasRetraced ? this.#replay.unknownPatch(Number.POSITIVE_INFINITY) : undefined;
   }
 
   /** Whether the run keeps its agent awake. One that is over, or can be parked, does not. */
@@ -247,6 +255,7 @@ export class Execution implements RunControl {
     // The code may be what has ended a process, before the result of its step was sent.
     if (this.#replay.wasLostAfter(0)) this.tenure.lookahead?.disable();
     if (this.#ending.aborted) this.#replay.finish();
+    else if (this.#refuseFor(this.#replay.conflictBefore(Number.POSITIVE_INFINITY))) return;
     this.#delivery.begin(first);
     void this.#parts.context.run(this.#run, this, input);
     void this.#delivery.deliver();
@@ -335,6 +344,8 @@ export class Execution implements RunControl {
     const written = this.calls.ahead.get(number);
     if (this.#delivery.isFrozen || this.#isClosed || this.isOver) return;
     if (number >= maxCalls) throw tooManyCalls(this.id);
+    // Only a run that is being undone comes here with an unknown patch. The code's undos could misread later results.
+    if (this.#refuseFor(this.#replay.conflictBefore(number))) return;
     // A step that had only begun has nothing to undo, so it does not keep the others from being undone.
     if (written !== undefined && written.name !== name && !(written.phase === 'begun' && this.#ending.aborted)) {
       this.#refuse({ call: number + 1, was: written.name, is: name });
@@ -376,13 +387,24 @@ export class Execution implements RunControl {
     return this.#parts.hasNamedKeys;
   }
 
-  patched(name: string): boolean {
+  patched(name: string, isRetired: boolean): boolean {
     this.assertOutsideOfSteps('patched');
+    this.#checkPatch(name, isRetired);
     // A lost owner may have begun a step of the old path unrecorded. Before one of the new path, it stores the patch.
-    return this.#replay.patched(
-      name,
-      this.calls.ahead.size > 0 || this.#replay.wasLostAfter(this.#delivery.lastOutcome),
-    );
+    const wasPassed = this.calls.ahead.size > 0 || this.#replay.wasLostAfter(this.#delivery.lastOutcome);
+    return this.#replay.patched(name, wasPassed && !isRetired);
+  }
+
+  #checkPatch(name: string, isRetired: boolean): void {
+    this.#refuseFor(this.#replay.conflictOver(name, isRetired, this.calls.ahead.size > 0));
+  }
+
+  /** Stops the run if there is a conflict, and returns whether there is one. */
+  #refuseFor(conflict: PatchConflict | undefined): boolean {
+    if (conflict === undefined) return false;
+    const was = this.nextRecorded?.name ?? '';
+    this.#refuse({ call: this.calls.made + 1, was, conflict, patch: conflict.name });
+    return true;
   }
 
   /** Stores a call before it begins, if it is the first on the new path of a patch, or its marks are due. */
@@ -532,7 +554,7 @@ export class Execution implements RunControl {
     this.#delivery.freeze();
     this.#replay.fail();
     const patch = found.cause === undefined ? this.#replay.unknownPatch(found.call - 1) : undefined;
-    const why = { ...found, ...(patch !== undefined && { patch }), ...(this.#client && { isServed: true as const }) };
+    const why = { ...(patch !== undefined && { patch }), ...found, ...(this.#client && { isServed: true as const }) };
     if (this.#parts.onVerdict !== undefined) this.#parts.onVerdict({ differs: why });
     // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
     else if (this.#ending.aborted) void this.#delivery.deliver();

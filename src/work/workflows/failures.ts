@@ -17,6 +17,7 @@ import { maxNameLength } from '../../protocols/store/declare.ts';
 import { otherVersion } from '../../protocols/store/store.ts';
 import type { Approval } from './calls.ts';
 import { type Head, maxCalls, maxUnread } from './journal/commands.ts';
+import { describeConflict, type PatchConflict } from './patches.ts';
 
 /** Returns the error in an entry. Tolerates any shape, because another node may have written the entry. */
 export const failureIn = (value: Uint8Array | undefined): Thrown => thrownIn(decoded(value));
@@ -45,8 +46,9 @@ export interface StuckReason {
   readonly isServed?: true;
   /** The message of what the code threw before it made this call. */
   readonly threw?: string;
-  /** A patch that the run has taken, and that the code does not ask for. */
+  /** A patch that the run has taken, and that the code does not ask for. Or that of the `conflict`. */
   readonly patch?: string;
+  readonly conflict?: PatchConflict;
   /** The crash count of this call. It is read from stored journals, and never written. */
   readonly losses?: number;
   /** Why the validators did not store the outcome. */
@@ -217,7 +219,7 @@ export function resultOf(head: Ended, outcome: Value): Value {
 }
 
 export function stuckError({ id, workflow, state }: Ended, reason: Value): QuorateError {
-  const { call, was, is, asksOther, hasOtherItem, isServed, threw, patch, losses, cause } = {
+  const { call, was, is, asksOther, hasOtherItem, isServed, threw, patch, conflict, losses, cause } = {
     ...(reason as object),
   } as Partial<StuckReason>;
   if (cause !== undefined) {
@@ -233,6 +235,10 @@ export function stuckError({ id, workflow, state }: Ended, reason: Value): Quora
       call === 0 ? ['its own code, outside of any step', 'code'] : [`its step ${call}, '${was}'`, 'step'];
     const text = `Run '${id}' cannot continue: ${losses} processes in a row have ended while they worked on ${place}. Fix the ${culprit}, or give it more memory, and resume the run.`;
     return new QuorateError('WORKFLOW_FAILED', text, { id, workflow, state, call, was, losses });
+  }
+  if (conflict !== undefined) {
+    const text = `Run '${id}' cannot continue: ${describeConflict({ ...conflict })} The run then goes on by itself.`;
+    return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, patch });
   }
   if (call === 0) {
     const text = `Run '${id}' cannot continue: its agent has no durable method '${was}' any more. Bring that back, and the run goes on. Or cancel it.`;

@@ -44,7 +44,7 @@ const stepArguments = v.object({
   undo: v.optional(functionOf()),
   ...signalArguments.entries,
 });
-const patchArguments = v.object({ name: givenName });
+const patchArguments = v.object({ name: givenName, retired: v.optional(v.boolean('must be true or false'), false) });
 const sleepArguments = v.object({ ms: timeFrom(0), ...signalArguments.entries });
 const waitArguments = v.object({ name: givenName, timeoutMs: v.optional(timeFrom(1)), ...signalArguments.entries });
 const askArguments = v.object({ ...waitArguments.entries, granted: v.optional(v.boolean('must be true or false')) });
@@ -152,7 +152,11 @@ export function flowOver(
         undo: undo && (() => ({ run: undo as Undo['run'], options, isChild: false })),
       })) as never;
     }),
-    patched: (name: string): boolean => execution.patched(checked(patchArguments, { name }).name),
+    patched(name: string, options?: { readonly retired?: boolean }): boolean {
+      // `names.map(flow.patched)` passes an index.
+      const given = checkCall('patched', patchArguments, typeof options === 'number' ? {} : options, { name });
+      return execution.patched(given.name, given.retired);
+    },
     find: handedOut((criteria, options) => flowFind(flow, execution.tenure.run, criteria, options)),
     variable: (name) => flowVariable(flow, execution.tenure.run.store.services, name),
     lock: handedOut((name, options) => coordinator.lock(name, options), true),

@@ -19,6 +19,7 @@ import type { Flow, WaitOptions } from './calls.ts';
  * waits for the link, and the deadline of a vote or auction begins only then.
  */
 export interface MeshFlow extends Flow {
+  patched(name: string, options: { readonly retired?: boolean }): boolean;
   patched(name: string): boolean;
   /**
    * Resolves with all agents that match, awake or asleep, ordered by id. It is one step over `agents.find`, so a replay

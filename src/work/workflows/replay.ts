@@ -4,12 +4,14 @@
  *
  * A *patch* lets changed code keep the old path for the runs that need it. It applies unless the journal has calls from
  * beyond the line that asks for it. A patch that applies is stored with the next call, before that call begins. It takes
- * no number, so the line can be deleted once no open run needs the old path.
+ * no number, so the line can be deleted in the end. Only a list of patches then tells that code from code that is older
+ * than the change (`patches.ts`).
  */
 
 import { encodeValue } from '../../base/encoding/codec.ts';
 import { lossNote } from './crash-isolation.ts';
 import { type Entry, isPatchNote, patchPrefix, type Written } from './journal/commands.ts';
+import type { PatchConflict, PatchList } from './patches.ts';
 
 /** A note with a value does not count as a sign of life of the code (`crash-isolation.ts`). */
 const applies = encodeValue(true);
@@ -31,9 +33,11 @@ export class Replay {
   #lastLoss = -1;
 
   readonly #isDry: boolean;
+  readonly #listed: PatchList;
 
   /** The replay of a dry run never ends. */
-  constructor(isDry: boolean) {
+  constructor(isDry: boolean, listed: PatchList) {
+    this.#listed = listed;
     this.#isDry = isDry;
     if (isDry) this.#end = Promise.withResolvers();
   }
@@ -102,6 +106,19 @@ export class Replay {
     return this.#lastLoss > index;
   }
 
+  /** Returns why the code may not take a patch. `wasPassed` says whether the journal has calls from beyond its line. */
+  conflictOver(name: string, isRetired: boolean, wasPassed: boolean): PatchConflict | undefined {
+    if (this.#listed?.includes(name) === false) return { name, is: 'unlisted' };
+    const isTaken = this.#answers.get(name) ?? (this.#recorded.has(name) || !wasPassed);
+    return isRetired && !isTaken ? { name, is: 'retired' } : undefined;
+  }
+
+  /** Returns the conflict if the run took a patch before this call that is not in the code's list. */
+  conflictBefore(call: number): PatchConflict | undefined {
+    const name = this.#listed && this.#recorded.size > 0 ? this.unknownPatch(call) : undefined;
+    return name === undefined ? undefined : { name, is: 'unknown' };
+  }
+
   /** The first answer holds for the whole run. `wasPassed` says whether earlier code has gone past this line. */
   patched(name: string, wasPassed: boolean): boolean {
     const known = this.#answers.get(name);
@@ -127,8 +144,9 @@ export class Replay {
     this.#storing = storing;
   }
 
-  /** Returns the latest patch that the run took before this call, and that the code has not asked for. */
+  /** Returns the latest patch that the run took before this call, and that the code neither lists nor has asked for. */
   unknownPatch(call: number): string | undefined {
-    return [...this.#recorded].findLast(([name, before]) => before < call && !this.#answers.has(name))?.[0];
+    const isKnown = (name: string): boolean => this.#answers.has(name) || this.#listed?.includes(name) === true;
+    return [...this.#recorded].findLast(([name, before]) => before < call && !isKnown(name))?.[0];
   }
 }

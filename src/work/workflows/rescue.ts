@@ -112,16 +112,20 @@ export class Rescue {
   /** Resolves with false if the code of this process cannot continue the run. */
   async #resume(run: OpenRun, isNewCode: boolean, signal: AbortSignal): Promise<boolean> {
     const { client } = this.#store;
-    const { problem, isUnknown }: Replayed = this.#code.isForwarded(run)
+    const { problem, isUnknown, ignoredPatch }: Replayed = this.#code.isForwarded(run)
       ? { isUnknown: true }
       : await this.#code.replay(run, { reader: readerOf(this.#store), signal, stallMs: dryStallMs });
-    // Code that cannot be tried dry gets one real try, which has no effect either if it differs.
-    if (problem !== undefined || (isUnknown && !isNewCode)) return false;
+    if (problem !== undefined) return false;
     const answer = await client.query({ kind: 'journal.get', id: run.id }, { signal });
     const found = answer.ok ? parseReply(foundSchema, answer.value) : undefined;
     if (found?.head.state !== 'stuck') return true; // Another host was faster.
-    const { cause, losses } = { ...(decoded(found.outcome) as object) } as Partial<StuckReason>;
+    const { cause, losses, conflict } = { ...(decoded(found.outcome) as object) } as Partial<StuckReason>;
     if (cause !== undefined || losses !== undefined) return false;
+    // A host without a list must not go past the patch at which another host has stopped.
+    if (conflict !== undefined && ignoredPatch !== undefined) return false;
+    // Code that cannot be tried dry gets a real try if it lists that patch. For other causes it gets one, when it is new.
+    const isPromising = conflict?.is === 'unknown' ? this.#code.patchesOf(run)?.includes(conflict.name) : isNewCode;
+    if (isUnknown && !isPromising) return false;
     if (this.#hasStopped) throw stopped();
     await this.#take?.(run);
     await client.submit({ kind: 'journal.tell', id: run.id, what: 'resume', takes: true }, { signal, need: 'open' });

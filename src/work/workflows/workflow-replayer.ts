@@ -4,6 +4,7 @@ import { forwarded } from '../../base/forwarding.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import type { Definitions } from './definitions.ts';
 import { type DryRunOptions, dryRun, type Replayed, type Replayer, type RunToReplay, readingStore } from './dry-run.ts';
+import type { PatchList } from './patches.ts';
 
 export class WorkflowReplayer implements Replayer {
   readonly #store: Store;
@@ -26,11 +27,18 @@ export class WorkflowReplayer implements Replayer {
     return this.#definitions.all.some(({ name, code }) => name === workflow && forwarded in code);
   }
 
+  patchesOf(run: RunToReplay): PatchList {
+    return this.#definitions.find(run.workflow, this.#versionOf(run))?.patches;
+  }
+
+  /** A run without a version takes that of its next owner. */
+  #versionOf({ workflow, version }: RunToReplay): number {
+    return version || Math.max(...this.#definitions.all.map((one) => (one.name === workflow ? one.version : 0)));
+  }
+
   async replay(run: RunToReplay, options: DryRunOptions): Promise<Replayed> {
     const { id, workflow } = run;
-    // A run without a version takes that of its next owner.
-    const latest = Math.max(...this.#definitions.all.map(({ name, version }) => (name === workflow ? version : 0)));
-    const version = run.version || latest;
+    const version = this.#versionOf(run);
     const definition = this.#definitions.find(workflow, version);
     if (definition === undefined) {
       return {
@@ -38,8 +46,8 @@ export class WorkflowReplayer implements Replayer {
       };
     }
     if (!run.hasBegun) return {};
-    const { code } = definition;
+    const { code, patches } = definition;
     const store = readingStore(this.#store, options.reader);
-    return dryRun(store, { ...run, version }, { code: (flow, input) => code(flow, input) }, options);
+    return dryRun(store, { ...run, version }, { code: (flow, input) => code(flow, input), patches }, options);
   }
 }

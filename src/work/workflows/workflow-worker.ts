@@ -38,7 +38,7 @@ export interface WorkerParts {
 }
 
 /** What differs between the runs of workflows and those of durable methods. */
-type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic'> &
+type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches'> &
   Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead'> & {
     /** Called when the code has returned or continues as new. If it throws, the run fails. */
     readonly beforeEnd?: () => void;
@@ -243,6 +243,7 @@ export class WorkflowWorker {
       code: definition.code,
       slots: definition.slots,
       optimistic: definition.optimistic,
+      patches: definition.patches,
       context: this.#context,
       agreedNow: () => this.#registration.agreedNow(),
     });
@@ -271,6 +272,7 @@ export class WorkflowWorker {
       subject,
       slots,
       optimistic,
+      patches: hosting.patches,
       mayLookAhead: hosting.mayLookAhead,
       leaseMs,
       context,

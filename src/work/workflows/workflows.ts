@@ -121,6 +121,16 @@ export interface WorkflowOptions {
    */
   readonly namedKeys?: boolean;
   /**
+   * The names of all changes that this code has or had behind `flow.patched`. A run that has taken another patch is
+   * `stuck` before this code begins, and goes on under code that lists it. Write `[]` from the first release on: it is the
+   * list of the older code that makes a rollback safe. Default: no list, and any run goes on whose calls match.
+   *
+   * @remarks
+   * Asking for a patch that is not in the list stops the run too. If a run with an unknown patch is cancelled, only its
+   * steps before that patch are undone.
+   */
+  readonly patches?: readonly string[];
+  /**
    * Replaces this process's definition of the same version, if it has one, as a hot reload needs. Running steps finish,
    * and their runs then go on with the new code, or on another node. The new code must make the same calls as far as
    * the runs have come. Default `false`.

@@ -62,6 +62,26 @@ describe('a turn that a crash interrupts', () => {
     expect([keys[2], new Set(keys).size, totals]).toEqual([keys[0], 3, [15]]);
   });
 
+  it('waits under a chat that does not list the patch of its hook', async () => {
+    const hanging = scripted(() => never());
+    const model = scripted(() => says('Hi.'));
+    const version = (patches: string[], model: LanguageModel) =>
+      defineChat({
+        name: 'chat',
+        patches,
+        settings: () => ({ model }),
+        beforeTurn: ({ flow }) => void patches.map(flow.patched),
+      });
+    const t = await chatWorld(version(['prepay'], hanging));
+    await t.begin('Hello');
+    await t.until(() => hanging.doStreamCalls.length === 1);
+    await t.crash(version([], model));
+    await t.sim.advance(30_000);
+    expect(model.doStreamCalls).toEqual([]);
+    await t.crash(version(['prepay'], model));
+    expect(await t.history()).toEqual(['Hello', 'Hi.']);
+  });
+
   it('goes on when the steps of its hooks have changed, and runs none twice', async () => {
     const ran: string[] = [];
     const model = scripted(() => says('Hi.'));

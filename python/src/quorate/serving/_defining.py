@@ -23,6 +23,7 @@ class AgentOptions(TypedDict, total=False):
     initial_state: object
     publish: Sequence[str]
     metadata: Sequence[str]
+    patches: Sequence[str] | None
     state_version: int | None
     migrate: Callable[[Any, int], Any] | None
 
@@ -34,6 +35,7 @@ class WorkflowOptions(TypedDict, total=False):
     keep: Duration | None
     optimistic: bool
     named_keys: bool
+    patches: Sequence[str] | None
 
 
 _OF_ANY_AGENT = {"capabilities", "description", "timeout", "concurrency"}
@@ -76,6 +78,7 @@ def agent(
         publish: The fields of the state that watchers may see.
         metadata: The fields of the state by which searches find the agent, also while it sleeps. Criteria name them
             below `custom`.
+        patches: As in `workflow`, for all actions together.
         state_version: Raise it when the state changes its shape. Older code then refuses it. Default 1. A new field
             needs only a default, and older code keeps the fields that it does not know.
         migrate: Gets an earlier state as plain data, and its version, and returns the state in today's shape. It may
@@ -99,6 +102,9 @@ def workflow(name: str, **options: Unpack[WorkflowOptions]) -> Callable[[Corouti
         optimistic: Go on before a step's result is stored. A crash may then repeat up to 32 more steps.
         named_keys: Make `current().key` from a step's name instead of its position, so that it survives a deploy that
             adds steps. Default: True, but False under `mesh.workflow`.
+        patches: The names of all changes that this code has or had behind `flow.patched`. A run that has taken another
+            is `stuck` until some code lists it. Write `[]` from the first release on, so that a rollback to it is
+            safe. Default: no list, and any run goes on whose steps match.
     """
     check_name(name)
     return lambda code: marked(code, define_workflow(name, code, {"named_keys": True, **options}))
@@ -150,6 +156,7 @@ def define_workflow(
         keepMs=milliseconds(options.get("keep")),
         optimistic=options.get("optimistic") or None,
         namedKeys=options.get("named_keys") or None,
+        patches=_patch_list(options.get("patches")),
     )
     return Definition(offer, {"": Signature(code, 1)}, is_lenient=is_lenient)
 
@@ -206,12 +213,19 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
         home=options.get("home"),
         concurrency=definition.offer.get("concurrency", None if definition.is_durable else 1),
         initialState=None if initial is None else ordered(initial, [*publish, *metadata]),
+        patches=_patch_list(options.get("patches")),
         stateVersion=options.get("state_version"),
         publish=_fields_of(first, publish),
         metadata=_fields_of(first, metadata),
         votes="$vote" in definition.methods or None,
         bids="$bid" in definition.methods or None,
     )
+
+
+def _patch_list(names: Sequence[str] | None) -> list[str] | None:
+    if isinstance(names, str):
+        raise TypeError(f"patches takes several names, but got '{names}'. Put the name into a list.")
+    return None if names is None else sorted(names)
 
 
 def _fields_of(state: Any, names: Sequence[str]) -> dict[str, object] | None:

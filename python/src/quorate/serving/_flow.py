@@ -134,16 +134,19 @@ class Flow:
             run.undos[number] = name, lambda result: _invoke_in(context, partial(undo, _for_undo(result, kind, name)))
         return _result(await with_own_classes(outcome, self._revives_standard), kind, name)
 
-    def patched(self, name: str) -> bool:
+    def patched(self, name: str, *, retired: bool = False) -> bool:
         """Whether this run takes the new path of a change: `if flow.patched("screen"): await flow.step(...)`.
 
         It is false for a run that had passed this line before the change, or whose process was lost right at it. The
-        answer for a name holds for the whole run. Delete the line and the old path once no open run needs them, which
-        `quorate check app.py` tells you. After a rollback, a run on the new path is `stuck` until that code is back.
+        answer for a name holds for the whole run. Put the name into the option `patches`. A run on the new path is
+        `stuck` under code whose list lacks it, as after a rollback.
+
+        When you delete the old path, leave this call in its place with `retired=True`. New runs then still record the
+        patch, and a run that needs the old path is `stuck`, which `quorate check app.py` tells you before.
         """
         if not isinstance(name, str) or not name:
             raise InvalidArgumentError('flow.patched needs the name of the change, as in flow.patched("screen").')
-        return self._run.patched(name)
+        return self._run.patched(name, retired)
 
     async def sleep(self, duration: Duration) -> None:
         """Wait, even for weeks. `flow.sleep(due - flow.now)` waits until a time."""

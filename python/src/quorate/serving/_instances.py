@@ -43,6 +43,7 @@ class Instances:
     async def run(self, message: Message, flow: Flow) -> object:
         current()._flow = flow
         flow._revives_standard = not self._definition(message).is_lenient
+        flow._run.listed_patches = self._definition(message).offer.get("patches")
         code, state = self._bound(message, flow), current()._state
         if state and state.has_made_defaults:
             # A replay would make others, and only the end of the run stores the state.

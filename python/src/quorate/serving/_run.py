@@ -31,6 +31,7 @@ class Run:
         self._swaps = SwapDetector(self.loop.tasks, start.get("input"))
         self._eager = EagerSteps(link.loop, start["run"])
         self.steps[EAGER_CALL] = "eager", self._eager.perform
+        self.listed_patches: list[str] | None = None
         self._patches: dict[str, bool] = {}
         self._calls_ahead: int = start.get("ahead", 0)
         self._link = link
@@ -65,8 +66,12 @@ class Run:
         if self._has_ended:
             raise asyncio.CancelledError
 
-    def patched(self, name: str) -> bool:
+    def patched(self, name: str, retired: bool) -> bool:
         self._require_own_code("patched")
+        if retired or (self.listed_patches is not None and name not in self.listed_patches):
+            # The node judges these, and stops the run if it may not take the patch.
+            self._calls.append({"type": "patch", "name": name, "retired": retired})
+            return self._patches.setdefault(name, True)
         if name not in self._patches:
             self._patches[name] = name in self.start["patches"] or self._calls_ahead <= 0
             if self._patches[name]:
