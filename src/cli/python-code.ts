@@ -11,9 +11,7 @@ import { writeWithHints } from '../control/json-form.ts';
 import { stateForClient } from '../control/serving/client-state.ts';
 import type { Mesh } from '../index.ts';
 import { serveClients } from '../integrations/clients/gateway.ts';
-
-/** Time for the imports, which may load a model. A guess. */
-const importMs = 120_000;
+import { importMs } from './project.ts';
 
 export class PythonCode implements Disposable {
   readonly #files: readonly string[];

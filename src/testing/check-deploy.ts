@@ -10,6 +10,7 @@ import { checkCall, custom, functionOf, invalid } from '../base/checks/arguments
 import { decodePayload, encodePayload } from '../base/encoding/payload.ts';
 import { QuorateError } from '../base/errors.ts';
 import { type DeployControl, deploysOf } from '../base/forwarding.ts';
+import { untilAborted } from '../base/runtime/waiting.ts';
 import { machinesArgument, type RecoverOptions } from '../node/backup/recover.ts';
 import { createMesh, type Mesh } from '../node/mesh.ts';
 import type { Answer } from '../protocols/store/declare.ts';
@@ -48,7 +49,8 @@ const backupArguments = v.object({
 
 /**
  * Replays the open calls and runs of a mesh or a backup against new code, and migrates the states of its agents. It runs
- * no step and writes nothing. The report names each that would break, and the patch that it needs.
+ * no step and writes nothing. The report names each that would break, and the patch that it needs. A run that has
+ * taken a patch which the code does not know counts as broken, also if the code has no list and would continue it.
  *
  * Rejects with `NO_QUORUM` if a home of the mesh cannot be read.
  *
@@ -60,8 +62,8 @@ const backupArguments = v.object({
  * `flow.patched` even if the check passes without.
  *
  * @example
- * const { problems } = await checkDeploy(mesh, [account, defineWorkflows]);
- * assert.deepEqual(problems, []);
+ * const { problems, skipped } = await checkDeploy(mesh, [account, defineWorkflows]);
+ * assert.deepEqual([problems, skipped], [[], {}]);
  */
 export async function checkDeploy(
   of: Mesh | BackupToCheck,
@@ -73,7 +75,10 @@ export async function checkDeploy(
     await using own = await createMesh();
     const deploys = deploysOf(own) as Deploys;
     deploys.collect();
-    for (const one of all) await (typeof one === 'function' ? one(own) : own.agents.host(one));
+    for (const one of all) {
+      if (typeof one === 'function') await untilAborted(Promise.resolve(one(own)), options.signal);
+      else own.agents.host(one);
+    }
     if (!deploys.hasCode)
       throw invalid('Nothing can be checked', { code: 'defines no workflow and no kind with idleMs' });
     return await deploys.check(readers, options);

@@ -52,7 +52,7 @@ it.each(['mesh', 'backup'])('names what would break in a %s with its patch, and 
   expect([careless.code, careless.out]).toEqual([exitCodes.failure, expect.stringContaining(': 2 would break.')]);
   expect(await run('check', module('patched'), ...flags)).toMatchObject({
     code: exitCodes.ok,
-    out: '! Not checked: order (1). This code lacks them, or calls agents outside of steps.\nChecked 2 open runs and 1 stored state: all fit this code.\n',
+    out: '! Not checked: order (1). This code lacks them, or calls agents outside of steps.\nChecked 2 open runs and 1 stored state: none of these would break, but the check is incomplete.\n',
   });
   expect([effects, await refund.history()]).toEqual(before);
 });
@@ -60,8 +60,26 @@ it.each(['mesh', 'backup'])('names what would break in a %s with its patch, and 
 it('fails if the code has none of the open runs', async () => {
   expect(await run('check', module('renamed'))).toMatchObject({
     code: exitCodes.failure,
-    out: expect.stringMatching(/Not checked: .*account\.refund.*\n.*is this the right module\?/),
+    out: expect.stringMatching(
+      /Not checked: .*account\.refund.*\n.*stored states of account.*\n.*is this the right module\?/,
+    ),
   });
+});
+
+it('fails with --strict if anything was not checked', async () => {
+  expect((await run('check', module('patched'), '--strict')).code).toBe(exitCodes.failure);
+});
+
+it('replays a rerun that no node has begun, and counts the runs that are being undone', async () => {
+  await using own = await createMesh();
+  const workflow = orderOf('reserve')(own);
+  const [paid, unpaid] = [await workflow.start(undefined), await workflow.start(undefined)];
+  await paid.signal('paid').then(() => paid.result());
+  for await (const { waitsFor } of unpaid.watch()) if (waitsFor.length > 0) break;
+  await workflow.dispose();
+  await unpaid.cancel();
+  const { id } = await paid.rerun({ from: 2 });
+  expect(await checkDeploy(own, orderOf('hold'))).toMatchObject({ problems: [{ id }], undoing: 1 });
 });
 
 it('names a state that cannot be migrated, a removed action and a version that is given up', async () => {

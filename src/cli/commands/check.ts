@@ -1,7 +1,7 @@
 /** `quorate check` tries new code against the open calls and runs of a mesh, before that code is deployed. */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { homesInWords } from '../../base/absent-homes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { DeployControl } from '../../base/forwarding.ts';
 import type { ControlClient } from '../../control/client.ts';
@@ -11,19 +11,20 @@ import { lacking, without } from '../../control/operations/listing.ts';
 import { chooseNode } from '../../control/shell/running-node.ts';
 import { plural } from '../../control/text.ts';
 import type { Mesh } from '../../index.ts';
-import type { DeployCheckOptions, DeployedCode, DeployProgress, DeployReport } from '../../testing.ts';
+import type { BackupToCheck, DeployCheckOptions, DeployedCode, DeployProgress, DeployReport } from '../../testing.ts';
 import { type CommandContext, command } from '../command.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { asFile } from '../input.ts';
 import type { Loaded } from '../load.ts';
+import { importFromProject, loadEnvFiles } from '../project.ts';
 
 const progressMs = 1_000;
 
 export const check = command({
   name: 'check',
   summary: 'replay open calls and runs against new code, before a deploy',
-  help: '\nIt runs no step and writes nothing. It exits with 1 if anything would break,\nor if the code has none of the open runs.',
+  help: '\nIt runs no step and writes nothing. It exits with 1 if anything would break,\nor if the code has none of the open runs. It reads the path aliases of the\nnearest tsconfig.json, and .env.local and .env in the current folder.',
   input: {
     modules: argument(
       '<module...>',
@@ -32,10 +33,11 @@ export const check = command({
     ),
     backup: option('--backup <file>', "check a file from 'quorate backup' instead of the running mesh", text),
     openOnly: option('--open-only', 'leave out the states of agents without an open call', flag),
+    strict: option('--strict', 'also fail if anything was not checked', flag),
     without,
     encryptionKeyFile,
   },
-  async run({ modules, backup, openOnly, without: homes, encryptionKeyFile: keyFile }, context) {
+  async run({ modules, backup, openOnly, strict, without: homes, encryptionKeyFile: keyFile }, context) {
     const { terminal, json, interrupted } = context;
     const { checkDeploy } = await import('../../testing.ts');
     const missing = modules.find((path) => !existsSync(path));
@@ -44,31 +46,40 @@ export const check = command({
     const { scripts = [], ofPython } = Object.groupBy(modules, (path) =>
       path.endsWith('.py') ? 'ofPython' : 'scripts',
     );
+    loadEnvFiles();
     using python = ofPython && new (await import('../python-code.ts')).PythonCode(ofPython, interrupted);
-    const loaded = await Promise.all(scripts.map(codeIn));
+    // One at a time, so that no module gets a shared import that is half loaded.
+    const loaded = await Array.fromAsync(scripts, (path) => codeIn(path, interrupted));
     const code = [...new Set(loaded.flatMap((module) => module.code)), ...(python ? [python.defineOn] : [])];
     const signal = python?.signal ?? interrupted;
     const options = { openOnly, signal, ...printing(context) };
     const machines = loaded.flatMap((module) => module.machines);
+    const absent = new Set<string>();
+    const checkWithoutHomes = (of: Mesh | BackupToCheck): Promise<DeployReport> =>
+      lacking(homes, async (onAbsent) => {
+        const found = await checkDeploy(of, code, { ...options, onAbsent: (home) => absent.add(home) });
+        for (const home of absent) onAbsent(home);
+        return found;
+      });
     const report = await (backup === undefined
-      ? withNode(context.node, (node) =>
-          lacking(homes, (onAbsent) => checkDeploy(node, code, { ...options, onAbsent })),
-        )
+      ? withNode(context.node, checkWithoutHomes)
       : asFile(backup, context, (file) => {
           const of = { backup: file, machines, ...keyIn(keyFile) };
-          return homes === undefined
-            ? checkDeploy(of, code, options)
-            : lacking(homes, (onAbsent) => checkDeploy(of, code, { ...options, onAbsent }));
+          return homes === undefined ? checkDeploy(of, code, options) : checkWithoutHomes(of);
         }));
-    const { runs, states, broken, skipped } = report;
-    terminal.out(`${json ? toJson({ runs, states, broken, skipped }) : summaryOf(report)}\n`);
-    return broken === 0 && !missesAll(report) ? exitCodes.ok : exitCodes.failure;
+    const { problems: _printed, ...counts } = report;
+    const gaps = gapsIn(report, [...absent]);
+    const totals = { ...counts, ...(absent.size > 0 && { absent: [...absent] }) };
+    terminal.out(`${json ? toJson(totals) : summaryOf(report, gaps)}\n`);
+    return report.broken > 0 || missesAll(report) || (strict && gaps.length > 0) ? exitCodes.failure : exitCodes.ok;
   },
 });
 
-async function codeIn(path: string): Promise<{ code: DeployedCode[]; machines: NonNullable<Loaded['machines']> }> {
-  const file = resolve(path);
-  const module = (await import(pathToFileURL(file).href)) as Loaded;
+async function codeIn(
+  path: string,
+  interrupted: AbortSignal,
+): Promise<{ code: DeployedCode[]; machines: NonNullable<Loaded['machines']> }> {
+  const module: Loaded = await importFromProject(path, interrupted);
   const definitions = Object.values(module).filter((one) => Symbol.for('quorate.agent') in Object(one));
   const code = typeof module.default === 'function' ? [...definitions, module.default] : definitions;
   if (code.length > 0 || module.machines !== undefined) return { code, machines: module.machines ?? [] };
@@ -114,13 +125,24 @@ const counted = ({ runs, states }: DeployProgress): string =>
 const missesAll = ({ runs, states, skipped }: DeployReport): boolean =>
   runs + states === 0 && Object.keys(skipped).length > 0;
 
-function summaryOf(report: DeployReport): string {
-  const { broken, skipped } = report;
-  const others = Object.entries(skipped).map(([name, count]) => `${name} (${count})`);
-  const lines =
-    others.length === 0
-      ? []
-      : [`! Not checked: ${others.join(', ')}. This code lacks them, or calls agents outside of steps.`];
-  const fitting = missesAll(report) ? 'is this the right module?' : 'all fit this code.';
-  return [...lines, `${counted(report)}: ${broken === 0 ? fitting : `${broken} would break.`}`].join('\n');
+/** Describes all that the check has left out. */
+function gapsIn({ skipped, skippedKinds, undoing }: DeployReport, absent: readonly string[]): string[] {
+  const runs = Object.entries(skipped).map(([name, count]) => `${name} (${count})`);
+  return [
+    runs.length > 0 && `${runs.join(', ')}. This code lacks them, or calls agents outside of steps.`,
+    skippedKinds &&
+      `the stored states of ${skippedKinds.join(', ')}. Add the modules or Python files that define them.`,
+    undoing && `${plural(undoing, 'run')} whose steps are being undone. Let that finish before you deploy.`,
+    absent.length > 0 && `everything in ${homesInWords(absent)}.`,
+  ].filter((gap) => typeof gap === 'string');
+}
+
+function summaryOf(report: DeployReport, gaps: readonly string[]): string {
+  return [...gaps.map((gap) => `! Not checked: ${gap}`), `${counted(report)}: ${verdictOn(report, gaps)}`].join('\n');
+}
+
+function verdictOn(report: DeployReport, gaps: readonly string[]): string {
+  if (report.broken > 0) return `${report.broken} would break.`;
+  if (missesAll(report)) return 'is this the right module?';
+  return gaps.length > 0 ? 'none of these would break, but the check is incomplete.' : 'all fit this code.';
 }

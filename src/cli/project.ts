@@ -1,0 +1,48 @@
+/** Loads the modules of an application that is normally built by a compiler or bundler. */
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { parseEnv } from 'node:util';
+import { messageOf, QuorateError } from '../base/errors.ts';
+import { realClock } from '../base/runtime/clock.ts';
+import { Deadline, firstOf, untilAborted } from '../base/runtime/waiting.ts';
+
+/** Time for the imports, which may load a model. A guess. */
+export const importMs = 120_000;
+
+/** Sets the variables that the environment lacks, from the files of the current folder. */
+export function loadEnvFiles(): void {
+  // Some Python projects call their virtual environment `.env`.
+  for (const file of ['.env.local', '.env'].filter((name) => existsSync(name) && !statSync(name).isDirectory())) {
+    // Unlike `process.loadEnvFile`, the decoder drops a byte order mark.
+    const variables = parseEnv(new TextDecoder().decode(readFileSync(file)));
+    for (const [name, value] of Object.entries(variables)) process.env[name] ??= value;
+  }
+}
+
+/** Resolves with the exports of a module. Its path aliases come from the nearest `tsconfig.json`. */
+export async function importFromProject(path: string, interrupted: AbortSignal): Promise<Record<string, unknown>> {
+  const { createJiti } = await import('jiti');
+  const file = resolve(path);
+  using late = new Deadline(realClock, importMs, () => new Error('Its import does not end.'));
+  try {
+    const jiti = createJiti(file, {
+      // What Node.js can load by itself runs exactly as it does in production.
+      tryNative: true,
+      tsconfigPaths: true,
+      jsx: { runtime: 'automatic' },
+      extensions: ['.ts', '.tsx', '.mts', '.cts', '.js', '.jsx', '.mjs', '.cjs'],
+      fsCache: false,
+      // A second copy of the library would not know that its code is in a dry run.
+      nativeModules: ['quorate'],
+      // Bundlers replace this marker, which throws anywhere else.
+      virtualModules: { 'server-only': {} },
+    });
+    const module = await untilAborted(jiti.import<Record<string, unknown>>(file), firstOf(interrupted, late.signal));
+    // The exports of CommonJS arrive as the default.
+    return { ...(module['default'] as object), ...module, default: module['default'] };
+  } catch (cause) {
+    interrupted.throwIfAborted();
+    const text = `${path} cannot be loaded: ${messageOf(cause)}\nName a module that only defines agents and workflows, and starts nothing. Variables come from .env in the current folder.`;
+    throw new QuorateError('INVALID_ARGUMENT', text, { path }, { cause });
+  }
+}
