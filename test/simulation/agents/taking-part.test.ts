@@ -308,7 +308,7 @@ describe('a lock', () => {
           await coordination.lock('gpu'),
           await coordination.semaphore('disks', { permits: 2 }),
           await coordination.election('chair').campaign(),
-          await coordination.claim('src/**', { purpose: 'editing' }),
+          await coordination.claim(['src/**'], { purpose: 'editing' }),
         );
       });
     await using team = await office({ take });
