@@ -132,7 +132,7 @@ function read(rows: RowReader, name: string, wanted: number): Answer {
 }
 
 function append({ name, generation, after, update, subject }: CommandOf<'append'>, context: RowCommandContext): Answer {
-  const { rows, time, client } = context;
+  const { rows, client } = context;
   const known = rows.get(heads, [name]);
   // A higher generation is that of a deletion which a restored backup lacks.
   if (generation < generationOf(rows, name, known)) return done();
@@ -147,7 +147,7 @@ function append({ name, generation, after, update, subject }: CommandOf<'append'
     ...(context.features.realOwners && { mayBeExempt: true as const }),
   };
   const more = rowBytes + valueBytes(update);
-  const [position, total, bytes] = [next(head.last, time), head.total + more, head.bytes + more];
+  const [position, total, bytes] = [next(head.last, context), head.total + more, head.bytes + more];
   rows.put(updates, [head.key, position], [update, total], payerFor(client, name, subject));
   // A snapshot hides who has written it. So the head stays with a guest, to show that the document is shared.
   const former = rows.subjectOf(heads, [name]);
@@ -164,7 +164,7 @@ function append({ name, generation, after, update, subject }: CommandOf<'append'
 const payerFor = (node: NodeId, name: string, subject: string | undefined): Payer =>
   payerOf(node, name, shareOf(subject, 'document', name));
 
-const next = (last: number, time: number): number => Math.max(last + 1, time * 1_000);
+const next = (last: number, { time, date }: RowContext): number => Math.max(last + 1, Math.max(time, date) * 1_000);
 
 /** Replaces the updates up to a position with one that has the same effect. */
 function compact({ name, generation, after, update }: CommandOf<'compact'>, context: RowCommandContext): Answer {
@@ -196,9 +196,9 @@ const isOfKind = (saves: readonly StoredSave[], prefix: string): boolean =>
 
 /** Returns whether the validators had the document. */
 function erase(name: string, context: RowContext): boolean {
-  const { rows, time } = context;
+  const { rows } = context;
   const head = rows.get(heads, [name]);
-  rows.put(tombstones, tombstoneOf(name), next(generationOf(rows, name, head), time), nobody);
+  rows.put(tombstones, tombstoneOf(name), next(generationOf(rows, name, head), context), nobody);
   if (head !== undefined) sweep(head.key, head.last + 1, maxDisowned, context);
   rows.delete(exemptions, tombstoneOf(name));
   return rows.delete(heads, [name]);
@@ -219,9 +219,10 @@ function disown({ name, scope, after }: CommandOf<'disown'>, context: RowContext
   return done({ deleted: doomed.length, next: found[maxDisowned - 1] });
 }
 
-function markAgent(id: string, { rows, time }: RowContext): void {
+function markAgent(id: string, context: RowContext): void {
+  const { rows } = context;
   const key = tombstoneOf(id);
-  rows.put(deletedOwners, key, next(rows.get(deletedOwners, key) ?? 0, time), nobody);
+  rows.put(deletedOwners, key, next(rows.get(deletedOwners, key) ?? 0, context), nobody);
 }
 
 function markAgents({ name, after }: CommandOf<'mark'>, context: RowContext): Answer {
@@ -233,10 +234,10 @@ function markAgents({ name, after }: CommandOf<'mark'>, context: RowContext): An
 }
 
 function markPrefix(key: string, context: RowContext): void {
-  const { rows, time } = context;
+  const { rows } = context;
   const endOf = (at: number): RowDeadline => ({ at: Math.floor(at / 1_000) + deletionMs, key, kind: 'spare' });
   const former = rows.get(deletedPrefixes, [key]);
-  const generation = next(former ?? 0, time);
+  const generation = next(former ?? 0, context);
   if (former !== undefined) context.unschedule(endOf(former));
   rows.put(deletedPrefixes, [key], generation, nobody);
   context.schedule(endOf(generation), nobody);

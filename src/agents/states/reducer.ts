@@ -366,7 +366,7 @@ function erase(id: string, before: readonly StoredSave[], context: RowCommandCon
   deleteBelongings(id, context);
   const [existing] = inRank(before.filter(exists));
   if (existing === undefined) return wasHeld;
-  const deletion = { ...fencedAfter(before, msToStamp(context.time)), until: context.time + deletionMs };
+  const deletion = { ...fencedAfter(before, msToStamp(context.date)), until: context.time + deletionMs };
   putSave(id, { ...deletion, kind: existing.kind }, { before }, context);
   return true;
 }

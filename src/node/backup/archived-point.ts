@@ -5,6 +5,7 @@ import { createIdentity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { feedFileHead, feedRecord, readFeedFile } from '../../crdt/feeds/feed-file.ts';
 import { withMachineForLog } from '../../migrate/load.ts';
+import { dateOf } from '../../protocols/pbft/replicated.ts';
 import type { ArchiveStores } from '../../protocols/store/archive/archive.ts';
 import { chunksFrom, inParallel } from '../../protocols/store/archive/blocks.ts';
 import { damagedArchive, entryKey } from '../../protocols/store/archive/format.ts';
@@ -87,7 +88,8 @@ export async function readContents(contents: Contents): Promise<{ losses: string
     const some = stateless.slice(0, 5).join(', ');
     losses.push(`the archive lacks the latest state of ${stateless.length} of the agents, such as ${some}`);
   }
-  if (gapUntil !== undefined) losses.push(`the archive has no points between ${iso(state.time)} and ${iso(gapUntil)}`);
+  if (gapUntil !== undefined)
+    losses.push(`the archive has no points between ${iso(dateOf(state))} and ${iso(gapUntil)}`);
   if (await hasLostEnd(archive, point)) losses.push('the archive lacks the last entries of its log');
   return { losses, feedFile };
 }
@@ -113,7 +115,7 @@ export async function rehearse(
   const next = requireClock(continueGroup(parts, state), wallMs).definition;
   const disks = { values: new MemoryChunkStore(), states: new MemoryChunkStore() };
   const { losses } = await readContents({ archive, point, replayed, next, disks, values: 'checked' });
-  return { asOf: state.time, losses, ...otherHomesIn(machine) };
+  return { asOf: dateOf(state), losses, ...otherHomesIn(machine) };
 }
 
 function* usedOf(known: MachineValues): Generator<KnownValue> {

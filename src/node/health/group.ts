@@ -28,6 +28,7 @@ export function* ofGroup(group: OrderingStatus, now: number, nameOf: NameOf): Ge
 /** Checks what one group of validators keeps. */
 export function* ofState(group: OrderingStatus, now: number, nameOf: NameOf): Generator<Finding> {
   yield* ofStorage(group, now, nameOf);
+  yield* ofClock(group, now);
   const equivocation = ofEquivocation(group, nameOf);
   if (equivocation !== undefined) yield equivocation;
 }
@@ -120,5 +121,21 @@ export function* ofValidator(status: OrderingStatus, open: Finding | undefined):
       found,
       'It catches up by itself. If not, look at its disk, and at the network to the others.',
     );
+  }
+}
+
+/** Names what following the clocks cannot mend. A correction is reported for a day at most. */
+function* ofClock({ clockAheadMs, dateSetBack }: OrderingStatus, now: number): Generator<Finding> {
+  if (clockAheadMs !== undefined) {
+    const found = `the clock here is ${duration(Math.abs(clockAheadMs))} ${clockAheadMs > 0 ? 'ahead of' : 'behind'} the agreed date`;
+    yield warn(
+      'date',
+      found,
+      'Run a time service on all validators. The date follows the clocks of a quorum, and this node checks tokens by its own.',
+    );
+  } else if (dateSetBack !== undefined && now < Math.min(dateSetBack.from, dateSetBack.to + 86_400_000)) {
+    const { from, to } = dateSetBack;
+    const advice = `Work that was due up to ${new Date(from).toISOString()} may have started early, and does not start again. Start Quorate only after the time service has set the clock.`;
+    yield warn('date', `the validators' clocks were set back by ${duration(from - to)}`, advice);
   }
 }

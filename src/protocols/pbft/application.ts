@@ -6,6 +6,8 @@ export interface CommandContext {
   readonly seq: number;
   /** Agreed time in milliseconds since 1970. It never decreases. Never use another clock. */
   readonly time: number;
+  /** The agreed date less the agreed time. Default: as at the last command. */
+  readonly dateOffset?: number | undefined;
   /** The node that sent the command. */
   readonly client: NodeId;
   /** The validators at this sequence number, in their configured order; the same at every replica. */
@@ -25,6 +27,10 @@ export class FatalApplicationError extends Error {
  * Use no clock and no randomness, and do not iterate over anything whose order is not fixed.
  */
 export interface Application {
+  /** The `dateOffset` of the last command. If it is undefined, the application keeps no date, and no batch has one. */
+  readonly dateOffset?: number | undefined;
+  /** True if a jump of the agreed time could end a lease that its holder still counts on. */
+  readonly hasLeases?: boolean;
   /**
    * Executes one command. An exception is reported to the client as a failure, so throw before changing any state.
    * A `FatalApplicationError` instead propagates to the driver, which must stop the replica.

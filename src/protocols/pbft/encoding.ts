@@ -124,7 +124,9 @@ export function decodeBatch(
   const r = new Reader(bytes);
   const time = r.uint();
   const raw = r.list(limits.maxBatchRequests, (inner) => inner.bytes(limits.maxRequestBytes));
-  if (!r.complete) return undefined;
+  const hasDate = !r.complete;
+  const dateOffset = hasDate ? r.uint() - time : 0;
+  if (!r.complete || (hasDate && dateOffset === 0)) return undefined;
   const requests: Request[] = [];
   const bodies: Uint8Array[] = [];
   for (const one of raw) {
@@ -133,7 +135,7 @@ export function decodeBatch(
     requests.push(decoded.request);
     bodies.push(decoded.body);
   }
-  return { batch: { time, requests, bytes, digest: digestOf(bytes) }, bodies };
+  return { batch: { time, dateOffset, requests, bytes, digest: digestOf(bytes) }, bodies };
 }
 
 // Whole messages.

@@ -77,6 +77,8 @@ export interface Request {
 export interface Batch {
   /** The time that the primary proposed, in milliseconds since 1970; 0 in the null batch. */
   readonly time: number;
+  /** The date less the time (`agreed-time.ts`). Unless it is 0, the date follows the requests. */
+  readonly dateOffset: number;
   readonly requests: readonly Request[];
   readonly bytes: Uint8Array;
   readonly digest: Digest;
@@ -265,12 +267,10 @@ export function digestOf(bytes: Uint8Array): Digest {
 }
 
 /** Builds a batch and computes its digest. */
-export function makeBatch(time: number, requests: readonly Request[]): Batch {
-  const bytes = new Writer()
-    .uint(time)
-    .list(requests, (writer, request) => writer.bytes(request.bytes))
-    .finish();
-  return { time, requests, bytes, digest: digestOf(bytes) };
+export function makeBatch(time: number, requests: readonly Request[], dateOffset = 0): Batch {
+  const writer = new Writer().uint(time).list(requests, (inner, request) => inner.bytes(request.bytes));
+  const bytes = (dateOffset === 0 ? writer : writer.uint(Math.max(0, time + dateOffset))).finish();
+  return { time, dateOffset: Math.max(0, time + dateOffset) - time, requests, bytes, digest: digestOf(bytes) };
 }
 
 /** Ordered where a view change leaves a gap; executing it does nothing. */

@@ -79,7 +79,10 @@ function nextBatch(turn: Turn): Batch | undefined {
   };
   const mayTake = isOpen && !isOverdrawn(state) && knowsTime(state, now);
   const requests = mayTake ? takeRequests(state.pending, parametersOf(state), isFull) : [];
-  if (requests.length > 0) return makeBatch(proposedTime(state, now), requests);
+  if (requests.length > 0) {
+    const { time, dateOffset } = proposedTime(state, now);
+    return makeBatch(time, requests, dateOffset);
+  }
   // If a change of validators is decided and no requests are pending, null batches fill the rest of the epoch.
   return needsFiller(state) || (isOpen && epochEnd(state) !== Number.POSITIVE_INFINITY) ? nullBatch : undefined;
 }
@@ -160,7 +163,7 @@ function mayFill(turn: Turn, slot: Slot, message: PrePrepare, batch: Batch): boo
   const { state, now } = turn;
   if (message.seq <= state.viewFloor) return state.reProposed.get(message.seq) === message.digest;
   if (message.digest === nullBatch.digest) return true;
-  if (isTimely(state, batch.time, now, state.options.maxClockSkewMs)) return true;
+  if (isTimely(state, batch, now, state.options.maxClockSkewMs)) return true;
   // The local clock may be wrong. If f + 1 replicas accept this time, counting the primary, one of them is honest.
   if (matchingPrepares(slot, message).length + 1 >= weakQuorumOf(state.group)) return true;
   if (slot.untimely?.view !== message.view) {

@@ -5,7 +5,7 @@
 import { hash } from 'node:crypto';
 import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Application, FatalApplicationError } from './application.ts';
+import { type Application, type CommandContext, FatalApplicationError } from './application.ts';
 import type { CommandResult, Outcome } from './encoding.ts';
 import type { Group, GroupParameters } from './group.ts';
 import type { Batch, CheckpointHead, Digest, Request } from './messages.ts';
@@ -68,9 +68,10 @@ export function executeBatch(state: Replicated, batch: Batch, limits: GroupParam
   const costs: ClientCosts = new Map();
   state.work = 0;
   const time = state.application.expiresReplies === true ? state.time : undefined;
+  const place = { seq, dateOffset: batch.dateOffset };
   const results = batch.requests.map((request) => ({
     request,
-    result: executeOnce(state.sessions, request, limits, () => run(state, request, seq, limits, costs), time),
+    result: executeOnce(state.sessions, request, limits, () => run(state, request, place, limits, costs), time),
   }));
   if (time !== undefined && seq % limits.checkpointInterval === 0) expireReplies(state.sessions, time);
   state.executed = seq;
@@ -78,11 +79,16 @@ export function executeBatch(state: Replicated, batch: Batch, limits: GroupParam
   return results;
 }
 
-function run(state: Replicated, request: Request, seq: number, limits: GroupParameters, costs: ClientCosts): Outcome {
+/** Returns the agreed date of the last batch. */
+export const dateOf = ({ time, application }: Replicated): number => time + (application.dateOffset ?? 0);
+
+type Place = Pick<CommandContext, 'seq' | 'dateOffset'>;
+
+function run(state: Replicated, request: Request, place: Place, limits: GroupParameters, costs: ClientCosts): Outcome {
   const { operation, client } = request;
   if (operation.kind === 'open') return { kind: 'refused' };
   if (operation.kind === 'reconfigure') {
-    return voteForValidators(state.membership, client, operation, seq, limits);
+    return voteForValidators(state.membership, client, operation, place.seq, limits);
   }
   let size = 0;
   const results = operation.commands.map((command): CommandResult => {
@@ -91,7 +97,7 @@ function run(state: Replicated, request: Request, seq: number, limits: GroupPara
       size += 1;
       return { ok: false, reason: 'postponed' };
     }
-    const result = applyCommand(state, command, seq, client);
+    const result = applyCommand(state, command, place, client);
     const bytes = result.ok ? result.value.length + 8 : 1;
     const { work = 0 } = state.application;
     costs.set(client, before + bytes + work);
@@ -104,10 +110,18 @@ function run(state: Replicated, request: Request, seq: number, limits: GroupPara
 }
 
 /** A command that makes the application throw must not take every replica down, now and at each replay. */
-function applyCommand(state: Replicated, command: Uint8Array, seq: number, client: NodeId): CommandResult {
+function applyCommand(
+  state: Replicated,
+  command: Uint8Array,
+  { seq, dateOffset }: Place,
+  client: NodeId,
+): CommandResult {
   const { validators } = state.membership.current;
   try {
-    return { ok: true, value: state.application.apply(command, { seq, time: state.time, client, validators }) };
+    return {
+      ok: true,
+      value: state.application.apply(command, { seq, time: state.time, dateOffset, client, validators }),
+    };
   } catch (error) {
     if (error instanceof FatalApplicationError) throw error;
     return { ok: false, reason: 'failed' };

@@ -17,6 +17,15 @@ export {
   refused,
   type Voice,
 } from './machine/context.ts';
+export {
+  corrected,
+  correctedTopic,
+  type Dates,
+  dateAt,
+  endOfDelay,
+  type SetBack,
+  timeOfDate,
+} from './machine/dates.ts';
 export type { Features } from './machine/formats.ts';
 export { maxLeaseMs, maxNameLength, maxThings, maxValueBytes, minLeaseMs } from './machine/limits.ts';
 export type { Reducers } from './machine/machine.ts';

@@ -61,6 +61,10 @@ export interface OrderingStatus {
   readonly strandedValues?: number | undefined;
   /** When the validator here last found damage in its rows or large values, in milliseconds since 1970. */
   readonly damagedAt?: number | undefined;
+  /** At a validator whose clock differs from the agreed date by more than a minute: how far it is ahead. */
+  readonly clockAheadMs?: number | undefined;
+  /** At a validator: the latest correction that moved the agreed date backward, in milliseconds since 1970. */
+  readonly dateSetBack?: { readonly from: number; readonly to: number } | undefined;
   /** Set if this node or a validator has the option `archive`. A page does not know it. */
   readonly archive?: ArchiveHealth | undefined;
 }

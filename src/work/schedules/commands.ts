@@ -195,6 +195,8 @@ const shown = v.object({
   counts: v.object({ started: whole(), missed: whole(), skipped: whole() }),
   problem: v.optional(v.object({ since: time, ...problem })),
   blocker: v.optional(blocker),
+  /** The ticks up to `until` have started before the date was set back. */
+  silent: v.optional(v.object({ since: time, until: time })),
 });
 export type Shown = v.InferOutput<typeof shown>;
 export const foundSchedule = v.optional(v.object({ ...shown.entries, input: bytes() }));

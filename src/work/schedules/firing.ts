@@ -5,6 +5,7 @@ import { type Answer, done } from '../../protocols/store/declare.ts';
 import { hasOpenRun, noteCall } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
 import { alarmsTopic, callsTopic, maxBacklog, type Plan, refused, type Span } from './commands.ts';
+import { noteStarted, startedUntil } from './corrections.ts';
 import { idOf, inputs, openWork, type PastTick, type Schedule, type Work } from './store.ts';
 import { cancelCommand, queueOf, startCommand } from './targets.ts';
 
@@ -30,7 +31,7 @@ export function fire(context: RowCommandContext, schedule: Schedule, span?: Span
   if (!fits(span, plan)) return refused('INVALID_ARGUMENT', { reason: 'wrong-ticks' });
   const { overlap } = schedule.definition;
   if (overlap !== 'allow') schedule.open = openWork(context.rows, schedule);
-  const ticks = plan === undefined ? [] : advance(schedule, plan, context.time);
+  const ticks = plan === undefined ? [] : advance(schedule, plan, context);
   const isBusy = schedule.open.length > 0 || hasOpenRun(context.rows, schedule.name);
   for (const tick of ticks) admit(schedule, tick, isBusy);
   if (plan !== undefined && schedule.former.shift() !== undefined) restart(schedule);
@@ -59,13 +60,16 @@ function fits(span: Span | undefined, plan: Plan | undefined): boolean {
 }
 
 /** Moves the cursor, and returns the ticks that are not missed. */
-function advance(schedule: Schedule, plan: Plan, time: number): number[] {
+function advance(schedule: Schedule, plan: Plan, { date, features }: RowCommandContext): number[] {
   const { earlier, upTo, next } = plan;
-  const ticks = plan.ticks.filter((tick) => !isHandled(schedule, tick));
+  const ticks = plan.ticks.filter((tick) => !isHandled(schedule, tick) && startedUntil(schedule, tick) === undefined);
   const { missed, graceMs } = schedule.definition;
-  const isLaterDue = schedule.former.length === 0 && next !== undefined && next <= time;
+  const isLaterDue = schedule.former.length === 0 && next !== undefined && next <= date;
   const latest = missed === 'latest' && !isLaterDue ? ticks.at(-1) : undefined;
-  const starts = (tick: number): boolean => time - tick <= graceMs || missed === 'all' || tick === latest;
+  const starts = (tick: number): boolean => date - tick <= graceMs || missed === 'all' || tick === latest;
+  const first = ticks.find(starts);
+  if (features.dates && first !== undefined && 'cron' in schedule.definition.timing && schedule.former.length === 0)
+    noteStarted(schedule, first, upTo, earlier === 0 && first === ticks[0]);
   schedule.cursor = upTo;
   schedule.next = next;
   schedule.counts.missed += earlier;
@@ -110,6 +114,6 @@ export function start(
   if (target.kind === 'agent') context.emit(isAlarm(schedule.name) ? alarmsTopic : callsTopic, true);
   schedule.open = [...schedule.open, work].slice(-maxOpen);
   schedule.counts.started += 1;
-  remember(schedule, [what, work, context.time]);
+  remember(schedule, [what, work, context.date]);
   return done(id);
 }

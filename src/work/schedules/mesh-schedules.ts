@@ -8,7 +8,7 @@ import type { Store } from '../../protocols/store/store.ts';
 import { isReleased, orderingOptions, parseReply } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
 import { alarmsPrefix, isAlarm } from './alarm-names.ts';
-import { problemOf } from './blocked.ts';
+import { problemOf, problemOfSilence } from './blocked.ts';
 import { calendarOf } from './calendar.ts';
 import {
   accepted,
@@ -138,7 +138,7 @@ export class MeshSchedules implements Schedules {
 
 async function statusOf(shown: Shown, count: number, { onError }: Store): Promise<ScheduleStatus> {
   const { name, definition, createdAt, changedAt, isPaused, recent, queued, counts, blocker } = shown;
-  const problem = shown.problem ?? (blocker && problemOf(blocker));
+  const problem = shown.problem ?? (blocker && problemOf(blocker)) ?? (shown.silent && problemOfSilence(shown.silent));
   const isOver = shown.next === undefined && queued === 0;
   return {
     name,
@@ -161,7 +161,7 @@ async function nextTicks(
 ): Promise<number[]> {
   const { timing } = definition;
   if (next === undefined) return [];
-  if ('at' in timing) return [timing.at];
+  if ('at' in timing) return [isPlanned ? next : timing.at];
   const ticks = isPlanned ? [next] : [];
   if (ticks.length === count) return ticks;
   try {

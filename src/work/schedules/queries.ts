@@ -1,11 +1,24 @@
 /** The answers to queries about schedules. Each reads a bounded number of rows, and fits into a reply. */
+
 import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
 import type { RowReader, Table } from '../../protocols/store/declare.ts';
+import { dateAt } from '../../protocols/store/declare.ts';
 import { behindAlarms, isAlarm } from './alarm-names.ts';
 import type { Due, ScheduleQuery, Shown, ShownTick } from './commands.ts';
 import { failedAlarms } from './failed-alarms.ts';
-import { blockerOf, due, idOf, inputs, type PastTick, type Schedule, schedules, spanOf, stalled } from './store.ts';
+import {
+  blockerOf,
+  due,
+  idOf,
+  inputs,
+  type PastTick,
+  type Schedule,
+  schedules,
+  silentUntil,
+  spanOf,
+  stalled,
+} from './store.ts';
 import { stateOfWork } from './targets.ts';
 
 const maxPageSchedules = 100;
@@ -64,18 +77,22 @@ function shown(rows: RowReader, schedule: Schedule, ticks: number): Shown {
   const { name, definition, createdAt, changedAt, isPaused, next, cursor, former, counts, problem } = schedule;
   const isPlanned = former.length === 0 && (next !== cursor || 'at' in definition.timing);
   const blocker = problem === undefined && rows.get(stalled, [name]) ? blockerOf(rows, schedule) : undefined;
+  const { wakeAt, queued } = schedule;
+  const wakesForNext = wakeAt !== undefined && problem === undefined && queued.length === 0;
+  const silent = silentUntil(schedule);
   return {
     name,
     definition,
     createdAt,
     changedAt,
     isPaused,
-    next: former.at(-1)?.[1] ?? next,
+    next: former.at(-1)?.[1] ?? (wakesForNext ? dateAt(rows, wakeAt) : next),
     isPlanned,
     recent: schedule.recent.slice(0, ticks).map((tick) => shownTick(rows, schedule, tick)),
     queued: schedule.queued.length,
     counts,
     problem: problem && { since: problem.since, code: problem.code, message: problem.message },
+    ...(silent !== undefined && { silent: { since: cursor, until: silent } }),
     ...(blocker && { blocker }),
   };
 }

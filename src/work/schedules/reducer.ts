@@ -3,8 +3,9 @@
  * one command moves the cursor past them and starts their work.
  *
  * Invariants:
- * - The cursor never goes back, and work starts only in the transaction that moves it, or that takes a queued tick.
- * - No work starts before the agreed time of its tick.
+ * - The cursor goes back only with the date (`corrections.ts`).
+ * - Work starts only in the transaction that moves it, or that takes a queued tick.
+ * - No work starts before the agreed date of its tick.
  * - The reducer evaluates no cron expression and no time zone.
  * - No command, query or deadline touches more rows because there are more schedules.
  */
@@ -32,6 +33,7 @@ import {
   scheduleCommands,
   scheduleQueries,
 } from './commands.ts';
+import { maxRetryMs } from './corrections.ts';
 import { fire, restart, start } from './firing.ts';
 import { answerTo, namesIn } from './queries.ts';
 import {
@@ -73,6 +75,10 @@ export class SchedulesReducer implements RowReducer<ScheduleCommand, ScheduleQue
     return done(answerTo(query, rows));
   }
 
+  redate(deadline: RowDeadline, context: RowContext): void {
+    if (typeof deadline.key === 'string') this.expire(deadline, context);
+  }
+
   expire({ key }: RowDeadline, context: RowContext): void {
     const schedule = typeof key === 'string' ? context.rows.get(schedules, [key]) : undefined;
     if (schedule !== undefined) save(context, schedule);
@@ -90,7 +96,7 @@ function perform(context: RowCommandContext, command: ScheduleCommand): Answer {
   if (agent !== undefined && (holderToken(context.rows, agent) ?? 0) > token)
     return refused('GRANT_LOST', { reason: 'replaced' });
   const schedule = context.rows.get(schedules, [name]);
-  if (command.kind === 'schedules.set') return set(context, schedule, withDelay(command, context.time));
+  if (command.kind === 'schedules.set') return set(context, schedule, withDelay(command, context.date));
   if (command.kind === 'schedules.delete') {
     if (schedule !== undefined) remove(context, schedule);
     const wasPending = isAlarm(name) && (command.recalls ? recallAll : withdrawWaiting)(context, name);
@@ -101,21 +107,21 @@ function perform(context: RowCommandContext, command: ScheduleCommand): Answer {
   if (schedule === undefined) return refused('NOT_FOUND', { name });
   if (command.kind !== 'schedules.trigger') return pause(context, schedule, command.kind === 'schedules.pause');
   schedule.open = openWork(context.rows, schedule);
-  const answer = start(context, schedule, context.time, 'triggered');
+  const answer = start(context, schedule, context.date, 'triggered');
   save(context, schedule);
   return answer;
 }
 
 const isSame = (a: unknown, b: unknown): boolean => Buffer.compare(encodeValue(a), encodeValue(b)) === 0;
 
-function withDelay(command: CommandOf<'set'>, time: number): CommandOf<'set'> {
+function withDelay(command: CommandOf<'set'>, date: number): CommandOf<'set'> {
   const { definition, delayMs } = command;
   if (delayMs === undefined) return command;
-  return { ...command, definition: { ...definition, timing: { at: Math.min(time + delayMs, maxTime) } } };
+  return { ...command, definition: { ...definition, timing: { at: Math.min(date + delayMs, maxTime) } } };
 }
 
 function set(context: RowCommandContext, known: Schedule | undefined, command: CommandOf<'set'>): Answer {
-  const { rows, time, client } = context;
+  const { rows, date, client } = context;
   const { name, definition, input } = command;
   if (known !== undefined && isSame(known.definition, definition)) {
     if (isSameStored(rows.get(inputs, [name]) as Uint8Array, input)) return done('unchanged');
@@ -124,10 +130,12 @@ function set(context: RowCommandContext, known: Schedule | undefined, command: C
   const schedule = known ?? newSchedule(context, command);
   const isRetimed = !isSame(schedule.definition.timing, definition.timing);
   // An alarm is replaced whole: no tick of its former timing starts, and its intervals count from now.
-  if (isRetimed && isAlarm(name)) Object.assign(schedule, { createdAt: time, cursor: time, recent: [] });
-  else if (isRetimed) retireTiming(schedule, time);
-  Object.assign(schedule, { definition, owner: client, changedAt: time });
-  if (schedule.problem !== undefined) schedule.problem = { ...schedule.problem, retryAt: time };
+  if (isRetimed && isAlarm(name)) Object.assign(schedule, { createdAt: date, cursor: date, recent: [] });
+  else if (isRetimed) retireTiming(schedule, date);
+  Object.assign(schedule, { definition, owner: client, changedAt: date });
+  if (context.features.dates) schedule.isDelay = command.delayMs !== undefined;
+  if (isRetimed) delete schedule.stretches;
+  if (schedule.problem !== undefined) schedule.problem = { ...schedule.problem, retryAt: date };
   if (known === undefined || isRetimed) restart(schedule);
   rows.put(inputs, [name], input, payerOf(schedule));
   save(context, schedule);
@@ -135,22 +143,22 @@ function set(context: RowCommandContext, known: Schedule | undefined, command: C
 }
 
 /** Ends the present timing now. If ticks of it may be due, it is kept until a node has computed them. */
-function retireTiming(schedule: Schedule, time: number): void {
+function retireTiming(schedule: Schedule, date: number): void {
   const { next, former, isPaused, definition } = schedule;
-  if (isPaused || next === undefined || next > time) schedule.cursor = time;
+  if (isPaused || next === undefined || next > date) schedule.cursor = date;
   // Beyond the limit, the new timing takes the place of the present one from its beginning.
-  else if (former.length < maxFormer) former.push([definition.timing, time]);
+  else if (former.length < maxFormer) former.push([definition.timing, date]);
 }
 
-const newSchedule = ({ time, client }: RowCommandContext, { name, definition }: CommandOf<'set'>): Schedule => ({
+const newSchedule = ({ date, client }: RowCommandContext, { name, definition }: CommandOf<'set'>): Schedule => ({
   name,
-  createdAt: time,
-  changedAt: time,
+  createdAt: date,
+  changedAt: date,
   owner: client,
   definition,
   version: 0,
   isPaused: false,
-  cursor: time,
+  cursor: date,
   next: undefined,
   former: [],
   queued: [],
@@ -164,21 +172,24 @@ const newSchedule = ({ time, client }: RowCommandContext, { name, definition }: 
 function pause(context: RowContext, schedule: Schedule, isPaused: boolean): Answer {
   if (schedule.isPaused === isPaused) return done();
   const hasEnded = schedule.next === undefined;
-  Object.assign(schedule, { isPaused, cursor: context.time, former: [], problem: undefined });
+  Object.assign(schedule, { isPaused, cursor: context.date, former: [], problem: undefined });
   if (!hasEnded) restart(schedule);
   save(context, schedule);
   return done();
 }
 
 function onDue(context: RowCommandContext, schedule: Schedule, command: CommandOf<'fire' | 'stall'>): Answer {
-  const { rows, time } = context;
+  const { rows, date } = context;
   const [, dueSince] = rows.get(due, [schedule.version]) ?? [];
   if (dueSince === undefined) return done(false);
   let answer = done(true);
-  if (command.kind === 'schedules.fire') answer = fire(context, schedule, spanOf(schedule, dueSince), command.plan);
+  // The date was set back while the schedule was due.
+  if (dueSince > date) answer = done(false);
+  else if (command.kind === 'schedules.fire')
+    answer = fire(context, schedule, spanOf(schedule, dueSince), command.plan);
   else {
-    const since = schedule.problem?.since ?? time;
-    const retryAt = time + backoffAfter(time - since, 2_000, 60_000);
+    const since = schedule.problem?.since ?? date;
+    const retryAt = date + backoffAfter(date - since, 2_000, maxRetryMs);
     schedule.problem = { since, retryAt, code: command.code, message: command.message };
   }
   save(context, schedule);

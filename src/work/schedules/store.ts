@@ -1,7 +1,8 @@
 /** The rows of schedules. Each schedule has a deadline, or a place in the queue of those that are due, or neither. */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowContext } from '../../protocols/store/declare.ts';
-import { type Payer, type RowReader, table } from '../../protocols/store/declare.ts';
+import { type Payer, type RowReader, table, timeOfDate } from '../../protocols/store/declare.ts';
 import { alarmsPrefix, isAlarm } from './alarm-names.ts';
 import {
   type Blocker,
@@ -13,6 +14,7 @@ import {
   type Span,
   type Timing,
 } from './commands.ts';
+import { dueDate, followDate, startedUntil } from './corrections.ts';
 import { stateOfWork, type TargetQueue } from './targets.ts';
 import { tickId } from './tick-id.ts';
 
@@ -26,7 +28,8 @@ export type PastTick =
 
 export interface Schedule {
   readonly name: string;
-  readonly createdAt: number;
+  /** Intervals count from it. All times here but `wakeAt` are agreed dates. */
+  createdAt: number;
   changedAt: number;
   /** The node that set the definition. It pays for the schedule and its work. */
   owner: NodeId;
@@ -50,13 +53,19 @@ export interface Schedule {
   problem:
     | { readonly since: number; readonly retryAt: number; readonly code: string; readonly message: string }
     | undefined;
-  /** The time of its deadline. */
+  /** Its one tick was given as a delay from `changedAt`. */
+  isDelay?: boolean;
+  /** Of a cron expression: the dates between which every tick was started, the latest first. */
+  stretches?: (readonly [from: number, to: number])[];
+  /** Where the cursor was when it last went back. */
+  reached?: number;
+  /** The agreed time of its deadline. */
   wakeAt: number | undefined;
 }
 
 export const schedules = table<[name: string], Schedule>('schedules.schedule');
 export const inputs = table<[name: string], Uint8Array>('schedules.input');
-/** The schedules that a node must fire, each with the agreed time at which it was put here. */
+/** The schedules that a node must fire, each with the agreed date at which it was put here. */
 export const due = table<[version: number], readonly [name: string, since: number]>('schedules.due');
 export const stalled = table<[name: string]>('schedules.stalled');
 /** Exists while schedules are due: the deadline of the next reminder, and how many went unheeded. */
@@ -86,6 +95,12 @@ export function blockerOf(rows: RowReader, schedule: Schedule): Blocker | undefi
   return work && { at: work[0], id: idOf(schedule, work), queue: work[2] };
 }
 
+/** Returns the date up to which the next ticks do not start, because they did before the date was set back. */
+export function silentUntil(schedule: Schedule): number | undefined {
+  const { next, cursor, isPaused } = schedule;
+  return isPaused || next === undefined || next === cursor ? undefined : startedUntil(schedule, next);
+}
+
 /** Returns the time whose ticks a node must compute, for a schedule that has been due since `since`. */
 export function spanOf(schedule: Schedule, since: number): Span | undefined {
   const { next, former, definition, createdAt: origin, cursor: after } = schedule;
@@ -98,21 +113,24 @@ export function spanOf(schedule: Schedule, since: number): Span | undefined {
 export const backoffAfter = (waitedMs: number, leastMs: number, mostMs: number): number =>
   Math.min(Math.max(Math.floor(waitedMs / 10), leastMs), mostMs);
 
-function wakeTime({ rows, time }: RowContext, schedule: Schedule): number | undefined {
-  const { isPaused, problem, next, queued, definition } = schedule;
+function wakeDate(context: RowContext, schedule: Schedule): number | undefined {
+  const { rows, date } = context;
+  const { isPaused, problem, queued, definition } = schedule;
+  const next = dueDate(schedule, context);
   if (isPaused) return undefined;
   if (problem !== undefined) return problem.retryAt;
   if (queued.length === 0) return next;
-  if (definition.overlap === 'allow' || openWork(rows, schedule).length === 0) return time;
+  if (definition.overlap === 'allow' || openWork(rows, schedule).length === 0) return date;
   // Runs and tasks know nothing of schedules, so the validators look again until the work has ended.
   const last = schedule.recent.find((tick) => typeof tick[1] !== 'number');
-  const waitedMs = time - Number(last?.[2] ?? queued[0]);
-  return Math.min(next ?? Number.POSITIVE_INFINITY, time + backoffAfter(waitedMs, 250, 30_000));
+  const waitedMs = date - Number(last?.[2] ?? queued[0]);
+  return Math.min(next ?? Number.POSITIVE_INFINITY, date + backoffAfter(waitedMs, 250, 30_000));
 }
 
 /** Writes a schedule, and arranges for it to become due. */
 export function save(context: RowContext, schedule: Schedule): void {
-  const { rows, time } = context;
+  followDate(schedule, context);
+  const { rows, date } = context;
   const { name } = schedule;
   const payer = payerOf(schedule);
   // An alarm that will not ring again leaves no row.
@@ -121,15 +139,16 @@ export function save(context: RowContext, schedule: Schedule): void {
     return;
   }
   const blocker = context.features.blockers && schedule.problem === undefined ? blockerOf(rows, schedule) : undefined;
-  const isBlocked = blocker !== undefined && time - blocker.at >= maxOverlapMs;
+  const isBlocked = blocker !== undefined && date - blocker.at >= maxOverlapMs;
   if (isBlocked && rows.get(stalled, [name]) === undefined) context.emit(blockedTopic, [name, blocker]);
   dequeue(context, schedule);
   schedule.version = context.nextToken();
-  const at = wakeTime(context, schedule);
-  schedule.wakeAt = at !== undefined && at > time ? at : undefined;
+  const at = wakeDate(context, schedule);
+  schedule.wakeAt = at !== undefined && at > date ? timeOfDate(at, context) : undefined;
   if (schedule.wakeAt !== undefined) context.schedule({ at: schedule.wakeAt, key: name, kind: 'timer' }, payer);
-  else if (at !== undefined) rows.put(due, [schedule.version], [name, time], payer);
-  if (schedule.problem !== undefined || isBlocked) rows.put(stalled, [name], true, payer);
+  else if (at !== undefined) rows.put(due, [schedule.version], [name, date], payer);
+  if (schedule.problem !== undefined || isBlocked || silentUntil(schedule) !== undefined)
+    rows.put(stalled, [name], true, payer);
   rows.put(schedules, [name], schedule, payer);
 }
 

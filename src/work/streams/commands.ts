@@ -135,9 +135,14 @@ export const deletedStreams = v.object({ deleted: whole(), next: v.optional(v.st
 /** An entry that is no item. `abandoned` follows `interrupted` if no writer has come in time. */
 const mark = v.tuple([v.picklist(['restart', 'interrupted', 'end', 'fail', 'abandoned']), v.optional(bytes())]);
 export type Mark = v.InferOutput<typeof mark>;
-/** Entries that were stored together, with the time of that, and whether that time is their stamp. */
-const batch = v.tuple([whole(), v.array(v.union([bytes(), mark])), v.optional(v.literal(true))]);
-export type Batch = [at: number, entries: (Uint8Array | Mark)[], isStamped?: true | undefined];
+/** Entries that were stored together, with the agreed time, whether that is their stamp, and the date if it differs. */
+const batch = v.tuple([whole(), v.array(v.union([bytes(), mark])), v.optional(v.literal(true)), v.optional(whole())]);
+export type Batch = [
+  at: number,
+  entries: (Uint8Array | Mark)[],
+  isStamped?: true | undefined,
+  date?: number | undefined,
+];
 export const stampOf = ([at, , isStamped]: Batch): number | undefined => isStamped && at;
 
 const page = v.object({

@@ -150,7 +150,7 @@ export class Cursor {
   }
 
   #add(after: number, batch: Batch): void {
-    const [at, entries] = batch;
+    const [time, entries, , at = time] = batch;
     const stamp = stampOf(batch);
     for (const entry of entries.slice(this.#position - after)) {
       this.#entries.push({ position: ++this.#position, stamp, at, entry });

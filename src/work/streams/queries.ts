@@ -1,7 +1,9 @@
 /** The answers to queries about streams. Each reads a bounded number of rows, and fits into a reply. */
+
 import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
 import type { RowReader } from '../../protocols/store/declare.ts';
+import { dateAt } from '../../protocols/store/declare.ts';
 import type { Batch, Depth, Page, ReadRequest, Shown, StreamQuery } from './commands.ts';
 import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions, stampAt } from './store.ts';
 
@@ -27,7 +29,7 @@ export function answerTo(query: StreamQuery, rows: RowReader): Value {
     const readers = rows.range(positions, [head.key]).map(([[, name], [position, , at]]) => ({
       name,
       position,
-      at,
+      at: dateAt(rows, at),
       ...stamped('stamp', stampAt(rows, head, position)),
     }));
     return { ...shown(rows, query.name, head), readers: [...readers] };
@@ -52,8 +54,8 @@ function shown(rows: RowReader, name: string, head: Head): Shown {
     id: idOf(head),
     state,
     ...counts,
-    createdAt,
-    changedAt,
+    createdAt: dateAt(rows, createdAt),
+    changedAt: dateAt(rows, changedAt),
     keepMs,
     keepBytes,
     error: errorOf(rows, head),
@@ -90,9 +92,9 @@ function read(rows: RowReader, wants: readonly ReadRequest[]): (Page | undefined
     bytes += pageBytes + (head.lastStamp === undefined ? 0 : stampsBytes);
     pages.push({ id: idOf(head), isTopic: head.state === 'topic', removed, last, after, batches: found, ...stamps });
     if (after < removed || after >= last) continue;
-    for (const [[, end], [at, all, isStamped]] of rows.range(batches, [key], { after: [key, after] })) {
+    for (const [[, end], [at, all, ...rest]] of rows.range(batches, [key], { after: [key, after] })) {
       const entries = all.slice(Math.max(0, all.length - (end - after)));
-      found.push(isStamped ? [at, entries, true] : [at, entries]);
+      found.push([at, entries, ...rest]);
       bytes += entries.reduce((sum, entry) => sum + entryBytes + sizeOf(entry), batchBytes);
       count += 1;
       if (isFull()) break;

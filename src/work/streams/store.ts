@@ -132,9 +132,10 @@ export class Changes {
   }
 
   add(name: string, head: Head, entries: Batch[1], node: NodeId, subject = head.subject): void {
-    const { rows, time, features } = this.context;
+    const { rows, time, date, features } = this.context;
     const isStamped = features.stamps;
     const batch: Batch = isStamped ? [time, entries, true] : [time, entries];
+    if (date !== time) batch[3] = date;
     this.tell(name, head, batch);
     if (isStamped) head.lastStamp = time;
     head.last += entries.length;

@@ -10,6 +10,7 @@ import { messageOf, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
+import { maxSlewedMs } from '../agreed-time.ts';
 import type { Effect, Input, ReplicaEvent } from '../effects.ts';
 import { bytesOf, type Packet, type SendPacket, sendPackets } from '../encoding.ts';
 import { isValidator, primaryOf } from '../group.ts';
@@ -18,7 +19,7 @@ import { restore } from '../recovery.ts';
 import { step } from '../replica.ts';
 import { executedBy, type ReplicaSetup, type ReplicaState } from '../state.ts';
 import { behind } from '../status.ts';
-import { proposedTime } from '../timekeeping.ts';
+import { estimatedTime } from '../timekeeping.ts';
 import { isNeeded } from '../triage.ts';
 import { type Accepted, inspect, type SignatureClaim, type Verdict } from '../validate.ts';
 import type { CheckpointStore } from './checkpoint-store.ts';
@@ -187,8 +188,23 @@ export class ReplicaDriver {
 
   /** This replica's estimate of the current agreed time, in milliseconds since 1970. */
   get time(): number {
+    return this.#estimate().time;
+  }
+
+  /** The same for the agreed date. */
+  get date(): number {
+    const { time, dateOffset } = this.#estimate();
+    return time + dateOffset;
+  }
+
+  /** True if the wall clocks have left the agreed date, and no batch has corrected it yet. */
+  get isDateStale(): boolean {
+    return Math.abs(this.#estimate().dateOffset - (this.#state.replicated.application.dateOffset ?? 0)) >= maxSlewedMs;
+  }
+
+  #estimate(): ReturnType<typeof estimatedTime> {
     const { clock } = this.#parts;
-    return proposedTime(this.#state, { monotonicMs: clock.now(), wallMs: clock.wallNow() });
+    return estimatedTime(this.#state, { monotonicMs: clock.now(), wallMs: clock.wallNow() });
   }
 
   get state(): Readonly<ReplicaState> {

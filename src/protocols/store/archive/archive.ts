@@ -62,7 +62,7 @@ export interface ArchiveSource {
   readonly pages: ChunkStore;
   readonly values: MachineValues;
   /** Not before `start`. */
-  replica(): Pick<ReplicaDriver, 'state' | 'time' | 'release'>;
+  replica(): Pick<ReplicaDriver, 'state' | 'time' | 'date' | 'release'>;
   /** The sequence of the command that is running. */
   seq(): number;
   /** Keeps the pages of the stable checkpoint with this root, until the next call. */

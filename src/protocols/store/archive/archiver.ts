@@ -354,7 +354,7 @@ export class Archiver {
   /** Finds out what the log lacks. */
   #compare(log: LogView): void {
     const backlog = this.#backlog;
-    const { state, time } = this.#source.replica();
+    const { state, date } = this.#source.replica();
     for (let seq = Math.max(this.#compared + 1, backlog.first); seq <= this.#archived; seq++) {
       const batch = backlog.get(seq);
       if (batch === undefined) break;
@@ -369,7 +369,7 @@ export class Archiver {
     this.#behindSince = canFollow(log, backlog)
       ? (backlog.get(log.seq + 1)?.at ?? never)
       : Math.min(this.#behindSince, this.#now);
-    const isDue = isSnapshotDue(log, time, this.#parts.keepMs);
+    const isDue = isSnapshotDue(log, date, this.#parts.keepMs);
     this.#snapshotDueSince = isDue ? Math.min(this.#snapshotDueSince, this.#now) : never;
     this.#earliest ??= log.generation?.writtenAt;
     if (this.values.hasInherited && log.generation?.borrows === false) this.values.reset(log, new Map());
@@ -379,16 +379,16 @@ export class Archiver {
     const { heldHead, keepMs } = this.#parts;
     const part = this.#part;
     await this.#failures.attempt('deleting', async () => {
-      const { time } = this.#source.replica();
+      const { date } = this.#source.replica();
       const base =
         this.#writer &&
-        (await part.base(({ number, writtenAt }) => number > this.#expired && writtenAt <= time - keepMs));
+        (await part.base(({ number, writtenAt }) => number > this.#expired && writtenAt <= date - keepMs));
       if (base !== undefined) {
         await deleteBefore(part, base, (hash) => this.#log?.blocks.has(hash) === true);
         this.#expired = base.entry.number;
       }
       const head = this.#writer !== undefined && this.lastEntry !== undefined ? heldHead() : undefined;
-      if (head !== undefined) await deleteExpiredGroups(this.#parts, head, time, this.#stopping.signal);
+      if (head !== undefined) await deleteExpiredGroups(this.#parts, head, date, this.#stopping.signal);
       this.#hasSwept ||= head !== undefined;
       this.#earliest = await part.earliest();
     });

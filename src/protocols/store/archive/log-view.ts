@@ -12,6 +12,8 @@ const noHash = '0'.repeat(64);
 export interface Generation extends Pick<ArchivedSnapshot, 'from' | 'borrows' | 'rowBytes'> {
   readonly number: number;
   readonly writtenAt: number;
+  /** The latest `writtenAt` of the entries since. */
+  latestAt: number;
   /** The size of the entries since. */
   logBytes: number;
   /** The name of the snapshot in the store. */
@@ -51,10 +53,13 @@ export class LogView {
       this.isSound = standsAlone || this.number === 0 || (this.isSound && follows);
       const { from, borrows, rowBytes } = snapshot;
       const key = snapshotKey({ number, writtenAt, ...named });
-      this.generation = { key, number, writtenAt, from, borrows, rowBytes, logBytes: 0 };
+      this.generation = { key, number, writtenAt, latestAt: writtenAt, from, borrows, rowBytes, logBytes: 0 };
       this.blocks.clear();
     } else if (!follows || entry.snapshot.length > 0) this.isSound = false;
-    else if (this.generation !== undefined) this.generation.logBytes += entry.bytes;
+    else if (this.generation !== undefined) {
+      this.generation.logBytes += entry.bytes;
+      this.generation.latestAt = Math.max(this.generation.latestAt, writtenAt);
+    }
     Object.assign(this, { number, hash, author, seq, time });
     for (const { hash: name, children } of (snapshot ?? entry).blocks) {
       if (children.every((child) => this.blocks.has(child))) this.blocks.set(name, children);

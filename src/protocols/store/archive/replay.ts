@@ -162,7 +162,7 @@ class Replay {
     for (const bytes of batches.slice(done)) {
       const batch = decodeBatch(bytes, definition.parameters)?.batch;
       if (batch === undefined) throw this.#damaged(`${entryKey(number)} has a batch that cannot be read`);
-      if (batch.time > at) return false;
+      if (batch.time + batch.dateOffset > at) return false;
       executeBatch(state, batch, definition.parameters);
       (state.application as CoordinationMachine).takeEvents();
       tree.spill();

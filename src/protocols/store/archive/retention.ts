@@ -51,7 +51,7 @@ export async function deleteBefore(
 
 /**
  * Deletes the former groups and the copies of a mesh, once they have rested for their own retention and no other group
- * borrows from them. Only the current group may call it. `time` is agreed time.
+ * borrows from them. Only the current group may call it. `time` is the agreed date.
  */
 export async function deleteExpiredGroups(
   { stores, keepMs }: Pick<ArchiveSettings, 'stores' | 'keepMs'>,

@@ -58,11 +58,15 @@ export type Written = 'more' | 'rest' | 'displaced';
 /** Returns true if the batches of this backlog can go on from the log. */
 export const canFollow = (log: LogView, backlog: Backlog): boolean => log.isSound && backlog.first <= log.seq + 1;
 
-/** `time` is agreed time. */
-export function isSnapshotDue({ generation, number }: LogView, time: number, keepMs: number): boolean {
+/** The validators' estimates of the date differ by less than this. */
+const maxDateErrorMs = 15_000;
+
+export function isSnapshotDue({ generation, number }: LogView, date: number, keepMs: number): boolean {
   if (generation === undefined || generation.borrows || generation.lacks !== undefined) return true;
   if (generation.logBytes > Math.max(generationBytes, generation.rowBytes)) return true;
-  return number - generation.number >= generationEntries || time - generation.writtenAt >= snapshotIntervalMs(keepMs);
+  // The date was set back. A restore to a later point would stop at the first batch that has the wrong one.
+  if (date < generation.latestAt - maxDateErrorMs) return true;
+  return number - generation.number >= generationEntries || date - generation.writtenAt >= snapshotIntervalMs(keepMs);
 }
 
 export class ArchiveWriter {
@@ -119,13 +123,13 @@ export class ArchiveWriter {
 
   #planSnapshot(): void {
     const { log, backlog, source, keepMs } = this.#parts;
-    const { state, time } = source.replica();
+    const { state, date } = source.replica();
     const followsLog = canFollow(log, backlog);
     const begun = this.#snapshot;
     // Its uploads are not lost: the next one finds them in the log.
     if (begun !== undefined && !(begun.from === undefined ? backlog.first <= begun.seq + 1 : followsLog))
       this.dropUploads();
-    if (this.#snapshot !== undefined || (followsLog && !isSnapshotDue(log, time, keepMs))) return;
+    if (this.#snapshot !== undefined || (followsLog && !isSnapshotDue(log, date, keepMs))) return;
     // An older checkpoint would keep the entries since then, with all that was deleted meanwhile.
     if (!followsLog || state.log.low >= log.seq) this.#snapshot = new SnapshotUpload({ ...this.#parts, followsLog });
     else if (!this.#isTicking) this.#reachCheckpoint().catch(reportUnless(source.onError, 'archiving', QuorateError));
@@ -190,7 +194,7 @@ export class ArchiveWriter {
     const snapshot = { stable, borrows, rowBytes, from, blocks };
     const bytes = encodeSnapshot(snapshot);
     const { seq, time } = upload.from === undefined ? upload : log;
-    const name = { number, writtenAt: this.#timeAfter(time), seq: upload.seq, keepMs, hash: hashOf(bytes) };
+    const name = { number, writtenAt: this.#dateAfter(time), seq: upload.seq, keepMs, hash: hashOf(bytes) };
     await this.#hedged(bytes, () => part.store.put(snapshotKey(name), bytes, signal));
     await this.#hedged(source.definition, () => stores.root.create(groupKey(source.group), source.definition, signal));
     const isWritten = await this.#append({ seq, time, writtenAt: name.writtenAt, snapshot: [name] }, snapshot, taken);
@@ -210,8 +214,9 @@ export class ArchiveWriter {
     return isAnswered ? first : Promise.race([first, write()]);
   }
 
-  #timeAfter(time: number): number {
-    return Math.max(time, Math.ceil(this.#parts.source.replica().time));
+  #dateAfter(time: number): number {
+    const replica = this.#parts.source.replica();
+    return Math.ceil(replica.date + Math.max(0, time - replica.time));
   }
 
   /** Resolves when the store has the values that the feeds name. */
@@ -232,7 +237,7 @@ export class ArchiveWriter {
         number: log.number + 1,
         previous: log.hash,
         author: source.identity.id,
-        writtenAt: this.#timeAfter(content.time ?? log.time),
+        writtenAt: this.#dateAfter(content.time ?? log.time),
         seq: log.seq,
         time: log.time,
         batches: [],

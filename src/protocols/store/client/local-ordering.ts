@@ -21,6 +21,9 @@ interface LocalParts {
   readonly onListenerError: (error: unknown, where: string) => void;
 }
 
+/** While a deadline is pending, the wall clock is read this often, in case it was set or the machine was suspended. */
+const dateCheckMs = 20_000;
+
 export class LocalOrdering implements Ordering {
   readonly values: LocalValues;
   readonly #parts: LocalParts;
@@ -42,7 +45,7 @@ export class LocalOrdering implements Ordering {
     this.#parts = parts;
     this.values = new LocalValues({ self: identity.id, values: machine.values, clock, onError });
     this.#topics = new Emitter((error, topic) => parts.onListenerError(error, `subscriber of '${topic}'`));
-    this.#alarm = new Alarm(parts.clock, () => this.#apply(tickCommand));
+    this.#alarm = new Alarm(parts.clock, () => this.#onAlarm());
     this.#group = localGroupId(parts.identity.id);
     this.#validators = [parts.identity.id];
     this.#time = { time: parts.clock.wallNow(), at: parts.clock.now() };
@@ -91,7 +94,8 @@ export class LocalOrdering implements Ordering {
   #apply(command: Uint8Array): Uint8Array {
     this.#seq += 1;
     const time = Math.floor(this.#readTime());
-    const context = { seq: this.#seq, time, client: this.self, validators: this.#validators };
+    const { dateOffset } = this.#time;
+    const context = { seq: this.#seq, time, dateOffset, client: this.self, validators: this.#validators };
     const result = this.#parts.machine.apply(command, context);
     for (const event of this.#parts.machine.takeEvents()) this.#events.push(event);
     this.#deliver();
@@ -110,14 +114,24 @@ export class LocalOrdering implements Ordering {
   }
 
   #readTime(): number {
-    this.#time = readClock(this.#time, { monotonicMs: this.#parts.clock.now(), wallMs: this.#parts.clock.wallNow() });
+    const { clock, machine } = this.#parts;
+    const now = { monotonicMs: clock.now(), wallMs: clock.wallNow() };
+    this.#time = readClock(this.#time, now, machine.dateOffset !== undefined);
     return this.#time.time;
+  }
+
+  #onAlarm(): void {
+    const { machine } = this.#parts;
+    const isDue = this.#readTime() >= (machine.nextDeadline() ?? 0);
+    if (isDue || (this.#time.dateOffset ?? 0) !== (machine.dateOffset ?? 0)) this.#apply(tickCommand);
+    else this.#wakeForDeadline();
   }
 
   #wakeForDeadline(): void {
     const due = this.#parts.machine.nextDeadline();
     if (due === undefined || this.#stopped) this.#alarm.cancel();
     // Agreed time may run a little slower than real time. The alarm is then set again for the remainder.
-    else this.#alarm.set(this.#parts.clock.now() + Math.max(0, Math.ceil(due - this.#readTime())));
+    else
+      this.#alarm.set(this.#parts.clock.now() + Math.min(dateCheckMs, Math.max(0, Math.ceil(due - this.#readTime()))));
   }
 }

@@ -50,6 +50,7 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
     ...(missingValues > 0 && { missingValues }),
     ...(lostValues > 0 && { lostValues }),
     ...(lostValues > 0 && values?.stranded && { strandedValues: values.stranded }),
+    ...(values && validator?.clockStatus),
     ...(damagedAt !== undefined && { damagedAt }),
     ...(copiedBytes !== undefined && { copying: { bytes: copiedBytes } }),
   };

@@ -7,6 +7,7 @@ import { sameBytes, Writer } from '../../../base/encoding/byte-fields.ts';
 import { isQuorateError, type QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
+import { every } from '../../../base/runtime/clock.ts';
 import type { DeferredRequests } from '../../../p2p/limits/deferred-requests.ts';
 import type { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import { type Application, type CommandContext, FatalApplicationError } from '../../pbft/application.ts';
@@ -20,6 +21,7 @@ import type { RequestResult } from '../../pbft/replicated.ts';
 import type { ValidatorArchive } from '../archive/archive.ts';
 import { statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, type MachineEvent, rowsRootOf, tickCommand } from '../machine/machine.ts';
+import type { OrderingStatus } from '../status.ts';
 import type { ValueReplicator } from '../values/value-replicator.ts';
 import { encodeDefinition, type GroupDefinition, idOf } from './definition.ts';
 import { EventServer } from './event-server.ts';
@@ -53,6 +55,9 @@ export interface ValidatorParts
 const tickStepMs = 40;
 /** The delay before another tick, in case agreed time lags behind this clock. */
 const tickAgainMs = 250;
+/** How often an idle group looks whether the wall clocks were set. */
+const dateCheckMs = 5_000;
+const wrongClockMs = 60_000;
 /** The most changes of validators in a certificate, which must fit in a frame. */
 const maxSuccession = 1_024;
 
@@ -84,6 +89,7 @@ export class Validator {
   #isCompleting = false;
   readonly #tick: Alarm;
   #tickFor: number | undefined;
+  #stopDateChecks: (() => void) | undefined;
 
   /** Restores what the log holds. Throws `DATA_DIR_UNUSABLE` or `STATE_MACHINE_MISSING`. */
   constructor(parts: ValidatorParts) {
@@ -172,9 +178,13 @@ export class Validator {
     this.values.onReplaced();
     this.#reclaimUnseen();
     this.#planTick();
+    this.#stopDateChecks = every(this.#parts.tools.clock, dateCheckMs, () => {
+      if (Number.isFinite(this.#rank) && this.replica.isDateStale) this.#wakeFor(this.replica.time, 0);
+    });
   }
 
   stop(): void {
+    this.#stopDateChecks?.();
     this.#tick.cancel();
     this.#tickFor = undefined;
     this.#isStopped = true;
@@ -215,6 +225,16 @@ export class Validator {
   get copiedBytes(): number | undefined {
     const { fetching, isDamaged } = this.replica.state;
     return fetching !== undefined || isDamaged ? this.#rows.copiedBytes : undefined;
+  }
+
+  /** What is wrong with the clocks, as far as this replica can tell. */
+  get clockStatus(): Pick<OrderingStatus, 'clockAheadMs' | 'dateSetBack'> {
+    const { machine, tools } = this.#parts;
+    const clockAheadMs = tools.clock.wallNow() - this.replica.date;
+    return {
+      ...(Math.abs(clockAheadMs) > wrongClockMs && { clockAheadMs }),
+      ...(machine.setBack && { dateSetBack: { from: machine.setBack[0], to: machine.setBack[1] } }),
+    };
   }
 
   get wholeRoots(): readonly string[] {
@@ -439,6 +459,14 @@ export class EventfulApplication implements Application {
 
   get expiresReplies(): boolean {
     return this.machine.expiresReplies;
+  }
+
+  get dateOffset(): number | undefined {
+    return this.machine.dateOffset;
+  }
+
+  get hasLeases(): boolean {
+    return this.machine.hasLeases;
   }
 
   get work(): number {

@@ -1,7 +1,9 @@
 /** The context that reducers receive, and the answers that they return. */
+
 import type { ErrorCode } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
+import type { Dates } from './dates.ts';
 import type { CommonLimit, CommonReason } from './refusals.ts';
 
 /**
@@ -46,9 +48,11 @@ export interface Claimant {
 }
 
 /** Everything that a reducer may use besides its own state. */
-export interface Context {
-  /** Agreed time in milliseconds since 1970. It never decreases. */
+export interface Context extends Dates {
+  /** Agreed time in milliseconds, for leases and retentions. It never decreases. Users see `date`. */
   readonly time: number;
+  /** The date as if no correction had moved it back. The state machines of users are promised that. */
+  readonly risingDate: number;
   /** The validators at this position in the log, in their configured order. */
   readonly validators: readonly NodeId[];
   /** The most bytes that the reducer may use in a snapshot. */

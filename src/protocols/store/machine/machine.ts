@@ -17,6 +17,7 @@ import type { Value } from '../../../base/value.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type Answer, type Claimant, done, refused } from './context.ts';
+import type { SetBack } from './dates.ts';
 import { featuresOf, formatOf, needsRows, newestFormat } from './formats.ts';
 import { maxAnswerBytes, maxCommandBytes } from './limits.ts';
 import { MemoryMachine } from './memory-machine.ts';
@@ -109,6 +110,18 @@ export class CoordinationMachine implements Application {
     return featuresOf(this.format).expiresReplies;
   }
 
+  get dateOffset(): number | undefined {
+    return featuresOf(this.format).dates ? this.#sequencer.dateOffset : undefined;
+  }
+
+  get setBack(): SetBack | undefined {
+    return this.#sequencer.setBack;
+  }
+
+  get hasLeases(): boolean {
+    return this.#rows.reducers.some((reducer) => reducer.hasLeases?.(this.#rows.store.reader));
+  }
+
   get hasRows(): boolean {
     return this.#rows.isUsed;
   }
@@ -122,10 +135,11 @@ export class CoordinationMachine implements Application {
     return this.#rows.store.values;
   }
 
-  apply(command: Uint8Array, { seq, time, client, validators }: CommandContext): Uint8Array {
+  apply(command: Uint8Array, { seq, time, dateOffset, client, validators }: CommandContext): Uint8Array {
     const sequencer = this.#sequencer;
     sequencer.validators = validators;
     if (time > sequencer.time) sequencer.time = time;
+    if (dateOffset !== undefined && dateOffset !== (this.dateOffset ?? dateOffset)) this.#rows.correctDate(dateOffset);
     this.#memory.advance();
     this.#rows.advance(seq);
     this.#rows.deliverAnswers();
@@ -196,11 +210,14 @@ export class CoordinationMachine implements Application {
 
   /** Encodes the state, and writes the changed pages of the rows to the tree's store. */
   snapshot(): Uint8Array {
-    const { time, token, revision } = this.#sequencer;
+    const { time, dateOffset, peakOffset, setBack, token, revision } = this.#sequencer;
     const root = this.tree.seal();
     return encodeValue({
       format: this.format,
       time,
+      ...(dateOffset !== 0 && { dateOffset }),
+      ...(peakOffset !== 0 && { peakOffset }),
+      ...(setBack && { setBack }),
       token,
       revision,
       ...this.#memory.snapshot(),
@@ -214,8 +231,8 @@ export class CoordinationMachine implements Application {
     const state = readSnapshot(snapshot);
     const reducers = this.reducersFor(state.format);
     if (needsRows(state.format) && !reducers.some(isOnRows)) throw new Error('This machine cannot hold rows.');
-    const { time, token, revision } = state;
-    Object.assign(this.#sequencer, { time, token, revision });
+    const { time, dateOffset = 0, peakOffset = 0, setBack, token, revision } = state;
+    Object.assign(this.#sequencer, { time, dateOffset, peakOffset, setBack, token, revision });
     // The owner of the machine notifies subscribers of the gap.
     this.#sequencer.takeEvents();
     this.tree.open(state.root);
@@ -237,6 +254,7 @@ export class CoordinationMachine implements Application {
     const parsed = parse(command);
     if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not-a-command' });
     if (parsed.kind === 'tick') return done();
+    if (parsed.kind === 'date' && featuresOf(this.format).dates) return done(this.#sequencer.date);
     if (parsed.kind === 'read') return this.#orderedRead(parsed.value);
     if (parsed.kind === 'lost') return this.#lose(parsed.value, client);
     return this.#apply(parsed, client, command.length);

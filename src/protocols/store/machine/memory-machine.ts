@@ -155,9 +155,12 @@ export class MemoryMachine {
   }
 
   #context(reducer: AnyReducer, isFull: boolean): Context {
-    const { time, validators, emit, answer, nextToken, worked } = this.#sequencer.context();
+    const { time, date, setBack, validators, emit, answer, nextToken, worked } = this.#sequencer.context();
     return {
       time,
+      date,
+      setBack,
+      risingDate: time + this.#sequencer.peakOffset,
       validators,
       emit,
       answer,

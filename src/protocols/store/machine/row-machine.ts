@@ -4,6 +4,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { type Answer, type Claimant, done, personPrefix, refused, type Voice } from './context.ts';
+import { DatesReducer, type DeadlineKey } from './dates-reducer.ts';
 import { featuresOf } from './formats.ts';
 import { limitFor, spareShare, warningShare } from './quota.ts';
 import { parseForwarded } from './requests.ts';
@@ -25,7 +26,6 @@ const announcedStep = 50;
 const nobody = '' as NodeId;
 
 type DeadlineKind = RowDeadline['kind'];
-type DeadlineKey = readonly [at: number, reducer: string, key: string | number];
 
 /** Deadlines are rows too, sorted by the time at which they are due. */
 const deadlines = {
@@ -43,6 +43,10 @@ export class RowMachine {
   format: number;
   readonly #sequencer: Sequencer;
   readonly #values: ValuesReducer;
+  readonly #dates = new DatesReducer(deadlines.timer, (name, deadline) => {
+    const { reducer, context } = this.#entry(name, nobody);
+    reducer.redate?.(deadline, context);
+  });
   /** All reducers, sorted by name so that every replica visits them in the same order. */
   #reducers: ReadonlyMap<string, BoundReducer<RowContext>> = new Map();
   /** The current batch, and how many rows its deadlines may still write. Checkpoints lie between batches. */
@@ -82,6 +86,7 @@ export class RowMachine {
     const sessions = new SessionsReducer((name, client) => this.#entry(name, client));
     const own = [
       this.#values,
+      this.#dates,
       new StorageReducer(this.store.totals, () => this.format),
       sessions,
       new SubjectsReducer(),
@@ -105,6 +110,14 @@ export class RowMachine {
   nextDeadline(): number {
     const isSpareDue = this.#isShort && Number.isFinite(this.#firstAt('spare'));
     return Math.min(this.#firstAt(), isSpareDue ? this.#sequencer.time : Number.POSITIVE_INFINITY);
+  }
+
+  correctDate(dateOffset: number): void {
+    const sequencer = this.#sequencer;
+    if (dateOffset < sequencer.dateOffset) sequencer.setBack = [sequencer.date, sequencer.time + dateOffset];
+    sequencer.dateOffset = dateOffset;
+    sequencer.peakOffset = Math.max(sequencer.peakOffset, dateOffset);
+    this.write(this.#dates.name, (context) => this.#dates.onCorrected(context));
   }
 
   /** Handles the deadlines that are due, as far as the budget of the batch `seq` goes. */
@@ -292,11 +305,13 @@ export class RowMachine {
     const entry = this.#reducers.get(name);
     if (entry === undefined)
       throw new FatalApplicationError(`The agreed state holds '${name}', which is unknown here.`);
-    const { time, validators } = this.#sequencer;
+    const { time, date, setBack, validators } = this.#sequencer;
     const { worked, nextToken, emit, answer, rows, schedule, unschedule } = entry.context;
     // The fields are listed, because a spread costs as much as writing a row.
     const context = {
       time,
+      date,
+      setBack,
       validators,
       features: featuresOf(this.format),
       worked,

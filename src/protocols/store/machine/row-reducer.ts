@@ -27,7 +27,8 @@ export interface RowDeadline {
   readonly kind: 'timer' | 'retention' | 'spare';
 }
 
-export interface RowContext extends Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit' | 'answer'> {
+export interface RowContext
+  extends Pick<Context, 'time' | 'date' | 'setBack' | 'validators' | 'worked' | 'nextToken' | 'emit' | 'answer'> {
   readonly rows: Rows;
   /** A rule that changes the results of released commands must be one of these. */
   readonly features: Features;
@@ -88,6 +89,10 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
    * `deadline.at` is after `context.time`. What must stay then needs another kind of deadline, or none.
    */
   expire?(deadline: RowDeadline, context: RowContext): void;
+  /** Called at least once for each `timer` after the date was corrected. One that waits for a date must be moved. */
+  redate?(deadline: RowDeadline, context: RowContext): void;
+  /** Returns true if a process holds a lease on something outside the store, which the store cannot fence. */
+  hasLeases?(rows: RowReader): boolean;
   /** Called when a validator reports that the process `node` started in `epoch` has ended, as have earlier ones. */
   lost?(node: NodeId, epoch: number, context: RowContext): void;
   /** Called when a new group starts from this state, which may lack what the former group did last. Tokens have jumped. */

@@ -1,8 +1,10 @@
 /** What all reducers share: the agreed time, the source of tokens, and the stream of events. */
+
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Context, RunCall } from './context.ts';
+import type { SetBack } from './dates.ts';
 import { maxAnswerBytes, maxUndeliveredEvents } from './limits.ts';
 
 /** Something that happened, for subscribers of its topic. */
@@ -17,6 +19,10 @@ type Mark = Pick<Sequencer, 'token' | 'revision'> & { readonly answers: number }
 
 export class Sequencer {
   time = 0;
+  dateOffset = 0;
+  /** The highest `dateOffset` so far. */
+  peakOffset = 0;
+  setBack: SetBack | undefined;
   token = 0;
   revision = 0;
   /** The validators for the current command. Not part of the state. */
@@ -46,9 +52,22 @@ export class Sequencer {
 
   readonly #answer = (call: RunCall, value?: Value): void => void this.answers.push([call, value]);
 
-  context(): Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit' | 'answer'> {
-    const { time, validators, emit } = this;
-    return { time, validators, emit, nextToken: this.#nextToken, worked: this.#work, answer: this.#answer };
+  get date(): number {
+    return this.time + this.dateOffset;
+  }
+
+  context(): Pick<Context, 'time' | 'date' | 'setBack' | 'validators' | 'worked' | 'nextToken' | 'emit' | 'answer'> {
+    const { time, date, setBack, validators, emit } = this;
+    return {
+      time,
+      date,
+      setBack,
+      validators,
+      emit,
+      nextToken: this.#nextToken,
+      worked: this.#work,
+      answer: this.#answer,
+    };
   }
 
   /** Returns the events since the last call, oldest first. */

@@ -10,6 +10,10 @@ const count = v.number();
 const schema = v.strictObject({
   format: count,
   time: count,
+  /** These are missing until the date is corrected. */
+  dateOffset: v.optional(count),
+  peakOffset: v.optional(count),
+  setBack: v.optional(v.strictTuple([count, count])),
   token: count,
   revision: count,
   deadlines: v.array(v.strictTuple([count, v.string(), v.string()])),

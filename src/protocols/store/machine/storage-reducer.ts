@@ -1,8 +1,10 @@
 /** The quota, and the report of what uses it. */
+
 import * as v from 'valibot';
 import { byText } from '../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, refused } from './context.ts';
+import { dateAt } from './dates.ts';
 import { featuresOf, hasReached } from './formats.ts';
 import { quotaAmong } from './quota.ts';
 import type { QuotaClass, RowCommandContext, RowReducer } from './row-reducer.ts';
@@ -33,7 +35,7 @@ export const usageSchema = v.object({
   nodes: whole(),
   /** How many ended things were forgotten before their default retention was over. */
   forgotten: whole(),
-  /** The agreed times of the last of those, and of the last command that did not fit; 0 if there was none. */
+  /** The agreed dates of the last of those, and of the last command that did not fit; 0 if there was none. */
   forgottenAt: v.number(),
   refusedAt: v.number(),
   /** The bytes that were in use at that refusal. */
@@ -109,6 +111,8 @@ export class StorageReducer implements RowReducer<Command, Query> {
       .map(({ node }) => node);
     return done({
       ...totals,
+      forgottenAt: dateAt(rows, totals.forgottenAt),
+      refusedAt: dateAt(rows, totals.refusedAt),
       ...(fullDisks.length > 0 && { fullDisks }),
       ...(limitedBy.length > 0 && { limitedBy }),
       byNode: byNode.sort((a, b) => b[1] - a[1] || byText(a[0], b[0])).slice(0, maxListed),

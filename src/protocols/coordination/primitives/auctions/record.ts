@@ -63,6 +63,8 @@ export type WaitingRun = v.InferOutput<typeof runSchema>;
 const recordSchema = v.strictObject({
   ...shownEntries,
   opener: node,
+  /** Turns `openedAt` and `endsAt`, which are stored as agreed times, into dates. */
+  dateOffset: v.exactOptional(v.number()),
   /** The current price of a Dutch auction. */
   price: whole,
   nextOrder: whole,
@@ -113,10 +115,21 @@ export const viewSchema = v.strictObject({
 export type AuctionView = v.InferOutput<typeof viewSchema>;
 
 export function viewOf(record: AuctionRecord): AuctionView {
-  const { opener: _, price: __, nextOrder: ___, runs: _runs, passed: _passed, entries, ...shown } = record;
+  const {
+    opener: _,
+    price: __,
+    nextOrder: ___,
+    runs: _runs,
+    passed: _passed,
+    entries,
+    dateOffset = 0,
+    ...shown
+  } = record;
   const leader = leaderOf(record);
   return {
     ...shown,
+    openedAt: shown.openedAt + dateOffset,
+    endsAt: shown.endsAt + dateOffset,
     bids: [...entries.values()].map((entry) => ({
       ...bidderOf(entry),
       ...(entry.amount === undefined ? {} : { amount: entry.amount }),

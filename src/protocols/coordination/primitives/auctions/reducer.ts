@@ -177,6 +177,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       opener: client,
       terms,
       openedAt: context.time,
+      ...(context.date !== context.time && { dateOffset: context.date - context.time }),
       phase: 'bidding',
       endsAt: context.time + lasts,
       price: terms.mechanism === 'dutch' ? terms.startPrice : 0,
@@ -391,7 +392,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     const unrevealed = [...record.entries.values()].filter(({ amount }) => amount === undefined).map(bidderOf);
     const outcome = sale && { winner: bidderOf(sale.winner), price: sale.price, token: context.nextToken() };
     const bids = ranked(open).map(receiptOf);
-    record.result = { sold: sale !== undefined, ...outcome, bids, unrevealed, closedAt: context.time };
+    record.result = { sold: sale !== undefined, ...outcome, bids, unrevealed, closedAt: context.date };
     record.phase = 'closed';
     record.entries = new Map();
     record.endsAt = context.time;
@@ -437,7 +438,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   #forget(context: Context): void {
     let next: number | undefined;
     for (const id of [...this.#finished]) {
-      next = (this.#records.get(id)?.result?.closedAt ?? 0) + limits.keepFinishedMs;
+      next = (this.#records.get(id)?.endsAt ?? 0) + limits.keepFinishedMs;
       if (next > context.time) break;
       this.#drop(id);
       next = undefined;
@@ -449,11 +450,12 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     const matches = (bidder: Bidder): boolean =>
       bidder.node === (node ?? bidder.node) && bidder.agent === (agent ?? bidder.agent);
     const page: Value[] = [];
-    for (const { id, opening, phase, endsAt, terms } of this.#records.values()) {
+    for (const { id, opening, phase, endsAt, terms, dateOffset = 0 } of this.#records.values()) {
       if (opening <= after || phase === 'closed') continue;
       const { mechanism, bidders } = terms;
       const wanted = bidders?.some(matches) ?? true;
-      if (wanted) page.push({ id, opening, mechanism, phase, endsAt, named: bidders !== undefined });
+      if (wanted)
+        page.push({ id, opening, mechanism, phase, endsAt: endsAt + dateOffset, named: bidders !== undefined });
       if (page.length === limits.pageSize) break;
     }
     return page;

@@ -1,4 +1,5 @@
 /** The barrier reducer: the rules of `rules.ts` on the rows of `row-barrier.ts`. */
+
 import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type {
@@ -10,7 +11,7 @@ import type {
   RowReader,
   RowReducer,
 } from '../../../store/declare.ts';
-import { done, table } from '../../../store/declare.ts';
+import { dateAt, done, table } from '../../../store/declare.ts';
 import { speaksFor } from '../voices.ts';
 import {
   type AnyCommand,
@@ -68,7 +69,11 @@ export class BarrierReducer implements RowReducer<AnyCommand, BarrierQuery> {
   }
 
   query(query: BarrierQuery, rows: RowReader): Answer {
-    return answerQuery(query, (id) => RowBarrier.load(rows, id));
+    return answerQuery(
+      query,
+      (id) => RowBarrier.load(rows, id),
+      (time) => dateAt(rows, time),
+    );
   }
 
   settled(query: BarrierQuery, rows: RowReader): Value | undefined {

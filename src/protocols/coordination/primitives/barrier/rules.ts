@@ -284,11 +284,11 @@ export abstract class BarrierRules<Stored extends Generations> {
 
 type Find = (id: string) => Generations | undefined;
 
-export function answerQuery(query: BarrierQuery, find: Find): Answer {
+export function answerQuery(query: BarrierQuery, find: Find, dateOf = (time: number) => time): Answer {
   const id = 'id' in query ? query.id : query.at.id;
   const barrier = 'id' in query ? find(id) : inEpoch(find(id), query.at);
   if (barrier === undefined) return refused('NOT_FOUND', { id });
-  if (query.kind === 'barrier.status') return done(statusOf(barrier));
+  if (query.kind === 'barrier.status') return done(statusOf(barrier, dateOf));
   if (query.kind === 'barrier.terms') return done({ terms: barrier.config(), at: barrier.at });
   return query.kind === 'barrier.counted' ? done(finalResult(query, find)) : stateOf(barrier, query.at.generation);
 }
@@ -313,7 +313,7 @@ function stateValue(barrier: Generations, generation: number): { [key: string]: 
 
 const stateOf = (barrier: Generations, generation: number): Answer => done(stateValue(barrier, generation));
 
-function statusOf(barrier: Generations): Value {
+function statusOf(barrier: Generations, dateOf: (time: number) => number): Value {
   const { epoch, generation, expected, firstArrivalAt = null } = barrier.header;
   return {
     epoch,
@@ -323,8 +323,8 @@ function statusOf(barrier: Generations): Value {
     arrived: barrier.arrived(),
     ...barrier.missing(),
     lost: barrier.lost(),
-    firstArrivalAt,
-    deadlineAt: barrier.deadlineAt ?? null,
+    firstArrivalAt: firstArrivalAt === null ? null : dateOf(firstArrivalAt),
+    deadlineAt: barrier.deadlineAt === undefined ? null : dateOf(barrier.deadlineAt),
     last: barrier.endedOf(generation - 1)?.outcome ?? null,
   };
 }

@@ -1,7 +1,16 @@
 /** The rows of the grant reducer: grants, the queue of each resource, an index of paths, and their sums. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { onSession, type Payer, type RowReader, type Rows, sessionEndOf, table } from '../../../store/declare.ts';
+import {
+  dateAt,
+  never,
+  onSession,
+  type Payer,
+  type RowReader,
+  type Rows,
+  sessionEndOf,
+  table,
+} from '../../../store/declare.ts';
 import type { AcquireCommand } from './commands.ts';
 import { type PathSet, pathSetOf } from './path-set.ts';
 
@@ -129,6 +138,16 @@ export class GrantReader {
     const resource = { name, sort, permits, used, waiting, lastPosition, patternSize };
     this.resources.set(name, resource);
     return resource;
+  }
+
+  /** Returns the date at which a lease or a wait ends. */
+  dateOf(until: number): number {
+    return until >= never ? until : dateAt(this.#rows, until);
+  }
+
+  /** Whether a process, and not only a run, holds something or waits for it. */
+  get hasLeases(): boolean {
+    return this.#rows.range(grants, []).some(([, row]) => row[6] !== never);
   }
 
   /** Returns when the lease of a held grant ends unless it is renewed. */

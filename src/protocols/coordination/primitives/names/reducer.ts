@@ -238,7 +238,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
     }
     if (owned === undefined && context.isFull) return full(context);
     const token = context.nextToken();
-    this.#grants.set(name, { session, token, grantedAt: context.time, attempt });
+    this.#grants.set(name, { session, token, grantedAt: context.date, attempt });
     session.names.add(name);
     return done(token);
   }

@@ -1,9 +1,19 @@
 /** Keeps proposals in rows. Each participant has a row of its own, so a vote reads and writes no other vote. */
+
 import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../../store/declare.ts';
-import { type Answer, done, type Payer, type RowReader, type RunCall, since, table } from '../../../store/declare.ts';
+import {
+  type Answer,
+  dateAt,
+  done,
+  type Payer,
+  type RowReader,
+  type RunCall,
+  since,
+  table,
+} from '../../../store/declare.ts';
 import {
   type AnyCommand,
   commands,
@@ -269,12 +279,17 @@ function recordOf(rows: RowReader, { number, header }: Stored): ProposalRecord {
   for (const [[, agent], row] of rows.range(participants, [number])) all[row[0]] = participantIn(agent, row);
   const firstWith = new Map<string, number>();
   for (const [position, { vote }] of all.entries()) {
+    if (vote !== undefined) vote.at = dateAt(rows, vote.at);
     if (vote?.hosts === undefined) continue;
     const list = String(vote.hosts);
     if (firstWith.has(list)) vote.hosts = firstWith.get(list);
     else firstWith.set(list, position);
   }
-  return { ...header, participants: all };
+  const openedAt = dateAt(rows, header.openedAt);
+  // Voters compute their time from the difference, so both dates have the same offset.
+  const deadlineAt = header.deadlineAt + (openedAt - header.openedAt);
+  const decided = header.decidedAt !== undefined && { decidedAt: dateAt(rows, header.decidedAt) };
+  return { ...header, openedAt, deadlineAt, ...decided, participants: all };
 }
 
 /** The list of all has the id as its value, and that of an agent has the agent's node. */

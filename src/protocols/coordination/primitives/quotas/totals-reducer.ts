@@ -1,5 +1,5 @@
 /**
- * Totals: a budget per hour, day or month of agreed time. Amounts are reserved first, and spent later. Periods follow
+ * Totals: a budget per hour, day or month of the agreed date. Amounts are reserved first, and spent later. Periods follow
  * UTC, unless the report that begins one names its bounds. So validators need no data on time zones.
  *
  * Intuition: each node reports what it has spent since its last report, and what its running calls have reserved.
@@ -13,6 +13,7 @@
  * - Only reservations carry over into the next period.
  * - A total with nothing spent is removed a minute after its last report.
  */
+
 import * as v from 'valibot';
 import { byKey } from '../../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
@@ -21,12 +22,14 @@ import type { Reducer } from '../../../store/declare.ts';
 import {
   type Answer,
   type CommandContext,
+  type Context,
   done,
   knownNode,
   name as limit,
   Room,
   row,
   since,
+  timeOfDate,
   whole,
 } from '../../../store/declare.ts';
 import { refused, tooMany } from './refusals.ts';
@@ -117,11 +120,13 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
 
   /** Answers `[granted, spent, reserved, endsAt]`. The last three apply to all nodes together. */
   apply(command: TotalsCommand, context: CommandContext): Answer {
-    const { time, client, maxBytes } = context;
+    const { time, date, setBack, client, maxBytes } = context;
     const key = `${command.per} ${command.limit}`;
     const known = this.#totals.get(key);
-    const endsAt = known !== undefined && known.endsAt > time ? known.endsAt : endOf(command, time);
-    if (endsAt === undefined) return refused('INVALID_ARGUMENT', { reason: 'other-period', time });
+    // A period that began under a clock that was ahead ends with the present one. What was spent still counts.
+    const mayBeAhead = setBack !== undefined && date < setBack[0];
+    const endsAt = known !== undefined && known.endsAt > date && !mayBeAhead ? known.endsAt : endOf(command, date);
+    if (endsAt === undefined) return refused('INVALID_ARGUMENT', { reason: 'other-period', time: date });
     const more = (known === undefined ? bytesOf(key) : 0) + (known?.shares.has(client) === true ? 0 : shareBytes);
     if (more > 0 && !this.#room.admits(client, more, maxBytes)) {
       return tooMany('total-bytes', maxBytes);
@@ -129,13 +134,14 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
     this.#room.charge(client, more);
     const total = known ?? { by: client, spent: 0, endsAt: 0, shares: new Map<NodeId, Share>() };
     this.#totals.set(key, total);
-    if (total.endsAt <= time) Object.assign(total, { spent: 0, endsAt });
+    if (total.endsAt <= date) total.spent = 0;
+    total.endsAt = endsAt;
     for (const [node, share] of total.shares) {
       // Keep the report number, because the same report may arrive again.
       if (share.until <= time) total.shares.set(node, { ...share, reserved: 0, granted: 0 });
     }
     const share = reported(total, command, client, time);
-    context.schedule(key, Math.max(total.spent === 0 ? 0 : total.endsAt, time + reservedMs));
+    context.schedule(key, Math.max(total.spent === 0 ? 0 : timeOfDate(endsAt, context), time + reservedMs));
     return done([share.granted, total.spent, reservedOf(total), total.endsAt]);
   }
 
@@ -143,9 +149,13 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
     return refused('INVALID_ARGUMENT');
   }
 
-  expire(key: string): void {
+  expire(key: string, context: Context): void {
     const total = this.#totals.get(key);
     if (total === undefined) return;
+    if (total.spent > 0 && total.endsAt > context.date) {
+      context.schedule(key, timeOfDate(total.endsAt, context));
+      return;
+    }
     this.#totals.delete(key);
     this.#room.charge(total.by, -bytesOf(key));
     for (const node of total.shares.keys()) this.#room.charge(node, -shareBytes);

@@ -115,7 +115,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     const decoded = decodePayload(command.command);
     const { client } = context;
     if (!decoded.ok) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
-    const { time, nextToken } = context;
+    const { risingDate: time, nextToken } = context;
     return answerOf(command.name, active.running.apply(decoded.value, { time, client, nextToken }, context));
   }
 

@@ -15,7 +15,7 @@ import type { OrderingOptions, ReadOptions } from '../../../store/options.ts';
  * no I/O, and no memory outside its state.
  */
 export interface StateMachineContext {
-  /** Agreed time in milliseconds since 1970. It never decreases. */
+  /** Agreed time in milliseconds since 1970. It never decreases, so it stays ahead after the clocks were set back. */
   readonly time: number;
   /** The node that submitted the command, authenticated. */
   readonly client: NodeId;

@@ -1,4 +1,5 @@
 /** Adds tasks, and decides what a key that is in use means. */
+
 import { isSameStored } from '../../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Answer, done, shareOf } from '../../../store/declare.ts';
@@ -8,7 +9,7 @@ import { dependOn, endForGood, followFailures, spreadFrom } from './dependencies
 import { refused } from './refusals.ts';
 import type { TaskStore } from './store.ts';
 import { inputOf, newTask, successors, type Task } from './task.ts';
-import { requeue } from './transitions.ts';
+import { delayed, requeue } from './transitions.ts';
 
 export function add(store: TaskStore, { queue, tasks, epoch }: CommandOf<'add'>, node: NodeId): Answer {
   const { context, rows } = store;
@@ -23,8 +24,8 @@ export function add(store: TaskStore, { queue, tasks, epoch }: CommandOf<'add'>,
       if (!isSameWork(store, known, given)) return refused('ALREADY_EXISTS', { key });
       continue;
     }
-    if (given.notBefore > context.time + maxDelayMs) return refused('INVALID_ARGUMENT', { reason: 'too-far-ahead' });
-    const timed = delayMs === undefined ? given : { ...given, notBefore: context.time + delayMs };
+    if (given.notBefore > context.date + maxDelayMs) return refused('INVALID_ARGUMENT', { reason: 'too-far-ahead' });
+    const timed = delayMs === undefined ? given : { ...given, ...delayed(context, delayMs) };
     const refusal = (given.replace ? replace : create)(store, queue, timed, node, known);
     if (refusal !== undefined) return refusal;
     added += 1;

@@ -1,7 +1,9 @@
 /** Answers the queries about tasks. Each reads one page of an index. */
+
 import { encodePayload } from '../../../../base/encoding/payload.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { RowReader } from '../../../store/declare.ts';
+import { dateAt } from '../../../store/declare.ts';
 import { maxPageQuestions, type TaskQuery, type TaskRecord, taskStates } from './commands.ts';
 import { groups } from './group.ts';
 import { allLists, queues } from './queue.ts';
@@ -92,7 +94,14 @@ function question(rows: RowReader, number: number, isFull = false): Value {
   const task = readTask(rows, number) as Task;
   const { queue, key, holder, changedAt } = task;
   const by = holder && { holder: { node: holder.node, ...(holder.agent !== undefined && { agent: holder.agent }) } };
-  return { queue, key, question: questionOf(rows, task), ...by, changedAt, ...(isFull && { id: questionIdOf(task) }) };
+  return {
+    queue,
+    key,
+    question: questionOf(rows, task),
+    ...by,
+    changedAt: dateAt(rows, changedAt),
+    ...(isFull && { id: questionIdOf(task) }),
+  };
 }
 
 function queuesAfter(rows: RowReader, after: string | undefined, isFull = false): Value {

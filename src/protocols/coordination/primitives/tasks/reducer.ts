@@ -25,7 +25,7 @@ import { TaskStore } from './store.ts';
 import { endLease, endWait, leave, loseProcesses, take } from './taking.ts';
 import type { Task } from './task.ts';
 import { applyAsHolder, hasten, manage } from './task-commands.ts';
-import { requeue } from './transitions.ts';
+import { requeue, startOf } from './transitions.ts';
 
 /** A result of up to this many bytes is never refused. Nor is a reference: its value was admitted before the upload. */
 const smallResultBytes = 1_024;
@@ -88,6 +88,14 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
 
   query(query: TaskQuery, rows: RowReader): Answer {
     return done(answerTo(query, rows));
+  }
+
+  redate({ key }: RowDeadline, context: RowContext): void {
+    if (typeof key !== 'number') return;
+    during(context, (store) => {
+      const task = store.task(key);
+      if (task?.state === 'waiting') store.update(task, { dueAt: startOf(context, task) });
+    });
   }
 
   expire(deadline: RowDeadline, context: RowContext): void {

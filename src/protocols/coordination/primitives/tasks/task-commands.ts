@@ -12,7 +12,7 @@ import { refused } from './refusals.ts';
 import type { Changes, TaskStore } from './store.ts';
 import { lose } from './taking.ts';
 import type { Task } from './task.ts';
-import { regain, requeue } from './transitions.ts';
+import { delayed, regain, requeue } from './transitions.ts';
 import { nextWaiter } from './workers.ts';
 
 type HolderCommand = CommandOf<'renew' | 'finish' | 'fail' | 'giveBack' | 'ask'>;
@@ -82,7 +82,7 @@ function failAttempt(store: TaskStore, task: Task, command: CommandOf<'fail'>, n
     failures,
     cause: undefined,
     turn: lateTurn(store, task),
-    notBefore: context.time + backoffMs,
+    ...delayed(context, backoffMs),
   });
 }
 
@@ -99,12 +99,12 @@ function giveBack(store: TaskStore, task: Task, command: CommandOf<'giveBack'>, 
     return;
   }
   if (aside) {
-    requeue(store, task, { turn: lateTurn(store, task), notBefore: context.time + givenBackMs });
+    requeue(store, task, { turn: lateTurn(store, task), ...delayed(context, givenBackMs) });
     return;
   }
   // Delay the task if no worker is waiting. Otherwise the same worker would take it again immediately.
   const goesOn = task.questionBy !== undefined || nextWaiter(context, store.queue(task.queue)) !== undefined;
-  requeue(store, task, goesOn ? {} : { notBefore: context.time + Math.min(task.backoffMs, givenBackMs) });
+  requeue(store, task, goesOn ? {} : delayed(context, Math.min(task.backoffMs, givenBackMs)));
 }
 
 export function hasten(store: TaskStore, { queue, key }: CommandOf<'hasten'>): Answer {

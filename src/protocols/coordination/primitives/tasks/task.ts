@@ -1,8 +1,9 @@
 /** A task as the reducer sees it, and its rows. */
+
 import { hash } from 'node:crypto';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type RowReader, table } from '../../../store/declare.ts';
+import { dateAt, type RowReader, table } from '../../../store/declare.ts';
 import {
   type Cause,
   type Holder,
@@ -35,7 +36,10 @@ export interface Task {
   version: number;
   changedAt: number;
   turn: number;
+  /** An agreed date. */
   notBefore: number;
+  /** The agreed date at which the delay began, if `notBefore` is the end of one. */
+  delayedAt: number | undefined;
   failures: number;
   losses: number;
   token: number;
@@ -163,8 +167,8 @@ export function recordOf(rows: RowReader, task: Task, isFull = false): TaskRecor
     turn: task.turn,
     version: task.version,
     addedBy: task.addedBy,
-    addedAt: task.addedAt,
-    changedAt: task.changedAt,
+    addedAt: dateAt(rows, task.addedAt),
+    changedAt: dateAt(rows, task.changedAt),
     failures: task.failures,
     losses: task.losses,
     token: task.token,
@@ -256,6 +260,7 @@ function fieldsOf(task: Task) {
     task.position,
     task.isReplaced || undefined,
     task.subject,
+    task.delayedAt,
   ] as const;
 }
 
@@ -310,11 +315,18 @@ export function readTask(rows: RowReader, number: number): Task | undefined {
     position: row[36],
     isReplaced: row[37] ?? false,
     subject: row[38],
+    delayedAt: row[39],
   };
 }
 
 /** Returns a task that is not stored yet. Its fields are in the order of `readTask`, so that V8 sees one shape. */
-export function newTask(number: number, queue: string, given: NewTaskCommand, addedBy: NodeId, addedAt: number): Task {
+export function newTask(
+  number: number,
+  queue: string,
+  given: NewTaskCommand & Partial<Pick<Task, 'delayedAt'>>,
+  addedBy: NodeId,
+  addedAt: number,
+): Task {
   return {
     number,
     queue,
@@ -329,6 +341,7 @@ export function newTask(number: number, queue: string, given: NewTaskCommand, ad
     changedAt: addedAt,
     turn: number,
     notBefore: given.notBefore,
+    delayedAt: given.delayedAt,
     failures: 0,
     losses: 0,
     token: 0,

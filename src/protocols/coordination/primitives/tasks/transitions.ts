@@ -1,5 +1,7 @@
 /** How one task moves between its states. `dependencies.ts` passes its end on to other tasks. */
-import { type Cause, type Holder, keepOpenMs, maxEventValueBytes, readyOf } from './commands.ts';
+
+import { dateAt, endOfDelay, type RowContext, timeOfDate } from '../../../store/declare.ts';
+import { type Cause, type Holder, keepOpenMs, maxDelayMs, maxEventValueBytes, readyOf } from './commands.ts';
 import { noteAdded } from './deduplication.ts';
 import type { Queue } from './queue.ts';
 import type { Changes, TaskStore } from './store.ts';
@@ -9,15 +11,32 @@ import { nextWaiter, removeWaiter, type Waiter } from './workers.ts';
 /** A waiting worker must confirm an assigned task within this time, or it is presumed dead. */
 export const confirmMs = 2_000;
 
+/** Returns the fields of a task that waits for `ms`. */
+export const delayed = ({ date, features }: RowContext, ms: number) => ({
+  notBefore: date + ms,
+  ...(features.dates && { delayedAt: date }),
+});
+
+/** Returns the agreed time from which a task may start. */
+export function startOf(context: RowContext, task: Task, changes: Changes = {}): number {
+  const { notBefore = task.notBefore, delayedAt = task.delayedAt } = changes;
+  if (context.setBack === undefined) return timeOfDate(notBefore, context);
+  // Format 8 marks no delays. But a pause after a failure is one, and no date may lie that far ahead.
+  const isDelay = task.failures > 0 || notBefore > context.date + maxDelayMs;
+  const since = delayedAt ?? (isDelay ? dateAt(context.rows, task.addedAt) : 0);
+  return timeOfDate(endOfDelay(since, notBefore, context), context);
+}
+
 /** Takes a task from its holder, if any: it becomes waiting, asking or ready, or is assigned to a waiting worker. */
 export function requeue(store: TaskStore, task: Task, changes: Changes = {}): void {
   const { context } = store;
-  const { after = task.after, notBefore = task.notBefore } = changes;
+  const { after = task.after } = changes;
+  const startsAt = startOf(context, task, changes);
   const queue = store.queue(task.queue);
   const free = (state: Task['state'], dueAt?: number): void =>
     store.change(task, { ...changes, holder: undefined, state, dueAt });
   if (after.length > 0) free('waiting');
-  else if (notBefore > context.time) free('waiting', notBefore);
+  else if (startsAt > context.time) free('waiting', startsAt);
   else if (task.questionBy !== undefined) free('asking', context.time + keepOpenMs);
   // `assignAll` or `take` decides when it begins.
   else if (task.group !== undefined || queue.config.limits || queue.config.isPaused) free('ready');
