@@ -67,4 +67,5 @@ export {
   trace,
   whole,
 } from './machine/shapes.ts';
+export { nextThing, someSharers } from './machine/shares.ts';
 export { since } from './machine/since.ts';

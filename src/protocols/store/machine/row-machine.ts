@@ -187,8 +187,8 @@ export class RowMachine {
 
   /** Returns a refusal if the client may not give this command to any reducer. */
   guard(command: { kind: string }, client: NodeId): Answer | undefined {
-    const { validators } = this.#sequencer;
-    return this.#guard?.guard?.(command, { client, validators, rows: this.store.reader });
+    const { validators, time } = this.#sequencer;
+    return this.#guard?.guard?.(command, { client, validators, time, rows: this.store.reader });
   }
 
   readonly voiceOf = (agent: string): Voice | undefined => {

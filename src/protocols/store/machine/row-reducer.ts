@@ -52,7 +52,7 @@ export interface RowCommandContext extends RowContext, Pick<CommandContext, 'cli
   limitTo(subject: string | undefined): void;
 }
 
-export interface GuardContext extends Pick<RowCommandContext, 'client' | 'validators'> {
+export interface GuardContext extends Pick<RowCommandContext, 'client' | 'validators' | 'time'> {
   readonly rows: RowReader;
 }
 

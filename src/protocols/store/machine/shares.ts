@@ -12,9 +12,9 @@ import type { Tables } from './tables.ts';
 export type Use = readonly [bytes: number, openWork: number, answerBytes: number];
 
 const shares = table<[number: number], readonly [account: number, bytes: number, ...Share]>('subjects.share');
-export const sharesBySubject = table<readonly [...Share, account: number], number>('subjects.of');
+const sharesBySubject = table<readonly [...Share, account: number], number>('subjects.of');
 /** Who has a share in each thing that several may write. */
-export const sharers = table<[sort: Sort, name: string, subject: string, number: number]>('subjects.in');
+const sharers = table<[sort: Sort, name: string, subject: string, number: number]>('subjects.in');
 const uses = table<[subject: string], Use>('subjects.use');
 export const subjectsBySize = table<[bytes: number, subject: string]>('subjects.size');
 
@@ -28,6 +28,18 @@ const firstShare = 2 ** 44;
 const overheadOf = (share: Share): number => 96 + 2 * Buffer.byteLength(share.join(''));
 
 export const useOf = (rows: RowReader, subject: string): Use => rows.get(uses, [subject]) ?? [0, 0, 0];
+
+type Thing = readonly [name: string, key: string];
+
+/** Returns a subject's next thing of a sort. It has a share in the account of each node that has written it. */
+export function nextThing(rows: RowReader, subject: string, sort: Sort, after: Thing | undefined): Thing | undefined {
+  const [key] = rows.first(sharesBySubject, [subject, sort], { after: after && [subject, sort, ...after] }) ?? [];
+  return key && [key[2], key[3]];
+}
+
+/** Returns the first and the last subject with a share in a thing. They are the same if it has only one. */
+export const someSharers = (rows: RowReader, sort: Sort, name: string): string[] =>
+  [false, true].flatMap((reverse) => rows.first(sharers, [sort, name], { reverse })?.[0][2] ?? []);
 
 interface Accounts {
   charge(account: number, bytes: number): void;

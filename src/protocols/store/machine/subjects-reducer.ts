@@ -4,7 +4,7 @@ import { type Answer, done, refused } from './context.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
 import { type RowReader, sorts, table } from './rows.ts';
 import { name, whole } from './shapes.ts';
-import { sharedSorts, sharers, sharesBySubject, subjectsBySize, type Use, useOf } from './shares.ts';
+import { nextThing, sharedSorts, someSharers, subjectsBySize, type Use, useOf } from './shares.ts';
 import { since } from './since.ts';
 
 /** Limits lapse this long after they were last stated, so that a user who has gone leaves no row. */
@@ -80,10 +80,8 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
       }
       case 'subjects.things':
         return done(pageOfThings(rows, query));
-      default: {
-        const ends = [false, true].map((reverse) => rows.first(sharers, [query.sort, query.name], { reverse }));
-        return done(ends.some((found) => found !== undefined && found[0][2] !== query.of));
-      }
+      default:
+        return done(someSharers(rows, query.sort, query.name).some((subject) => subject !== query.of));
     }
   }
 
@@ -92,14 +90,12 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
   }
 }
 
-/** A thing has a share in the account of each node that has written it, and is listed once. */
 function pageOfThings(rows: RowReader, { of, sort, after }: Query & { kind: 'subjects.things' }) {
   const things: [string, string][] = [];
   for (let room = maxPageBytes; room > 0 && things.length < maxPageThings; ) {
-    const last = things.at(-1) ?? after;
-    const found = rows.first(sharesBySubject, [of, sort], { after: last && [of, sort, ...last] });
+    const found = nextThing(rows, of, sort, things.at(-1) ?? after);
     if (found === undefined) return { things };
-    const [[, , named, key]] = found;
+    const [named, key] = found;
     things.push([named, key]);
     room -= Buffer.byteLength(named + key);
   }
