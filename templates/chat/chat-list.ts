@@ -8,6 +8,7 @@ interface Entry {
 
 export const chatList = defineAgent({
   name: 'chats',
+  patches: [],
   state: { entries: [] as Entry[] },
   publish: ({ entries }) => entries,
   actions: {

@@ -1,6 +1,6 @@
 // The application. Reviewers bid for the job of summarizing a document, and then vote on the summary.
 import { generateText, type LanguageModel, wrapLanguageModel } from 'ai';
-import { defineAgent, type FoundAgent, type Mesh } from 'quorate';
+import { defineAgent, type FoundAgent, type Mesh, type MeshFlow } from 'quorate';
 import { durable, shared } from 'quorate/ai-sdk';
 
 export type Model = Exclude<LanguageModel, string>;
@@ -16,6 +16,8 @@ const reviewerWith = (model: Model) =>
   defineAgent({
     name: 'reviewer',
     capabilities: ['review'],
+    // List each name that you give to flow.patched. A rollback to this release is then safe.
+    patches: [],
     state: { question: '', credits: 100 },
     // The winner pays, so the work goes round.
     bid: ({ state }) => Math.floor(state.credits / 2),
@@ -58,7 +60,7 @@ export async function hostTeam(mesh: Mesh, provider: Model) {
   const reviewers = mesh.agents.host(reviewer);
   await Promise.all(Object.entries(questions).map(([key, question]) => reviewers.get(key).hire.start(question)));
 
-  return mesh.workflows.define('review', async (flow, document: string) => {
+  async function review(flow: MeshFlow, document: string) {
     const team = await flow.find({ capabilities: 'review' });
     const terms = { bidders: team, resource: 'a summary', mechanism: 'sealedBidSecondPrice', bidMs: 60_000 } as const;
     const { winner, price = 0 } = await flow.auction('job', terms);
@@ -71,5 +73,6 @@ export async function hostTeam(mesh: Mesh, provider: Model) {
       flow.step('settle', ({ key }) => mesh.agents.get(reviewer, member).settle(team, { idempotencyKey: key })),
     );
     return { author: winner.agent, price, ...verdict };
-  });
+  }
+  return mesh.workflows.define('review', review, { patches: [] });
 }
