@@ -114,7 +114,7 @@ export class Directory {
   }
 
   /** Reads the root, and tells it what it lacks. */
-  async reconcile(signal = new AbortController().signal): Promise<void> {
+  async reconcile(signal: AbortSignal = new AbortController().signal): Promise<void> {
     await this.#load({ signal });
     if (await this.#tell(signal)) await this.#load({ signal });
   }
