@@ -11,13 +11,14 @@ import { SchedulesReducer } from '../work/schedules/reducer.ts';
 import { schedules } from '../work/schedules/store.ts';
 import { StreamsReducer } from '../work/streams/reducer.ts';
 import { heads } from '../work/streams/store.ts';
+import type { HomesIn } from '../work/workflows/journal/reclaims.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
 import { DocumentsReducer } from './documents/reducer.ts';
 import { hasDocument } from './documents/store.ts';
 import { HostsReducer } from './guard/reducer.ts';
 import { HomesReducer } from './homes/reducer.ts';
-import { hasNameWith } from './homes/rows.ts';
+import { hasNameWith, homeRules, listings } from './homes/rows.ts';
 import { type OwnsRows, StatesReducer } from './states/reducer.ts';
 import { exists, savesOf } from './states/saves.ts';
 import { isFenced } from './states/version-vector.ts';
@@ -36,6 +37,12 @@ const isStored = (rows: RowReader, agent: string): boolean =>
 const ownsRows: OwnsRows = (rows, id) =>
   hasNameWith(rows, schedules, alarmsOf(id)) || hasNameWith(rows, heads, `${id}/`) || hasDocument(rows, id);
 
+/** While no kind has a rule, no run lives in a home. */
+const homesIn: HomesIn = (rows, after) =>
+  rows
+    .range(listings, [], { after: after === undefined ? undefined : [after] })
+    .flatMap(([[home], { isForgotten }]) => (isForgotten || rows.first(homeRules, []) === undefined ? [] : [home]));
+
 /** Returns fresh reducers, the same at every validator, with the application's state machines. */
 export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): Reducers {
   return [
@@ -46,7 +53,7 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new StreamsReducer(),
     new DocumentsReducer(),
     new HostsReducer(),
-    new StandInsReducer(),
+    new StandInsReducer(homesIn),
     new HomesReducer(),
   ];
 }

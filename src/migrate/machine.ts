@@ -35,10 +35,10 @@ export class UpgradingMachine extends CoordinationMachine {
   }
 
   /** A restored group has one founder, so it need not wait. Before format 7, clients wait for the declaration. */
-  override skipTo(floor: number): void {
+  override skipTo(floor: number, isComplete?: boolean): void {
     if (this.format >= 7 && this.format < newestFormat)
       this.convert(newestFormat, this.reducersFor(newestFormat), converters);
-    super.skipTo(floor);
+    super.skipTo(floor, isComplete);
   }
 
   /** Returns true if the group has moved to the newest format although this validator has not declared it. */

@@ -49,6 +49,7 @@ import { HomeStreams } from '../work/streams/home-streams.ts';
 import type { FlowServices } from '../work/workflows/flow-services.ts';
 import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import { defineStandIn } from '../work/workflows/stand-in.ts';
+import { StandInReconciler } from '../work/workflows/stand-in-reconciler.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
@@ -267,8 +268,14 @@ export async function assemble<Custom>(
   const workflows: HomeWorkflows = new HomeWorkflows(homes, runStoreOf, (text) =>
     of('coordination').options.logger.warn(text),
   );
+  const standIns = new StandInReconciler(homes, workflows);
+  lifecycle.add('stand-ins', () => standIns.stop());
   // Any node may have to end the stand-in of a home that is gone.
-  if (options.mode !== 'local' && options.replicate !== 'zone') homes.whenUsed(() => defineStandIn(homes, workflows));
+  if (options.mode !== 'local' && options.replicate !== 'zone')
+    homes.whenUsed(() => {
+      defineStandIn(homes, workflows);
+      standIns.start();
+    });
   const warn = warnOnce(of('coordination').options.logger);
   const warnOfAgents = warnOnce(of('agents').options.logger);
   const supervised =
@@ -384,7 +391,12 @@ export async function assemble<Custom>(
     agents: supervised,
     agentsStuck: () => supervised.stuck(),
     alarmsFailing: () => scheduleDrivers[0]?.failingAlarms,
-    stuckWork: () => [...stuckWork.findings(), ...hostsFindings(rules, stores.entries), ...homesFindings(homes)],
+    stuckWork: () => [
+      ...stuckWork.findings(),
+      ...hostsFindings(rules, stores.entries),
+      ...homesFindings(homes),
+      ...standIns.findings(),
+    ],
     agentsHeld: () => platform.resumption?.warning,
     workflows,
     schedules: new HomeSchedules(homes, warn),

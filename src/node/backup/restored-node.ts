@@ -31,6 +31,8 @@ interface Restoring extends Pick<Contents, 'archive' | 'point' | 'values' | 'cip
   readonly claim?: Claim | undefined;
   /** The directory is that of `founder`, and keeps all but the folder of the restored home. */
   readonly isAdded?: boolean;
+  /** As in `RecoveryParts`. */
+  readonly isComplete?: boolean;
 }
 
 /** Opens the directory of a stopped node that is to validate a restored home too. */
@@ -57,7 +59,7 @@ export async function nodeFor(
 
 /** The caller holds the lock of the directory. */
 export async function writeRestoredNode(dataDir: string, restoring: Restoring): Promise<RecoveredNode> {
-  const { archive, point, values, cipher, founder, machines, claim, isAdded = false } = restoring;
+  const { archive, point, values, cipher, founder, machines, claim, isComplete, isAdded = false } = restoring;
   const former = point.definition;
   const next = defineGroup(former.name, [founder.id], 0);
   const home = homeOfPart(former, point.base);
@@ -70,7 +72,7 @@ export async function writeRestoredNode(dataDir: string, restoring: Restoring): 
   const { machine, state } = replayed;
   const listed = otherHomesIn(machine);
   const wallMs = realClock.wallNow();
-  const recovery = requireClock(continueGroup({ former, machine, founder, wallMs }, state), wallMs);
+  const recovery = requireClock(continueGroup({ former, machine, founder, wallMs, isComplete }, state), wallMs);
   const { losses, feedFile } = await readContents({
     archive,
     point,

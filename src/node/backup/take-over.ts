@@ -55,7 +55,7 @@ export async function takeOver<Custom>({ options, clock }: Assembly<Custom>, dat
     if (head?.isReleased === false)
       logger.info(`Waiting for node ${head.terms[0].writer} to hand over, or for its lease to end.`);
     const successor = { object, clock, signal, term: { group: idOf(group), writer: founder.id } };
-    await takeHead(successor, async (earlier) => {
+    await takeHead(successor, async (earlier, wasReleased) => {
       const point = await latestPoint(archive, earlier);
       if (own !== undefined) {
         if ((point?.part.group ?? own.group) === own.group)
@@ -75,6 +75,7 @@ export async function takeOver<Custom>({ options, clock }: Assembly<Custom>, dat
         cipher,
         founder,
         machines,
+        isComplete: wasReleased && point.part.group === earlier[0]?.group,
       });
       const taken = `This node has taken over the mesh from ${root.location}, as of ${iso(asOf)}.`;
       if (losses.length === 0) logger.info(taken);

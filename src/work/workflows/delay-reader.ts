@@ -103,7 +103,8 @@ export class DelayReader {
   }
 
   async #ofRunning({ id, waits }: Head, depth: number): Promise<Delay> {
-    const { retry, sleep, child, isWorking = false } = (await this.#activityOf(id)) ?? {};
+    const { retry, sleep, child, doubted, isWorking = false } = (await this.#activityOf(id)) ?? {};
+    if (doubted !== undefined) return delays.doubted(doubted);
     const ofChild = child === undefined ? undefined : delays.child(child, await this.#ofOther(child, depth));
     if (ofChild?.needsRepair) return ofChild;
     if (retry !== undefined) return delays.retrying(retry, failureIn(await this.#load(retry.error)));

@@ -33,6 +33,9 @@ export function asking(label: string): Delay {
   return delay(kind, `It waits for the ${kind} '${label.slice(kind.length + 1)}'.`);
 }
 
+export const doubted = (lock: string): Delay =>
+  delay('lock', `It goes on when it has the lock '${lock}' again, which may have another holder since a restore.`);
+
 export const queuedBehind = (run: string): string => `It is queued behind run '${run}' of the same agent.`;
 
 /** A run that waits for another has the trouble of that one. */

@@ -1,14 +1,17 @@
 /** The side of the run that needs a stand-in. */
+
+import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { delay } from '../../base/runtime/clock.ts';
 import { reviveThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
-import { isRetryable } from '../../protocols/store/store.ts';
+import { isRetryable, parseReply, unwrap } from '../../protocols/store/store.ts';
 import type { Claim } from './claims.ts';
 import { heldUp } from './delays.ts';
 import { failureIn } from './failures.ts';
 import type { FlowServices } from './flow-services.ts';
 import { refusalError } from './journal/refusals.ts';
+import { delegationReply } from './journal/stand-in-commands.ts';
 import { outcomeOf, type StandInRequest, standInWorkflow } from './stand-in-requests.ts';
 import { inRun, type Tenure } from './tenure.ts';
 import type { Wait, WaitSpec } from './waits.ts';
@@ -42,17 +45,28 @@ export function delegate(
   patience: Patience,
   check?: Claim['check'],
 ): Delegated {
-  const { home, zone, services, clock } = coordinator.tenure.run.store;
+  const { home, zone, services, clock, client } = coordinator.tenure.run.store;
   // A dry run has no services, but begins no step either.
   const workflows = (): ReturnType<FlowServices['workflows']> => (services as FlowServices).workflows();
   const idAt = (call: number): string => `${standInWorkflow}-${coordinator.hashOf(call, label).slice(0, 32)}`;
-  const command = (call: number) => ({ kind: 'standIns.hold', id: idAt(call) });
+  const input: StandInRequest = { ...request, home, zone };
+  const lock = request.what === 'lock' || request.what === 'semaphore' ? request.name : undefined;
+  const command = (call: number) => ({
+    kind: 'standIns.hold',
+    id: idAt(call),
+    ...(client.isKnownToSupport('reclaims') && { request: encodeLarge(`The ${label}`, input), lock }),
+  });
+  const standIn = async (signal: AbortSignal): Promise<string> => {
+    const holding = idAt(wait.call);
+    if (!(await client.supports('reclaims', { signal }))) return holding;
+    return parseReply(delegationReply, unwrap(await client.query({ kind: 'standIns.get', holding }, { signal })))
+      .standIn;
+  };
   const wait = coordinator.hold(label, { check, command, errorOf: (refusal) => refusalError(refusal, {}) }, patience);
   const asking = coordinator.whileOpen(wait, `ask the mesh for ${request.name}`, async (signal) => {
-    const options = { id: idAt(wait.call), signal, timeoutMs: askMs };
     for (; !signal.aborted; await delay(clock, askMs, signal)) {
       try {
-        await workflows().start(standInWorkflow, { ...request, home, zone }, options);
+        await workflows().start(standInWorkflow, input, { id: await standIn(signal), signal, timeoutMs: askMs });
         return;
       } catch (error) {
         // An earlier attempt may have run in another zone.
@@ -69,7 +83,11 @@ export function delegate(
     answer,
     async outcome<Outcome>(step: string) {
       await answer;
-      const outcome = await coordinator.step(step, (signal) => outcomeOf(workflows(), idAt(wait.call), signal), wait);
+      const outcome = await coordinator.step(
+        step,
+        async (signal) => outcomeOf(workflows(), await standIn(signal), signal),
+        wait,
+      );
       if ('failure' in outcome) throw reviveThrown(failureIn(outcome.failure));
       return outcome.value as Outcome;
     },

@@ -1,5 +1,6 @@
 /** Failures of a run: their form in the journal, and the errors that its code and the callers of `result` get. */
 
+import * as v from 'valibot';
 import { decodeLarge } from '../../base/encoding/codec.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
@@ -20,7 +21,16 @@ import { type Head, maxCalls, maxUnread } from './journal/commands.ts';
 import { describeConflict, type PatchConflict } from './patches.ts';
 
 /** Returns the error in an entry. Tolerates any shape, because another node may have written the entry. */
-export const failureIn = (value: Uint8Array | undefined): Thrown => thrownIn(decoded(value));
+export const failureIn = (value: Uint8Array | undefined): Thrown => failureOf(decoded(value));
+
+/** The validators write this failure themselves, and their state holds no sentences. */
+const lostLockSchema = v.object({ lostLock: v.string() });
+
+function failureOf(value: Value): Thrown {
+  if (!v.is(lostLockSchema, value)) return thrownIn(value);
+  const text = `The run has lost the lock '${value.lostLock}', as in a restore, and cannot take it again. Rerun it.`;
+  return describeThrown(new QuorateError('GRANT_LOST', text, { name: value.lostLock }));
+}
 
 export function decoded(bytes: Uint8Array | undefined): Value {
   if (bytes === undefined) return undefined;
@@ -212,7 +222,7 @@ export function resultOf(head: Ended, outcome: Value): Value {
       ...(rerunAs !== undefined && { rerunAs }),
     });
   }
-  const thrown = thrownIn(outcome);
+  const thrown = failureOf(outcome);
   const { name, message, code } = thrown;
   const data = { id, workflow, state, error: { name, message, ...(code !== undefined && { code }) } };
   throw new QuorateError('WORKFLOW_FAILED', `${about} failed: ${message}`, data, { cause: reviveThrown(thrown) });

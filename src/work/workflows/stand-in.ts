@@ -2,20 +2,21 @@
  * A lock, barrier, vote or auction of the whole mesh is in the root, and no command spans two homes. So a run in another
  * home has a *stand-in*: a run in the root that takes the thing for it, and ends when the first run frees its holding.
  * While that home is cut off, the stand-in keeps what it has, because the run may still rely on it. It also ends
- * when an operator gives that home up.
+ * when an operator gives that home up. After a restore, `stand-in-reconciler.ts` brings the two together again.
  */
 import * as v from 'valibot';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
+import { graceMs } from '../../protocols/coordination/primitives/grants/grace.ts';
 import { isExpected, parseReply, unwrap } from '../../protocols/store/store.ts';
 import type { Homes } from '../homes/homes.ts';
 import { resendForever } from './claims.ts';
 import type { Coordinator } from './coordinating.ts';
 import { encodeFailure } from './failures.ts';
 import { partsOfFlow } from './flow.ts';
-import { freedTopic } from './journal/stand-ins.ts';
+import { freedTopic } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import { type StandInOutcome, type StandInRequest, standInWorkflow } from './stand-in-requests.ts';
 import type { Workflows } from './workflows.ts';
@@ -52,7 +53,10 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
   function signalWhenFreed({ tenure }: Coordinator, id: string, { home }: StandInRequest): void {
     if (tenure.run.onVerdict !== undefined) return;
     const { client, onError } = homes.at(home).store;
-    const end = (): Promise<unknown> => workflows.get(id).signal('freed').catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'));
+    // What this node has read in a home must not take effect after the grace period of a restored one.
+    const soon = { timeoutMs: graceMs / 2 };
+    const end = (): Promise<unknown> =>
+      workflows.get(id).signal('freed', undefined, soon).catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'));
     const following = client.follow({
       topics: [freedTopic],
       key: id,

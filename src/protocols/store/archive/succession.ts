@@ -21,18 +21,24 @@ export interface Successor {
  * Takes the head, and keeps its lease while `prepare` makes the new group from the earlier terms. If that fails, the head
  * goes back to the group before, whose disk may still be there.
  */
-export async function takeHead<T>(successor: Successor, prepare: (earlier: readonly Term[]) => Promise<T>): Promise<T> {
-  const { terms } = await acquire(successor);
+export async function takeHead<T>(
+  successor: Successor,
+  prepare: (earlier: readonly Term[], wasReleased: boolean) => Promise<T>,
+): Promise<T> {
+  const { terms, wasReleased } = await acquire(successor);
   const prepared = new AbortController();
   const renewing = keepRenewing(successor, prepared.signal);
   try {
-    const [result] = await Promise.all([prepare(terms.slice(1)).finally(() => prepared.abort()), renewing]);
+    const [result] = await Promise.all([
+      prepare(terms.slice(1), wasReleased).finally(() => prepared.abort()),
+      renewing,
+    ]);
     return result;
   } catch (error) {
     await renewing;
     await amend(successor, (head) => {
       const [own, before = own, ...earlier] = head.terms;
-      return { ...renewed(head), terms: [before, ...earlier], isReleased: true };
+      return { ...renewed(head), terms: [before, ...earlier], isReleased: wasReleased };
     });
     throw error;
   }
@@ -44,7 +50,12 @@ export function passHead(successor: Successor, term: Pick<Term, 'group' | 'write
   return amend(successor, (head) => succeeded(head, head.mesh, { ...term, since, isStored: true }));
 }
 
-async function acquire({ object, clock, term, signal }: Successor): Promise<Head> {
+async function acquire({
+  object,
+  clock,
+  term,
+  signal,
+}: Successor): Promise<Pick<Head, 'terms'> & { readonly wasReleased: boolean }> {
   const deadline = clock.now() + handoverMs;
   /** The last beat, when it was first seen, and the latest time at which the store may have got it. */
   let last: { readonly beat: number | undefined; readonly at: number; readonly storedAt: number } | undefined;
@@ -52,7 +63,7 @@ async function acquire({ object, clock, term, signal }: Successor): Promise<Head
     const readAt = clock.now();
     const seen = await object.read(signal);
     const { head, object: { modifiedAt: storedAt = 0 } = {} } = seen;
-    if (head?.terms[0].group === term.group) return head;
+    if (head?.terms[0].group === term.group) return { terms: head.terms, wasReleased: false };
     if (head === undefined && (last !== undefined || seen.object !== undefined)) throw lostHead(object.mesh);
     if (last === undefined || last.beat !== head?.beat) {
       if (head?.isReleased === false && readAt > deadline) throw notHandedOver(head);
@@ -62,7 +73,7 @@ async function acquire({ object, clock, term, signal }: Successor): Promise<Head
     const quietMs = Math.max(readAt - last.at, storedAt - last.storedAt - storeClockMs);
     if (head === undefined || head.isReleased || quietMs >= leaseMs) {
       const next = succeeded(head, object.mesh, { ...term, since: Math.floor(clock.wallNow()), isStored: false });
-      if (await object.write(seen, next, signal)) return next;
+      if (await object.write(seen, next, signal)) return { terms: next.terms, wasReleased: head?.isReleased === true };
     } else if (!head.isWanted) await object.write(seen, { ...head, isWanted: true }, signal);
   }
 }

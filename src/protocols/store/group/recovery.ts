@@ -25,6 +25,8 @@ export interface RecoveryParts {
   readonly founder: Identity;
   /** The wall clock, in milliseconds since 1970. */
   readonly wallMs: number;
+  /** The former group has handed over, so nothing that it confirmed is missing. */
+  readonly isComplete?: boolean | undefined;
 }
 
 export interface Recovery {
@@ -42,10 +44,10 @@ export function recoverGroup(parts: RecoveryParts): Recovery {
 
 /** Like `recoverGroup`, for a machine that has executed the former group's batches up to `executed`. */
 export function continueGroup(
-  { former, machine, founder, wallMs }: Omit<RecoveryParts, 'records'>,
+  { former, machine, founder, wallMs, isComplete }: Omit<RecoveryParts, 'records'>,
   { executed: seq, time }: Pick<Replicated, 'executed' | 'time'>,
 ): Recovery {
-  machine.skipTo(Math.floor(Math.max(wallMs, time)) * tokensPerMs);
+  machine.skipTo(Math.floor(Math.max(wallMs, time)) * tokensPerMs, isComplete);
   const recovers = [{ group: idOf(former), seq }, ...former.recovers];
   // Keep the first group of all: options may name it.
   if (recovers.length > maxRecoveries) recovers.splice(-2, 1);

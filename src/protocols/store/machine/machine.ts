@@ -175,12 +175,15 @@ export class CoordinationMachine implements Application {
     return this.#rows.reducers.every((reducer) => reducer.isBlank?.(this.#rows.store.reader) ?? true);
   }
 
-  /** Makes later tokens and revisions greater than `floor`. Only for a state from which a new group starts. */
-  skipTo(floor: number): void {
+  /**
+   * Makes later tokens and revisions greater than `floor`. Only for a state from which a new group starts. If that
+   * `isComplete`, it has all that the former group confirmed, so the reducers have nothing to make up for.
+   */
+  skipTo(floor: number, isComplete = false): void {
     const sequencer = this.#sequencer;
     sequencer.token = Math.max(sequencer.token, floor);
     sequencer.revision = Math.max(sequencer.revision, floor);
-    this.#rows.recover();
+    if (!isComplete) this.#rows.recover();
   }
 
   query(query: Uint8Array): Uint8Array {

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
 import { findRun, isHalted, type Run, readRun, stateOf } from './run.ts';
-import { children, entries, open, part } from './tables.ts';
+import { children, doubts, entries, open, part } from './tables.ts';
 
 const activitySchema = v.object({
   /** The latest `retrying` note of an open step. */
@@ -11,6 +11,8 @@ const activitySchema = v.object({
   sleep: v.optional(bytes()),
   /** An open child: one that is halted, or else the oldest. */
   child: v.optional(v.string()),
+  /** The first lock that is in doubt. */
+  doubted: v.optional(v.string()),
   /** A step has begun, and has neither failed nor ended. */
   isWorking: v.boolean(),
 });
@@ -41,13 +43,17 @@ export function activitiesOf(rows: RowReader, ids: readonly string[]): Activity[
     const one = run === undefined || run.ended !== undefined ? { isWorking: false } : activityOf(rows, run, budget);
     all.push(one);
     budget.rows -= 2;
-    room -= (one.retry?.error?.length ?? 0) + Buffer.byteLength(`${one.retry?.name}${one.child}`) + 2 * maxSleepBytes;
+    room -=
+      (one.retry?.error?.length ?? 0) +
+      Buffer.byteLength(`${one.retry?.name}${one.child ?? one.doubted}`) +
+      2 * maxSleepBytes;
     if (budget.rows <= 0 || room <= 0) break;
   }
   return all;
 }
 
 function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
+  if (run.isSuspended) return { doubted: rows.first(doubts, [run.number])?.[1].lock, isWorking: false };
   const child = childOf(rows, run, budget);
   const found: Activity = { child, isWorking: false };
   /** The calls that have ended, or that a later note shows as retrying. */

@@ -83,9 +83,9 @@ const unindexed: IndexKeys = {
 };
 
 function indexKeysOf(run: Run): IndexKeys {
-  const { number, workflow, version, owner, token, ended, refusal, isForgotten, copying } = run;
+  const { number, workflow, version, owner, token, ended, isForgotten } = run;
   // A stuck run waits until it is resumed.
-  const isFree = owner === undefined && ended === undefined && refusal === undefined && copying === undefined;
+  const isFree = owner === undefined && ended === undefined && canGoOn(run);
   const state = stateOf(run);
   return {
     isKnown: !isForgotten,

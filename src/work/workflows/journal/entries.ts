@@ -2,7 +2,7 @@
 
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
+import type { RowDeadline, RowReader, Rows, RunCall } from '../../../protocols/store/declare.ts';
 import type { Change } from './change.ts';
 import { type Entry, isLargeValue, isNote, type WholeEntry, type Written } from './commands.ts';
 import { makesLarge } from './large-runs.ts';
@@ -109,6 +109,9 @@ export function isStale(rows: RowReader, run: Run, entry: Written): boolean {
       return false;
   }
 }
+
+export const isWaiting = (rows: RowReader, [run, call]: RunCall): boolean =>
+  Array.isArray(rows.get(calls, [run, part.call, call]));
 
 /** Returns an entry that exists. */
 export function entryAt(rows: RowReader, { number, starter }: Run, index: number): WholeEntry {

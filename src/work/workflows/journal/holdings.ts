@@ -14,7 +14,7 @@ import type { Change } from './change.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
 import { add, isStale, watchTimeouts } from './entries.ts';
 import { payerOf, type Run } from './run.ts';
-import { calls, holdings, part } from './tables.ts';
+import { calls, doubts, holdings, part } from './tables.ts';
 
 /** These leave nothing to free once they are answered. */
 const endWithAnswer: ReadonlySet<string> = new Set(['barrier.hold', 'auction.await']);
@@ -48,11 +48,17 @@ export function settleHolding(change: Change, run: Run, call: number, value: Val
 }
 
 export function free(change: Change, run: Run, call: number): void {
-  const [kind, id] = (run.holdings > 0 && change.rows.get(holdings, [run.number, call])) || [];
-  if (kind === undefined) return;
+  const holding = run.holdings > 0 ? change.rows.get(holdings, [run.number, call]) : undefined;
+  if (holding === undefined) return;
   forgetHolding(change, run, call);
+  if (run.isSuspended) change.rows.delete(doubts, [run.number, call]);
+  giveUp(change, run, call, holding);
+}
+
+/** Frees a holding in its own reducer. For a lock, the answer is the command that takes it again. */
+export function giveUp(change: Change, run: Run, call: number, [kind, id]: readonly [string, string]): Answer {
   const command = { kind: `${kind.slice(0, kind.indexOf('.'))}.free`, id };
-  change.context.forward(command, noNode, { call: [run.number, call], run: run.id });
+  return change.context.forward(command, noNode, { call: [run.number, call], run: run.id });
 }
 
 function forgetHolding({ rows }: Change, run: Run, call: number): void {

@@ -28,7 +28,7 @@ export type Loss = 'lost' | 'left';
 
 /** Gives an ownerless run to a node that serves it, if there is one. */
 export function assign(change: Change, run: Run, hints: PlacementHints = {}): void {
-  if (endsUnbegun(change, run) || run.refusal !== undefined || run.copying !== undefined) return;
+  if (endsUnbegun(change, run) || run.refusal !== undefined || run.copying !== undefined || run.isSuspended) return;
   if (run.agent === undefined) assignToWorker(change, run, hints);
   else unpark(change, run);
 }

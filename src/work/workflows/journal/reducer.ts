@@ -43,6 +43,7 @@ import {
   type Written,
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
+import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { add, entryAt, isStale, timeoutPrefix, timeoutTimer, watchTimeouts } from './entries.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { makesLarge, takesLarge } from './large-runs.ts';
@@ -125,9 +126,13 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
       const run = change.runs.get(number);
       if (run === undefined || run.ended !== undefined) return;
       if (call >= 0) {
-        if (settleHolding(change, run, call, value)) announce(change, run);
+        if (!answerDoubt(change, run, call, value) && settleHolding(change, run, call, value)) announce(change, run);
       } else if (run.isBeside && run.undoing === undefined) cancel(change, run, run.starter);
     });
+  }
+
+  recovered(context: RowContext): void {
+    if (context.features.reclaims) changing(context, doubtAllLocks);
   }
 
   lost(node: NodeId, epoch: number, context: RowContext): void {

@@ -109,6 +109,8 @@ export interface Run {
   isBeside: boolean;
   /** Its place among the calls of its agent, while subjects take turns there (`turns.ts`). */
   turn: number | undefined;
+  /** It gets no owner, because one of its locks is in doubt (`doubts.ts`). */
+  isSuspended: boolean;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -168,6 +170,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   holdings: 0,
   isBeside: false,
   turn: undefined,
+  isSuspended: false,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -181,7 +184,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
-  run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn,
+  run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -209,6 +212,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
   timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49], subject: at[50],
   hasNamedKeys: at[51] ?? false, holdings: at[52] ?? 0, isBeside: at[53] ?? false, turn: at[54],
+  isSuspended: at[55] ?? false,
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
@@ -227,16 +231,17 @@ export function findRun(rows: RowReader, id: string): Run | undefined {
   return number === undefined ? undefined : readRun(rows, number);
 }
 
-export function stateOf({ ended, refusal, isPaused, undoing, owner, parkedUntil }: Run): Head['state'] {
+export function stateOf({ ended, refusal, isPaused, undoing, owner, parkedUntil, isSuspended }: Run): Head['state'] {
   if (ended !== undefined) return ended;
   if (refusal !== undefined) return 'stuck';
   if (isPaused) return 'paused';
-  if (owner === undefined && parkedUntil === undefined) return 'waiting';
+  if (owner === undefined && parkedUntil === undefined && !isSuspended) return 'waiting';
   return undoing === undefined ? 'running' : 'undoing';
 }
 
 /** Returns whether nothing but its turn keeps an open call of an agent from going on. */
-export const canGoOn = (run: Run): boolean => (run.parkedUntil ?? run.refusal ?? run.copying) === undefined;
+export const canGoOn = (run: Run): boolean =>
+  (run.parkedUntil ?? run.refusal ?? run.copying) === undefined && !run.isSuspended;
 
 /** Runs in these states are few among many, and wait for a person. So they have an index. */
 export const isHalted = (state: Head['state'] | undefined): state is 'waiting' | 'paused' | 'stuck' =>

@@ -103,6 +103,14 @@ export const beside = table<[agent: string, run: number]>('journal.beside');
 export const ready = table<[agent: string, run: number]>('journal.ready');
 /** See `holdings.ts`. */
 export const holdings = table<[run: number, call: number], readonly [command: string, id: string]>('journal.holding');
+export interface Doubt {
+  readonly lock: string;
+  readonly phase: 'unconfirmed' | 'yielded' | 'asked';
+  /** Takes a lock again that was given up. */
+  readonly command?: { readonly kind: string } | undefined;
+}
+/** See `doubts.ts`. */
+export const doubts = table<[run: number, call: number], Doubt>('journal.doubt');
 /** For a deleted agent whose runs are still being deleted: the number of the last. */
 export const dropped = table<[agent: string], number>('journal.dropped');
 /** The ids of its recent calls, so that a caller who sends one again does not bring the agent back. */

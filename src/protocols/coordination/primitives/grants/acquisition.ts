@@ -10,7 +10,16 @@ import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import type { Answer } from '../../../store/declare.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
-import { isExpected, isOver, type Lease, leaseFromNow, newId, parseReply, type Store } from '../../../store/store.ts';
+import {
+  isExpected,
+  isOver,
+  isRetryable,
+  type Lease,
+  leaseFromNow,
+  newId,
+  parseReply,
+  type Store,
+} from '../../../store/store.ts';
 import {
   type AcquireCommand,
   type GrantStatus,
@@ -20,6 +29,7 @@ import {
   maxWaitMs,
   topicOf,
 } from './commands.ts';
+import { graceMs } from './grace.ts';
 import { grantError, timedOut } from './grant-errors.ts';
 
 export interface GrantRequest
@@ -30,6 +40,8 @@ export interface GrantRequest
   readonly wait: boolean;
   /** If undefined, waits until `signal` aborts. */
   readonly timeoutMs: number | undefined;
+  /** The caller has named no timeout, so the grace period after a restore does not count. */
+  readonly isPatient?: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -46,6 +58,7 @@ export class Acquisition {
   readonly #store: Store;
   readonly #request: GrantRequest;
   readonly #deadline: number;
+  #graceMs = 0;
   #holder: KnownHolder | undefined;
   #entry: QueueEntry | undefined;
 
@@ -68,6 +81,7 @@ export class Acquisition {
       const id = newId(this.#store);
       const entry = new QueueEntry(this.#store, id);
       this.#entry = entry;
+      const graceBefore = this.#graceMs;
       try {
         const acquired = await this.#attempt(entry);
         if (acquired !== undefined && !isOver(acquired.lease, this.#store.clock)) return acquired;
@@ -75,7 +89,7 @@ export class Acquisition {
         void entry.withdraw();
       } catch (error) {
         void entry.withdraw();
-        throw error;
+        if (this.#graceMs === graceBefore || !isRetryable(error)) throw error;
       }
     }
   }
@@ -123,6 +137,7 @@ export class Acquisition {
     const waitMs = wait ? Math.ceil(Math.min(maxWaitMs, waiterMs, this.#leftMs() * 1.1 + 1_000)) : 0;
     const command = { kind: 'grant.acquire', name, id: entry.id, sort, permits, count, leaseMs, waitMs, value, epoch };
     const answer = await entry.submit(command, within);
+    if (!answer.ok && answer.data['stage'] === 'leases' && this.#request.isPatient) this.#graceMs = graceMs;
     return this.#statusIn(answer);
   }
 
@@ -184,7 +199,7 @@ export class Acquisition {
   }
 
   #leftMs(): number {
-    return this.#deadline - this.#store.clock.now();
+    return this.#deadline + this.#graceMs - this.#store.clock.now();
   }
 }
 

@@ -58,6 +58,9 @@ export const grantCommands = v.variant('kind', [
     waits: v.boolean(),
   }),
   v.strictObject({ kind: since(8, v.literal('grant.free')), id: name }),
+  /** From the stand-ins' reducer (`grace.ts`). The tokens below `term` are those of the backup. */
+  v.strictObject({ kind: since(9, v.literal('grant.reopen')), term: token }),
+  v.strictObject({ kind: since(9, v.literal('grant.reclaim')) }),
 ]);
 
 /** Asks for the ids of the runs that hold or wait. */

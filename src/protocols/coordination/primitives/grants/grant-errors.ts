@@ -7,6 +7,7 @@ import type { Value } from '../../../../base/value.ts';
 import type { Answer } from '../../../store/declare.ts';
 import type { ErrorMessages } from '../../../store/store.ts';
 import { holderSchema, type KnownHolder } from './commands.ts';
+import { graceMs } from './grace.ts';
 import { type ClaimSpec, decodeClaim } from './path-set.ts';
 import { refusalError } from './refusals.ts';
 
@@ -42,6 +43,14 @@ const messages: ErrorMessages = {
 };
 
 export function grantError(name: string, { code, data }: Refusal, nameOf: NameOf): QuorateError {
+  if (data['reason'] === 'restored') {
+    const next =
+      data['stage'] === 'leases'
+        ? `Try again in ${duration(graceMs)}, when the former leases have run out.`
+        : "Every home must first say what it holds; 'quorate doctor' names those that have not.";
+    const text = `'${name}' may have a holder that the validators lack, because they were restored. ${next}`;
+    return new QuorateError(code, text, { ...data, name });
+  }
   if (code === 'TIMED_OUT') return timedOut(name, 0, parsedHolder(data['holder']), nameOf);
   return refusalError({ code, data: { ...data, name } }, messages);
 }

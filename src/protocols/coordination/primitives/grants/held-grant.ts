@@ -3,11 +3,15 @@
  * process's clocks show that the lease has expired, even if no timer has fired yet.
  */
 
+import { reportUnless } from '../../../../base/catching.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
 import { pause } from '../../../../base/runtime/clock.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { KeptLease, Store } from '../../../store/store.ts';
-import { grantLost, isRetryable, type Lease, type LossReason } from '../../../store/store.ts';
+import { maxLeaseMs } from '../../../store/declare.ts';
+import type { Following, KeptLease, Store } from '../../../store/store.ts';
+import { grantLost, isRetryable, type Lease, type LossReason, parseReply, unwrap } from '../../../store/store.ts';
+import { grantStatus } from './commands.ts';
+import { graceMs, graceTopic } from './grace.ts';
 import type { Leadership, Permit } from './grants.ts';
 
 export interface GrantParts {
@@ -34,6 +38,7 @@ export class HeldGrant implements Permit, Leadership {
   #loss: readonly [token: number, reason: LossReason] | undefined;
   readonly #lease: KeptLease;
   #release: Promise<void> | undefined;
+  #following: Following | undefined;
 
   constructor(parts: GrantParts) {
     this.#parts = parts;
@@ -87,6 +92,23 @@ export class HeldGrant implements Permit, Leadership {
     return this.release();
   }
 
+  /** A lease that outlasts the grace period of a restored group must not wait for its next renewal to find that out. */
+  watchForRestore(): void {
+    const { store, id, leaseMs } = this.#parts;
+    if (leaseMs <= graceMs) return;
+    this.#following = store.client.follow({
+      topics: [graceTopic],
+      key: id,
+      everyMs: maxLeaseMs,
+      read: async (signal) => {
+        const answer = await store.client.query({ kind: 'grant.standing', node: store.self, id }, { signal });
+        const status = parseReply(grantStatus, unwrap(answer));
+        if (status.state !== 'granted' && this.held) this.#lose(status.state === 'ended' ? status.how : status.state);
+      },
+      onError: reportUnless(store.onError, `checking '${this.name}'`, 'STOPPED'),
+    });
+  }
+
   #lose(reason: LossReason): void {
     this.#end(reason);
     // The validators may keep the grant a little longer. The caller need not wait for that.
@@ -96,6 +118,7 @@ export class HeldGrant implements Permit, Leadership {
 
   #end(reason: LossReason): void {
     this.#lease.end();
+    this.#following?.stop();
     this.#loss ??= [this.token, reason];
     this.#abortIfLost();
     this.#parts.onEnd(this);

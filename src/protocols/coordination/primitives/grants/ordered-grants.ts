@@ -19,6 +19,7 @@ import {
 import { Acquisition, type GrantRequest } from './acquisition.ts';
 import { grantsPage, inspection, maxLeaderValueBytes, maxPermits } from './commands.ts';
 import { orderedElection } from './election.ts';
+import { defaultLeaseMs } from './grace.ts';
 import { grantError } from './grant-errors.ts';
 import type {
   CampaignOptions,
@@ -35,7 +36,6 @@ import type {
 } from './grants.ts';
 import { HeldGrant } from './held-grant.ts';
 
-const defaultLeaseMs = 10_000;
 /** How long releasing grants may delay the shutdown of a mesh, in milliseconds. */
 const releaseOnStopMs = 1_000;
 
@@ -100,8 +100,9 @@ export class OrderedGrants implements Grants {
   ): Promise<HeldGrant> {
     const { wait = true } = options;
     const timeoutMs = this.#store.client.timeoutOf(options.timeoutMs);
+    const isPatient = options.timeoutMs === undefined;
     const tie = this.#store.tieToRun?.();
-    const grant = await this.acquire(options, { ...what, value: undefined, timeoutMs, wait });
+    const grant = await this.acquire(options, { ...what, value: undefined, timeoutMs, isPatient, wait });
     tie?.(grant);
     return grant;
   }
@@ -137,6 +138,7 @@ export class OrderedGrants implements Grants {
       onEnd: (ended) => void this.#held.delete(ended),
     });
     this.#held.add(grant);
+    if (request.sort !== 'claim') grant.watchForRestore();
     if (either.aborted) {
       // The signal aborted as the answer arrived. A caller that gave up must not hold anything.
       await grant.release();

@@ -91,7 +91,7 @@ export class GrantQueries {
     const waiters = Array.from(this.#store.waiters(name).take(most), (grant) => {
       return { node: grant.node, count: grant.count, waitsUntil: grant.until, ...runOf(grant) };
     });
-    return { name, sort, permits, free: permits - used, holders, waiters, waiting };
+    return { name, sort, permits, free: Math.max(0, permits - used), holders, waiters, waiting };
   }
 
   #list(after: string | undefined, showsRuns = false): Value {

@@ -14,6 +14,7 @@ import type {
 import { endHolding, onSession } from '../../../store/declare.ts';
 import { type GrantCommand, type GrantQuery, grantCommands, grantQueries } from './commands.ts';
 import { addEnding, endingOf, expireEndings } from './endings.ts';
+import { grace } from './grace.ts';
 import { GrantQueries } from './queries.ts';
 import { type Continuation, type GrantHost, GrantRules, unconfirmedLeaseMs } from './rules.ts';
 import { type Grant, GrantReader, GrantStore, keyOf, payerOf } from './store.ts';
@@ -35,7 +36,7 @@ export class GrantReducer implements RowReducer<GrantCommand, GrantQuery> {
   readonly commands = grantCommands;
   readonly queries = grantQueries;
   readonly renewal = 'grant.renew';
-  readonly leases: Leases<GrantCommand> = {
+  readonly leases: Leases<GrantCommand & { kind: 'grant.renew' }> = {
     attach: ({ id }, context) => {
       setLease(id, onSession, context);
       return id;
@@ -90,6 +91,7 @@ function rulesFor(context: RowContext & Partial<RowCommandContext>, store = new 
   const host: GrantHost = {
     unconfirmedLeaseMs,
     batchSize,
+    stage: () => rows.get(grace, []),
     endingOf: (node, id) => endingOf(rows, node, id, time),
     addEnding: ({ node, id, until }, how) => {
       if (until === onSession) endHolding(context, ['grant', node, id], how);

@@ -23,7 +23,7 @@ export const { refusalError, refused, tooMany } = defineRefusals({
     'one-permit': 'only a semaphore can have more than one permit',
     'reserved-name': 'claims have one reserved name, and nothing else may use it',
   },
-  handled: ['granted', 'released', 'expired', 'withdrawn', 'waiting', 'unknown'],
+  handled: ['granted', 'released', 'expired', 'withdrawn', 'waiting', 'unknown', 'restored'],
 });
 
 export type Reason = ReasonOf<typeof refused>;

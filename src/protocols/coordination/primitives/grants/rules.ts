@@ -10,6 +10,7 @@
  * Invariants:
  * - Tokens strictly increase in the order of grants, across all names.
  * - The first waiter is served as soon as its permits are free, and nothing that conflicts with it is served earlier.
+ *   After a restore, permits count as free only when the grace period is over (`grace.ts`).
  * - An id that has ended never waits or holds again, for as long as it is remembered.
  * - Only the node that asked for a grant can extend or release it. The grant of a run belongs to `noNode`, and has no end
  *   until the journal frees it.
@@ -27,6 +28,7 @@ import {
   maxLeaderValueBytes,
   topicOf,
 } from './commands.ts';
+import { displaced, isWithheld, type Stage } from './grace.ts';
 import { claimsName, joinedValue, maxClaimBytes, pathSetOf } from './path-set.ts';
 import { type EndingOf, GrantQueries, holderOf } from './queries.ts';
 import { type Reason, refused, tooMany } from './refusals.ts';
@@ -52,6 +54,7 @@ export const unconfirmedLeaseMs = 5_000;
 /** Work that one call could not finish. */
 export type Continuation =
   | readonly [kind: 'promote', name: string]
+  | readonly [kind: 'reopen', term: number, afterName?: string]
   /** Ends the grants of a node up to an epoch: all after a restart, and only waits and claims if it was lost. */
   | readonly [kind: 'restarted' | 'lost', node: NodeId, epoch: number, afterId: string];
 
@@ -61,6 +64,7 @@ export interface GrantHost {
   /** About the most grants that one call ends or promotes. */
   readonly batchSize: number;
   readonly endingOf: EndingOf;
+  stage?(): Stage | undefined;
   addEnding(grant: Pick<Grant, 'node' | 'id' | 'until'>, how: Ending): void;
   /** Has `expire` called for this grant at that time, or never. `grant.until` is the deadline so far, or 0. */
   setDeadline(grant: Grant, at: number | undefined): void;
@@ -78,7 +82,7 @@ type RuleContext = Pick<Context, 'time' | 'nextToken' | 'emit' | 'worked' | 'ans
   readonly claimant?: Claimant | undefined;
 };
 
-const idOfCall = (call: RunCall): string => call.map((part) => part.toString(16).padStart(16, '0')).join('');
+export const idOfCall = (call: RunCall): string => call.map((part) => part.toString(16).padStart(16, '0')).join('');
 const callOfId = (id: string): RunCall => [Number.parseInt(id.slice(0, 16), 16), Number.parseInt(id.slice(16), 16)];
 
 /** Serves one call of the reducer. */
@@ -124,6 +128,10 @@ export class GrantRules {
       if (resource !== undefined) this.#promoteInOrder(resource);
       return;
     }
+    if (work[0] === 'reopen') {
+      this.#reopenNext(work[1], work[2]);
+      return;
+    }
     const [kind, node, epoch, afterId] = work;
     const page = [...this.#store.grantsOf(node, afterId).take(this.#host.batchSize)];
     const last = page[this.#host.batchSize - 1];
@@ -161,18 +169,48 @@ export class GrantRules {
         return this.#onJoin(node, command.id, command.into);
       case 'grant.hold':
       case 'grant.free':
+      case 'grant.reclaim':
         return this.#forRun(command);
+      case 'grant.reopen':
+        if (node !== noNode) return refused('NOT_PERMITTED');
+        this.#reopenNext(command.term);
+        return done();
     }
   }
 
-  #forRun(command: GrantCommand & { kind: 'grant.hold' | 'grant.free' }): Answer {
+  /** Ends the grace period of one resource, and defers the others. */
+  #reopenNext(term: number, afterName?: string): void {
+    const [name] = this.#store.names(afterName);
+    if (name === undefined) return;
+    this.#host.defer(['reopen', term, name], noNode);
+    const resource = this.#store.resource(name) as Resource;
+    if (resource.sort === 'claim' || this.#isWithheld(resource)) return;
+    let excess = resource.used - resource.permits;
+    for (const { node, id, token, count } of this.#store.holders(name)) {
+      if (node !== noNode || token > term) continue;
+      this.#context.answer(callOfId(id), excess > 0 ? displaced : token);
+      excess -= count;
+    }
+    this.#promoteInOrder(resource);
+  }
+
+  #isWithheld(resource: Resource): boolean {
+    return isWithheld(this.#host.stage?.(), resource);
+  }
+
+  #forRun(command: GrantCommand & { kind: 'grant.hold' | 'grant.free' | 'grant.reclaim' }): Answer {
     const { claimant, time, answer } = this.#context;
     if (claimant === undefined) return refused('NOT_PERMITTED');
     const id = idOfCall(claimant.call);
-    if (command.kind === 'grant.free') {
+    if (command.kind !== 'grant.hold') {
       const grant = this.#store.grant(noNode, id);
-      if (grant !== undefined) this.end(grant, 'released');
-      return done();
+      if (grant === undefined) return done();
+      const resource = this.#store.resource(grant.name) as Resource;
+      if (command.kind === 'grant.free') this.end(grant, 'released');
+      else if (this.#isWithheld(resource)) this.#promote(grant, resource);
+      // With this command, the journal can take the grant again.
+      const { name, sort, permits } = resource;
+      return done({ kind: 'grant.hold', id: name, sort, permits, count: grant.count, waits: true });
     }
     const { id: name, sort, permits, count, waits } = command;
     const leaseMs = never - Math.floor(time);
@@ -223,7 +261,11 @@ export class GrantRules {
     const usage = this.#store.usage(node);
     const overLimit = this.#host.checkCount?.(name, usage.grants) ?? checkPatterns(grant, usage, resource);
     if (overLimit !== undefined) return overLimit;
-    const blocker = this.#queries.blockerOf(grant, resource);
+    const mustWait = this.#isWithheld(resource);
+    // A process repeats its request after `NO_QUORUM`, and a run waits in the queue.
+    if (mustWait && (node !== noNode || waitMs === 0))
+      return refused(node === noNode ? 'TIMED_OUT' : 'NO_QUORUM', { reason: 'restored', stage: this.#host.stage?.() });
+    const blocker = mustWait ? grant : this.#queries.blockerOf(grant, resource);
     if (blocker?.node === node && blocker.epoch < epoch && this.#changed < 2 * this.#host.batchSize) {
       // The node had more grants before its restart than one call ends. It must not wait for those.
       this.end(blocker, 'withdrawn');
@@ -303,7 +345,7 @@ export class GrantRules {
 
   /** No waiter overtakes the first. */
   #promoteInOrder(resource: Resource): void {
-    if (resource.waiting === 0) return;
+    if (resource.waiting === 0 || this.#isWithheld(resource)) return;
     const before = this.#changed;
     for (const waiter of this.#store.waiters(resource.name)) {
       // Its wait may be over too, although its deadline has not been handled yet.
