@@ -4,7 +4,7 @@ import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { reserveShare, spareShare } from '../../protocols/store/machine/quota.ts';
+import { keysShare, reserveShare, spareShare } from '../../protocols/store/machine/quota.ts';
 import { overhead } from '../../protocols/store/quota/quota-declaration.ts';
 import type { StorageUsage, StorageUser } from '../../protocols/store/quota/usage.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
@@ -68,8 +68,20 @@ function* ofUsage(usage: StorageUsage, now: number, nameOf: NameOf): Generator<F
   }
   if (forgottenAt !== undefined && now - forgottenAt < hourMs) {
     const found = `ended tasks, runs and votes are forgotten early to make room: ${forgotten.toLocaleString('en-US')} so far, the last ${duration(Math.max(0, now - forgottenAt))} ago`;
-    const advice = `This happens above ${100 * spareShare} % of the quota. To keep them, set the retention of their queue or workflow, or ${raise}.`;
+    const advice = `This happens above ${100 * spareShare} % of the quota, first to those without an idempotency key. Set the retention of their queue, workflow or kind, or ${raise}.`;
     yield warn('retention', found, advice);
+  }
+  yield* ofKeys(usage, now);
+}
+
+function* ofKeys({ keysAtRisk, keyForgottenAt }: StorageUsage, now: number): Generator<Finding> {
+  const advice = `A repeat of such work runs again. Set keepMs on the kinds and workflows that need less time or must keep theirs, or ${raise}.`;
+  if (keyForgottenAt !== undefined && now - keyForgottenAt < dayMs) {
+    const ago = duration(Math.max(0, now - keyForgottenAt));
+    yield warn('idempotency', `idempotency keys are forgotten early to make room, the last ${ago} ago`, advice);
+  } else if (keysAtRisk) {
+    const found = `the oldest idempotency keys will be forgotten early once ${100 * keysShare} % of the quota is in use`;
+    yield warn('idempotency', found, advice);
   }
 }
 

@@ -4,10 +4,10 @@ import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, refused } from './context.ts';
 import { correctedTopic, corrections } from './dates.ts';
+import type { DeadlineKey } from './deadlines.ts';
 import type { QuotaClass, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
 import { type Table, table } from './rows.ts';
 
-export type DeadlineKey = readonly [at: number, reducer: string, key: string | number];
 type Redate = (reducer: string, deadline: RowDeadline) => void;
 
 /** The last timer that was shown, while some are left. */

@@ -78,6 +78,8 @@ export const featureFormats = {
   reclaims: 9,
   /** A forgotten home is closed, and never listed again. */
   closedHomes: 9,
+  /** When space is short, ended work with an idempotency key is forgotten last. */
+  keysLast: 9,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -12,10 +12,12 @@ export const leastQuotaBytes = 1024 * 1024;
  * @limit Storage
  */
 export const mostQuotaBytes = 1024 * 1024 * 1024 * 1024 * 1024;
-/** Above this share, default retentions end early. So only the application can free what remains above it. */
+/** Above this share, default retentions end early. */
 export const spareShare = 0.75;
 /** Above this share, health warns. */
 export const warningShare = 0.8;
+/** Above this share, idempotency keys are forgotten early too. Only the application can free what remains above it. */
+export const keysShare = 0.85;
 /** Above this share, only nodes within their fair share add new work. */
 export const commonShare = 0.9;
 /** Work that has already begun may fill the store up to this share. */

@@ -4,13 +4,13 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { type Answer, type Claimant, done, personPrefix, refused, type Voice } from './context.ts';
-import { DatesReducer, type DeadlineKey } from './dates-reducer.ts';
+import { DatesReducer } from './dates-reducer.ts';
+import { Deadlines, type Due, deadlineQueues, keyForgottenAt } from './deadlines.ts';
 import { featuresOf } from './formats.ts';
-import { limitFor, spareShare, warningShare } from './quota.ts';
+import { limitFor, warningShare } from './quota.ts';
 import { parseForwarded } from './requests.ts';
-import type { AnyRowReducer, BoundReducer, RowContext, RowDeadline } from './row-reducer.ts';
+import type { AnyRowReducer, BoundReducer, RowContext } from './row-reducer.ts';
 import { bytesOfNode, RowStore } from './row-store.ts';
-import { table } from './rows.ts';
 import type { Sequencer } from './sequencer.ts';
 import { SessionsReducer } from './sessions.ts';
 import { type Use, useOf } from './shares.ts';
@@ -25,16 +25,6 @@ const announcedStep = 50;
 /** The client of work that no command asked for. */
 const nobody = '' as NodeId;
 
-type DeadlineKind = RowDeadline['kind'];
-
-/** Deadlines are rows too, sorted by the time at which they are due. */
-const deadlines = {
-  timer: table<DeadlineKey>('due.timer'),
-  retention: table<DeadlineKey>('due.retention'),
-  spare: table<DeadlineKey>('due.spare'),
-};
-const deadlineKinds: readonly DeadlineKind[] = ['timer', 'retention', 'spare'];
-
 export class RowMachine {
   readonly store: RowStore;
   /** The reducers that were given to `use`, without the machine's own. */
@@ -43,7 +33,7 @@ export class RowMachine {
   format: number;
   readonly #sequencer: Sequencer;
   readonly #values: ValuesReducer;
-  readonly #dates = new DatesReducer(deadlines.timer, (name, deadline) => {
+  readonly #dates = new DatesReducer(deadlineQueues.timer, (name, deadline) => {
     const { reducer, context } = this.#entry(name, nobody);
     reducer.redate?.(deadline, context);
   });
@@ -57,10 +47,7 @@ export class RowMachine {
   /** The subjects whose limits bind the current command, and what each had before it. */
   #limited: Map<string, Use> | undefined;
   #guard: AnyRowReducer | undefined;
-  /** Caches the time of the first deadline of each kind, or Infinity, because every batch asks for it. */
-  #firstDeadlines: Partial<Record<DeadlineKind, number | undefined>> = {};
-  /** No deadline is earlier than this. Deleting one does not move it, so most commands need not look for the first. */
-  #notBefore = Number.NEGATIVE_INFINITY;
+  readonly #deadlines: Deadlines;
 
   readonly #toMemory: RowContext['forward'];
 
@@ -75,6 +62,7 @@ export class RowMachine {
     this.#toMemory = toMemory;
     this.format = format;
     this.store = new RowStore(tree, quotaBytes, () => featuresOf(this.format).subjects);
+    this.#deadlines = new Deadlines(this.store);
     this.#sequencer = sequencer;
     this.#values = new ValuesReducer(this.store.values);
   }
@@ -94,7 +82,7 @@ export class RowMachine {
     const all: AnyRowReducer[] = reducers.length === 0 ? [] : [...reducers, ...own];
     all.sort((a, b) => (a.name < b.name ? -1 : 1));
     this.#reducers = new Map(all.map((reducer) => [reducer.name, { reducer, context: this.#contextOf(reducer.name) }]));
-    this.#dropDeadlineCache();
+    this.#deadlines.dropCache();
     this.#budget.seq = -1;
   }
 
@@ -108,8 +96,7 @@ export class RowMachine {
 
   /** Returns the agreed time of the next deadline, or Infinity. */
   nextDeadline(): number {
-    const isSpareDue = this.#isShort && Number.isFinite(this.#firstAt('spare'));
-    return Math.min(this.#firstAt(), isSpareDue ? this.#sequencer.time : Number.POSITIVE_INFINITY);
+    return this.#deadlines.nextAt(this.#sequencer.time);
   }
 
   correctDate(dateOffset: number): void {
@@ -126,19 +113,29 @@ export class RowMachine {
     const { store } = this;
     const { time } = this.#sequencer;
     while (this.#budget.writes > 0) {
-      const due = this.#due(time);
+      const due = this.#deadlines.due(time);
       if (due === undefined) return;
-      const { name, deadline } = due;
       const before = store.writes;
       // The removal is a separate transaction. Otherwise a deadline whose `expire` throws would recur forever.
-      this.#transact(name, (_, { unschedule }) => unschedule(deadline));
-      this.#transact(name, (reducer, context) => {
-        if (deadline.at > time)
-          Object.assign(store.totals, { forgotten: store.totals.forgotten + 1, forgottenAt: time });
-        reducer.expire?.(deadline, context);
-      });
+      this.#transact(due.reducer, (_, { unschedule }) => unschedule(due.deadline));
+      this.#transact(due.reducer, (reducer, context) => this.#expire(due, reducer, context));
       this.#budget.writes -= store.writes - before;
     }
+  }
+
+  #expire({ deadline, isKeyed }: Due, reducer: AnyRowReducer, context: RowContext): void {
+    const { rows, time, date, features } = context;
+    if (deadline.at > time) {
+      const payer = features.keysLast && !isKeyed ? reducer.payerOfKey?.(deadline, context) : undefined;
+      if (payer !== undefined) {
+        this.#deadlines.add(rows, reducer.name, deadline, payer, 'keyed');
+        return;
+      }
+      this.store.totals.forgotten += 1;
+      this.store.totals.forgottenAt = time;
+      if (isKeyed) rows.put(keyForgottenAt, [], date, { node: nobody, name: '' });
+    }
+    reducer.expire?.(deadline, context);
   }
 
   apply(name: string, command: { kind: string }, client: NodeId): Answer {
@@ -246,10 +243,6 @@ export class RowMachine {
     this.#transact(name, (_, context) => work(context));
   }
 
-  get #isShort(): boolean {
-    return this.store.totals.bytes > this.store.totals.quota * spareShare;
-  }
-
   #announceUsage(): void {
     const { totals } = this.store;
     const [before, now] = [totals.announced, Math.floor((1_000 * totals.bytes) / totals.quota)];
@@ -284,7 +277,7 @@ export class RowMachine {
     this.#mark = this.#sequencer.mark();
     const takeBack = (): void => {
       this.store.rollBack();
-      this.#dropDeadlineCache();
+      this.#deadlines.dropCache();
       this.#sequencer.returnTo(this.#mark);
     };
     let answer: Answer;
@@ -339,44 +332,8 @@ export class RowMachine {
       rows,
       features: featuresOf(this.format),
       forward: this.#forward,
-      schedule: ({ at, key, kind }, payer) => {
-        rows.put(deadlines[kind], [Math.ceil(at), name, key], true, payer);
-        this.#notBefore = Math.min(this.#notBefore, Math.ceil(at));
-        const first = this.#firstDeadlines[kind];
-        if (first !== undefined) this.#firstDeadlines[kind] = Math.min(first, Math.ceil(at));
-      },
-      unschedule: ({ at, key, kind }) => {
-        rows.delete(deadlines[kind], [Math.ceil(at), name, key]);
-        if (this.#firstDeadlines[kind] === Math.ceil(at)) this.#firstDeadlines[kind] = undefined;
-      },
+      schedule: (deadline, payer) => this.#deadlines.add(rows, name, deadline, payer),
+      unschedule: (deadline) => this.#deadlines.delete(rows, name, deadline),
     };
-  }
-
-  #dropDeadlineCache(): void {
-    this.#firstDeadlines = {};
-    this.#notBefore = Number.NEGATIVE_INFINITY;
-  }
-
-  /** Returns the time of the first deadline of a kind or of all kinds, or Infinity. */
-  #firstAt(kind?: DeadlineKind): number {
-    if (kind === undefined) return Math.min(this.#firstAt('timer'), this.#firstAt('retention'), this.#firstAt('spare'));
-    if (this.#firstDeadlines[kind] === undefined) {
-      const [[at]] = this.store.reader.first(deadlines[kind], []) ?? [[Number.POSITIVE_INFINITY]];
-      this.#firstDeadlines[kind] = at;
-    }
-    return this.#firstDeadlines[kind];
-  }
-
-  /** Returns the deadline to handle next, and the name of its reducer. While space is short, every spare one is due. */
-  #due(time: number): { readonly name: string; readonly deadline: RowDeadline } | undefined {
-    const isShort = this.#isShort;
-    if (!isShort && time >= this.#notBefore) this.#notBefore = this.#firstAt();
-    if (!isShort && time < this.#notBefore) return undefined;
-    const isSpareDue = isShort && Number.isFinite(this.#firstAt('spare'));
-    const kind = deadlineKinds.find((one) => this.#firstAt(one) <= time) ?? (isSpareDue ? 'spare' : undefined);
-    const first = kind && this.store.reader.first(deadlines[kind], []);
-    if (kind === undefined || first === undefined) return undefined;
-    const [[at, name, key]] = first;
-    return { name, deadline: { at, key, kind } };
   }
 }

@@ -5,6 +5,7 @@ import { byText } from '../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, refused } from './context.ts';
 import { dateAt } from './dates.ts';
+import { deadlineQueues, keyForgottenAt } from './deadlines.ts';
 import { featuresOf, hasReached } from './formats.ts';
 import { quotaAmong } from './quota.ts';
 import type { QuotaClass, RowCommandContext, RowReducer } from './row-reducer.ts';
@@ -38,6 +39,9 @@ export const usageSchema = v.object({
   /** The agreed dates of the last of those, and of the last command that did not fit; 0 if there was none. */
   forgottenAt: v.number(),
   refusedAt: v.number(),
+  /** Set while idempotency keys are next in line to be forgotten. */
+  sparesKeys: v.optional(v.literal(true)),
+  keyForgottenAt: v.optional(v.number()),
   /** The bytes that were in use at that refusal. */
   refusedWith: whole(),
   /** The largest first. The node '' stands for entries of maps whose writer is unknown. */
@@ -113,6 +117,8 @@ export class StorageReducer implements RowReducer<Command, Query> {
       ...totals,
       forgottenAt: dateAt(rows, totals.forgottenAt),
       refusedAt: dateAt(rows, totals.refusedAt),
+      ...(rows.first(deadlineQueues.keyed, []) && { sparesKeys: true }),
+      ...(rows.has(keyForgottenAt, []) && { keyForgottenAt: rows.get(keyForgottenAt, []) }),
       ...(fullDisks.length > 0 && { fullDisks }),
       ...(limitedBy.length > 0 && { limitedBy }),
       byNode: byNode.sort((a, b) => b[1] - a[1] || byText(a[0], b[0])).slice(0, maxListed),

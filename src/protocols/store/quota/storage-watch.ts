@@ -64,6 +64,8 @@ function describeUsage(usage: Usage, now: number): StorageUsage {
     forgotten,
     forgottenAt: forgottenAt || undefined,
     refusedAt: refusedAt || undefined,
+    ...(usage.sparesKeys && usedBytes >= quota * warningShare && { keysAtRisk: true }),
+    ...(usage.keyForgottenAt !== undefined && { keyForgottenAt: usage.keyForgottenAt }),
     ...(usage.fullDisks && { fullDisks: usage.fullDisks }),
     ...(usage.limitedBy && { limitedBy: usage.limitedBy }),
   };

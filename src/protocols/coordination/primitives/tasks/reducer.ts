@@ -10,7 +10,7 @@ import type {
   RowReader,
   RowReducer,
 } from '../../../store/declare.ts';
-import { type Answer, done, onSession } from '../../../store/declare.ts';
+import { type Answer, done, onSession, type Payer } from '../../../store/declare.ts';
 import { add } from './adding.ts';
 import { type CommandOf, type TaskCommand, type TaskQuery, taskCommands, taskQueries } from './commands.ts';
 import { forgetAdded, forgetSent, noteSent, wasSent } from './deduplication.ts';
@@ -19,7 +19,7 @@ import { exchange } from './exchange.ts';
 import { freeSlot, pause, review, setLimits } from './limits.ts';
 import { answerTo } from './queries.ts';
 import { deadlineIn } from './queue.ts';
-import { deleteEnded, deleteOne, setRetention, sweep } from './retention.ts';
+import { deleteEnded, deleteOne, hasChosenKey, setRetention, sweep } from './retention.ts';
 import { assignAll } from './scheduler.ts';
 import { TaskStore } from './store.ts';
 import { endLease, endWait, leave, loseProcesses, take } from './taking.ts';
@@ -95,6 +95,16 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
     during(context, (store) => {
       const task = store.task(key);
       if (task?.state === 'waiting') store.update(task, { dueAt: startOf(context, task) });
+    });
+  }
+
+  /** A list is forgotten in order, so its oldest task decides. */
+  payerOfKey({ key }: RowDeadline, context: RowContext): Payer | undefined {
+    const { number: list, name } = deadlineIn(`${key}`);
+    return TaskStore.during(context, (store) => {
+      const queue = store.queue(name);
+      const task = store.oldest(queue, list);
+      return task && hasChosenKey(context.rows, task) ? queue.payer : undefined;
     });
   }
 

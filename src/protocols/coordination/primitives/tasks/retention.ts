@@ -1,7 +1,7 @@
 /** Removes ended tasks, when their time is over or on request. */
 
 import type { RowDeadline } from '../../../store/declare.ts';
-import { type Answer, done } from '../../../store/declare.ts';
+import { type Answer, dateAt, done, type RowReader } from '../../../store/declare.ts';
 import type { CommandOf, Keep } from './commands.ts';
 import { cancel, giveUp } from './dependencies.ts';
 import { endedLists } from './queue.ts';
@@ -11,6 +11,15 @@ import { isReadyList, listOf, lists, type Task } from './task.ts';
 export function setRetention(store: TaskStore, name: string, keep: Keep): void {
   const queue = store.queue(name);
   queue.keep(keep, (list) => (store.oldest(queue, list) as Task).changedAt);
+}
+
+/** The clock of a task's sender is taken to be right within this time. */
+const maxSkewMs = 86_400_000;
+
+/** Returns false for a key that the library has generated, which begins with the date of its task (`new-task.ts`). */
+export function hasChosenKey(rows: RowReader, { key, addedAt }: Task): boolean {
+  if (!/^[\da-f]{32}$/.test(key)) return true;
+  return Math.abs(Number.parseInt(key.slice(0, 14), 16) / 1_024 - dateAt(rows, addedAt)) > maxSkewMs;
 }
 
 /** Removes the tasks of a list whose time is over. Ready tasks that nobody has taken fail instead. */
