@@ -38,4 +38,5 @@ it('show a home, change its validators, and say what to do when it is gone', asy
   expect([doctor.code, doctor.out]).toEqual([exitCodes.failure, expect.stringContaining('quorate homes forget eu')]);
   expect(await out('homes forget eu')).toContain('forgotten');
   expect(await out('homes')).not.toContain('eu');
+  expect(await out('homes unset till')).toContain('no longer has a home');
 });
