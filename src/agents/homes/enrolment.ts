@@ -46,7 +46,7 @@ export class Enrolment {
   get closure(): string | undefined {
     const { root, own, directory } = this.#parts;
     const listing = directory.homes.get(own.name);
-    // A root in format 8 takes a site back.
+    // A root without `closedHomes` takes a site back.
     const isFinal = listing?.isForgotten && (listing.isShard || root.store.client.isKnownToSupport('closedHomes'));
     const forgotten = this.#forgotten ?? (isFinal ? listing.origin : undefined);
     if (forgotten === undefined || forgotten !== originOf(own)) return undefined;
