@@ -147,8 +147,8 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
 const termOf = (rows: RowReader): number => rows.get(head, [])?.term ?? 0;
 
 /** A recovered state has the time of its backup, but its tokens have jumped to the present. */
-function newTerm({ time, nextToken }: RowContext, last: number) {
-  const term = Math.max(Math.floor(time) * numbersPerMs, nextToken(), last + 1);
+function newTerm({ date, nextToken }: RowContext, last: number) {
+  const term = Math.max(Math.floor(date) * numbersPerMs, nextToken(), last + 1);
   return { term, last: term, version: term };
 }
 

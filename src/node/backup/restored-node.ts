@@ -1,8 +1,10 @@
 /** Writes the directory of a node that continues from a point in an archive, as the only validator of a new group. */
+
 import { join } from 'node:path';
 import { statesName } from '../../agents/states/own-store.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
+import { dateOf } from '../../protocols/pbft/replicated.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import type { Claim } from '../../protocols/store/archive/head.ts';
 import { defineGroup, idOf } from '../../protocols/store/group/definition.ts';
@@ -99,7 +101,7 @@ export async function writeRestoredNode(dataDir: string, restoring: Restoring): 
     homes: [restored.home],
     ...listed,
     group: idOf(next),
-    asOf: state.time,
+    asOf: dateOf(state),
     losses,
   };
 }

@@ -27,7 +27,8 @@ export function noteStarted(schedule: Schedule, from: number, to: number, follow
 export function dueDate({ next, cursor, changedAt, isDelay, definition }: Schedule, dates: Dates): number | undefined {
   if (next === undefined || 'cron' in definition.timing) return next;
   if ('everyMs' in definition.timing) return endOfDelay(cursor, next, dates);
-  // Format 8 marks no delays. But a date that follows one which was wrong by years was computed from that.
+  // An alarm from before the feature `dates` has no `isDelay`. But if it was set under a clock that was years ahead,
+  // for a still later date, then that date was computed from the wrong clock.
   const isRelative = isDelay === true || (changedAt - dates.date > yearMs && next >= changedAt);
   return isRelative ? endOfDelay(changedAt, next, dates) : next;
 }
@@ -48,11 +49,14 @@ export function followDate(schedule: Schedule, dates: Dates): void {
   const due = dueDate(schedule, dates);
   const earlyMs = next !== undefined && due !== undefined && due <= date ? next - due : 0;
   if ('at' in timing) {
-    if (earlyMs > 0)
-      Object.assign(schedule, { definition: { ...definition, timing: { at: due } }, next: due, changedAt: date });
+    if (due === undefined || earlyMs === 0) return;
+    schedule.definition = { ...definition, timing: { at: due } };
+    schedule.next = due;
+    schedule.changedAt = date;
   } else if (cursor < reached && reached <= date) {
     // The clock was behind, and is right again. Nothing before the old cursor is made up for.
-    Object.assign(schedule, { cursor: reached, next: reached });
+    schedule.cursor = reached;
+    schedule.next = reached;
   } else if ('cron' in timing && cursor > date) rewind(schedule, date);
   else if ('everyMs' in timing && earlyMs > 0) {
     // The new ticks must not have the dates of earlier ones.
@@ -66,6 +70,8 @@ export function followDate(schedule: Schedule, dates: Dates): void {
 export const maxRetryMs = 60_000;
 
 function rewind(schedule: Schedule, to: number): void {
-  const recent = schedule.recent.filter(([, tick]) => typeof tick !== 'number' || tick <= to);
-  Object.assign(schedule, { reached: schedule.cursor, cursor: to, next: to, recent });
+  schedule.recent = schedule.recent.filter(([, tick]) => typeof tick !== 'number' || tick <= to);
+  schedule.reached = schedule.cursor;
+  schedule.cursor = to;
+  schedule.next = to;
 }

@@ -44,6 +44,7 @@ import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
 import type { PatchConflict, PatchList } from './patches.ts';
 import { nextRecorded, recall } from './recall.ts';
 import { Replay } from './replay.ts';
+import { RunClock } from './run-clock.ts';
 import { type KeyScheme, StepKeys } from './step-keys.ts';
 import { inRun, Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
@@ -85,6 +86,7 @@ export class Execution implements RunControl {
   readonly #jobs: Jobs;
   readonly #replay: Replay;
   readonly #marks: Marks;
+  readonly #clock: RunClock;
   readonly #delivery: Delivery;
   #children: Children | undefined;
   #client: ClientCode | undefined;
@@ -104,9 +106,10 @@ export class Execution implements RunControl {
     const keys = new StepKeys(parts, (call, name) => calls.predecessorsOf(call, name));
     const replay = new Replay(parts.onVerdict !== undefined, parts.patches);
     [this.keys, this.#replay] = [keys, replay];
+    this.#clock = new RunClock(parts.store, parts.agreedNow, parts.onVerdict === undefined);
     const early: OptimismParts = {
       calls,
-      now: () => Math.max(this.now, Math.floor(parts.agreedNow())),
+      clock: this.#clock,
       deliver: (outcome) => this.#delivery.offerEarly(outcome),
     };
     const optimism = parts.optimistic ? new Optimism(early) : undefined;
@@ -120,6 +123,7 @@ export class Execution implements RunControl {
       token: parts.token,
       over,
       onEntry: (entry, index) => this.#onEntry(entry, index),
+      clock: this.#clock,
       onNews: () => void this.#delivery.deliver(),
       sendEnd: parts.sendEnd,
       lookahead,
@@ -221,7 +225,7 @@ export class Execution implements RunControl {
 
   /** Gives up a durable call that only waits, so that its agent can sleep. The validators assign it again later. */
   park(): Promise<void> {
-    const parks = { length: this.delivered, until: this.calls.nextTimerAt, children: [...this.children.awaited] };
+    const parks = { length: this.delivered, until: this.#clock.nextTimerAt, children: [...this.children.awaited] };
     this.#attempts.stop(notOwner());
     return this.write({ kind: 'left', parks });
   }
@@ -428,15 +432,14 @@ export class Execution implements RunControl {
 
   sleep(number: number, ms: number): void {
     this.#jobs.noteSleep(number, ms, this.#delivery.resumedAt + ms);
-    this.at(number, this.#delivery.resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
+    this.after(number, this.#delivery.resumedAt, ms, { kind: 'done', call: number, name: 'sleep' });
   }
 
-  /** Writes the outcome of a call at the given agreed time, unless the call or the run is ending by then. */
-  at(number: number, time: number, outcome: Written): void {
+  /** Writes the outcome of a call `ms` after a date, unless the call or the run is ending by then. */
+  after(number: number, since: number, ms: number, outcome: Written): void {
     if (this.#ending.aborted || !this.calls.has(number)) return;
-    const waitMs = Math.max(0, time - this.#parts.agreedNow());
-    const timer = this.#parts.store.clock.after(waitMs, () => void this.write(outcome));
-    this.calls.setTimer(number, timer, time);
+    const timer = this.#clock.after(since, ms, () => void this.write(outcome));
+    this.calls.setTimer(number, timer);
   }
 
   /** Resolves when this entry and all earlier ones are in the journal. */

@@ -51,10 +51,10 @@ export class Lookahead {
 
   /** Delivers the outcome of a step, if that is safe. Returns the entry to write. */
   offer(outcome: Outcome): Outcome {
-    const { calls, now, deliver } = this.#parts;
+    const { calls, clock, deliver } = this.#parts;
     const fits = outcome.kind === 'done' && (outcome.value?.length ?? 0) <= maxValueBytes;
-    if (!this.#isOn || !fits || !calls.isOnly(outcome.call) || !this.#isAllowed()) return outcome;
-    const early = { ...outcome, at: now() };
+    if (!this.#isOn || !fits || !clock.isTrusted || !calls.isOnly(outcome.call) || !this.#isAllowed()) return outcome;
+    const early = { ...outcome, at: clock.date };
     this.#ahead = { outcome: early, reacted: Promise.withResolvers() };
     deliver(early);
     return early;

@@ -8,7 +8,7 @@ import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { Failures, Step, Undo } from './attempts.ts';
 import { decoded, failureIn } from './failures.ts';
-import { type Entry, forEver } from './journal/commands.ts';
+import type { Entry } from './journal/commands.ts';
 
 /** A call whose outcome the code has not received yet. */
 export interface Call {
@@ -37,7 +37,7 @@ export class OpenCalls {
   /** For each call that is in the journal and that the code has not made yet, how far it had come. */
   readonly ahead = new Map<number, { readonly name: string; readonly phase: 'begun' | 'waits' | 'settled' }>();
   readonly #calls = new Map<number, Call>();
-  readonly #timers = new Map<number, { readonly timer: Timer; readonly at: number }>();
+  readonly #timers = new Map<number, Timer>();
   readonly #waits = new Map<number, number>();
   readonly #failures = new Map<number, Failures & { readonly name: string }>();
   /** The names under which a call has begun. A stored journal has several if its code was changed meanwhile. */
@@ -130,17 +130,12 @@ export class OpenCalls {
   }
 
   /** The timer is cancelled when the call ends. */
-  setTimer(number: number, timer: Timer, at: number): void {
-    this.#timers.set(number, { timer, at });
-  }
-
-  /** The agreed time of the earliest timer, or `forEver`. */
-  get nextTimerAt(): number {
-    return this.#timers.values().reduce((first, { at }) => Math.min(first, Math.ceil(at)), forEver);
+  setTimer(number: number, timer: Timer): void {
+    this.#timers.set(number, timer);
   }
 
   cancelTimers(): void {
-    for (const { timer } of this.#timers.values()) timer.cancel();
+    for (const timer of this.#timers.values()) timer.cancel();
     this.#timers.clear();
   }
 
@@ -152,7 +147,7 @@ export class OpenCalls {
   ): void {
     const call = this.#calls.get(number) as Call;
     this.#calls.delete(number);
-    this.#timers.get(number)?.timer.cancel();
+    this.#timers.get(number)?.cancel();
     this.#timers.delete(number);
     this.freshSteps = [];
     try {

@@ -1,5 +1,6 @@
 import { maxValueBytes } from '../../protocols/store/declare.ts';
 import type { Entry, Written } from './journal/commands.ts';
+import type { RunClock } from './run-clock.ts';
 
 /**
  * Finished steps of an optimistic run whose results are not stored yet, and which a crash can therefore repeat.
@@ -12,8 +13,7 @@ export type EarlyOutcome = Outcome & { readonly at: number };
 
 export interface OptimismParts {
   readonly calls: { readonly size: number; isOnly(call: number): boolean };
-  /** Returns the agreed time at which a step ends now. */
-  readonly now: () => number;
+  readonly clock: Pick<RunClock, 'date' | 'isTrusted'>;
   readonly deliver: (outcome: EarlyOutcome) => void;
 }
 
@@ -40,10 +40,11 @@ export class Optimism {
 
   /** Delivers the outcome of a step, if that is safe. Returns the entry to write. */
   offer(outcome: Outcome): Outcome {
-    const { calls, now, deliver } = this.#parts;
+    const { calls, clock, deliver } = this.#parts;
     const fits = this.#unstored.size < maxUnstored && (outcome.value?.length ?? 0) <= maxValueBytes;
-    if (this.#cautious-- > 0 || outcome.kind !== 'done' || !calls.isOnly(outcome.call) || !fits) return outcome;
-    const early = { ...outcome, at: now() };
+    if (this.#cautious-- > 0 || outcome.kind !== 'done' || !calls.isOnly(outcome.call) || !fits || !clock.isTrusted)
+      return outcome;
+    const early = { ...outcome, at: clock.date };
     this.#unstored.add(outcome.call);
     this.#stored ??= Promise.withResolvers();
     deliver(early);

@@ -23,6 +23,7 @@ import {
 } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import type { Lookahead } from './lookahead.ts';
+import type { RunClock } from './run-clock.ts';
 import type { WideAbort } from './wide-abort.ts';
 
 export interface OwnJournalParts {
@@ -34,6 +35,7 @@ export interface OwnJournalParts {
   readonly over: WideAbort;
   /** Called for each new entry, in order. */
   readonly onEntry: (entry: Entry, index: number) => void;
+  readonly clock: Pick<RunClock, 'hear'>;
   /** Called after each batch of new entries. */
   readonly onNews: () => void;
   /** May send the command that ends the run well, as part of another. Without an answer, it is sent as usual. */
@@ -256,7 +258,8 @@ export class OwnJournal {
   async #append(entries: readonly Written[]): Promise<void> {
     const { store, id, token, over } = this.#parts;
     const command = { kind: 'journal.append', id, token, entries };
-    const { sendEnd } = this.#parts;
+    const { sendEnd, clock } = this.#parts;
+    const sentAt = store.clock.now();
     let answer = sendEnd && entries.some(endsWell) ? await sendEnd(command) : undefined;
     try {
       // Only uploads and retries need a signal. One command ends by itself, and its token fences it.
@@ -267,22 +270,24 @@ export class OwnJournal {
     answer ??= await store.client.repeat(command, { ...retryForever, signal: over.share() });
     over.throwIfAborted();
     const [from, length, at] = parseReply(appendedSchema, answer.ok ? answer.value : accepted(answer, refusalsOf(id)));
+    clock.hear(at, sentAt);
     // Skip the read only if exactly these entries were stored. The validators drop duplicates, may answer a wait
     // immediately, and may answer a refusal by assigning the run anew.
     if (entries.at(-1)?.kind === 'left') return;
     const isCertain = entries.every(({ kind }) => kind !== 'refused' && (kind !== 'waits' || entries.length === 1));
     if (isCertain && length === from + entries.length) {
       const stored = entries.map((entry) => entryOf(entry, at, store.self));
-      this.learn(from, stored);
+      this.learn(from, stored, true);
     }
     if (this.entries.length < length) await this.read(length);
   }
 
   /** Adds the entries from this index on, except those that the copy has. */
-  learn(from: number, entries: readonly Entry[]): void {
+  learn(from: number, entries: readonly Entry[], areOwn = false): void {
     if (from > this.entries.length) return; // Earlier entries are missing; a read will fetch them.
     for (const entry of entries.slice(this.entries.length - from)) {
       this.entries.push(entry);
+      if (!areOwn) this.#parts.clock.hear(entry.at);
       if (bytesOf(entry) > maxKeptBytes) this.#heldBytes += bytesOf(entry);
       this.#parts.onEntry(entry, this.entries.length - 1);
     }

@@ -144,7 +144,7 @@ export class Wait {
     if (timeoutMs === undefined) return;
     void Promise.resolve(written).then(() => {
       const since = execution.calls.waitingSince(call);
-      if (since !== undefined) execution.at(call, since + timeoutMs, { kind: 'failed', call, name });
+      if (since !== undefined) execution.after(call, since, timeoutMs, { kind: 'failed', call, name });
     });
   }
 

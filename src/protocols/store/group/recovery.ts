@@ -33,7 +33,7 @@ export interface Recovery {
   readonly definition: GroupDefinition;
   /** The only record of the new group's log. */
   readonly checkpoint: LogRecord;
-  /** The agreed time of the last batch that was carried over, in milliseconds since 1970. */
+  /** The agreed date of the last batch that was carried over, in milliseconds since 1970. */
   readonly time: number;
 }
 
@@ -47,7 +47,9 @@ export function continueGroup(
   { former, machine, founder, wallMs, isComplete }: Omit<RecoveryParts, 'records'>,
   { executed: seq, time }: Pick<Replicated, 'executed' | 'time'>,
 ): Recovery {
-  machine.skipTo(Math.floor(Math.max(wallMs, time)) * tokensPerMs, isComplete);
+  const { dateOffset = 0 } = machine;
+  // A former recovery may have had a clock that was ahead. The agreed time has then stayed as far ahead.
+  machine.skipTo(Math.floor(Math.max(wallMs, wallMs - dateOffset, time)) * tokensPerMs, isComplete);
   const recovers = [{ group: idOf(former), seq }, ...former.recovers];
   // Keep the first group of all: options may name it.
   if (recovers.length > maxRecoveries) recovers.splice(-2, 1);
@@ -58,7 +60,11 @@ export function continueGroup(
   const signature = founder.sign(checkpointBytes(id, 0, head.seq, headDigest(head)));
   const proof = { epoch: 0, head, votes: [{ replica: founder.id, signature }] };
   const stable = encodeStable({ proof, epochs: [], state: bytes });
-  return { definition, time, checkpoint: { kind: 'checkpoint', epoch: 0, seq: head.seq, view: 0, bytes: stable } };
+  return {
+    definition,
+    time: time + dateOffset,
+    checkpoint: { kind: 'checkpoint', epoch: 0, seq: head.seq, view: 0, bytes: stable },
+  };
 }
 
 /** Executes the whole log. It does not show which of the last batches were decided, so all of them count. */

@@ -10,7 +10,7 @@ const count = v.number();
 const schema = v.strictObject({
   format: count,
   time: count,
-  /** These are missing until the date is corrected. */
+  /** The next three fields are missing until the date is corrected. */
   dateOffset: v.optional(count),
   peakOffset: v.optional(count),
   setBack: v.optional(v.strictTuple([count, count])),

@@ -1,5 +1,6 @@
 /** What becomes of the runs of an agent when its record changes hands, or is deleted. */
 
+import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import { runTopic } from './commands.ts';
@@ -46,7 +47,8 @@ export function dropSomeRuns(change: Change, agent: string): void {
 
 export function dropRun(change: Change, run: Run): void {
   if (run.isForgotten) return;
-  const until = (run.ended === undefined ? change.time : run.lastAt) + spentMs;
+  const until =
+    (run.ended === undefined ? change.time : timeOfDate(corrected(run.lastAt, change.context), change)) + spentMs;
   if (run.agent !== undefined && until > change.time) {
     change.rows.put(spent, [run.id], true, payerWith(run));
     change.context.schedule({ at: until, key: spentPrefix + run.id, kind: 'retention' }, payerWith(run));

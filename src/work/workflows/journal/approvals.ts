@@ -15,7 +15,7 @@ import { asked, labels, part, waits } from './tables.ts';
 const maxApprovalsRead = 256;
 
 /** Answers the question with the id `name`, or else the first question that the run ever asked under that name. */
-export function approve({ rows, time }: Change, run: Run, { name, node, value }: Signal): Answer {
+export function approve({ rows, date }: Change, run: Run, { name, node, value }: Signal): Answer {
   const { id, number } = run;
   const label = approvalPrefix + name;
   const named = rows.range(labels, [number, part.label, label]).take(maxWaitsShown);
@@ -31,7 +31,7 @@ export function approve({ rows, time }: Change, run: Run, { name, node, value }:
   if (wait === undefined || !isApproval(wait.name ?? '')) {
     return refused('NOT_FOUND', { id, name, reason: 'closed', open: pendingApprovals(rows, run) });
   }
-  add(rows, run, { kind: 'done', at: time, node, call: wait.call, name: wait.name, value });
+  add(rows, run, { kind: 'done', at: date, node, call: wait.call, name: wait.name, value });
   return done();
 }
 

@@ -47,7 +47,7 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
   if (command.spare !== undefined) offerSlots(rows, node, command.serves, command.spare);
   lease(change, worker, time + command.leaseMs);
   takeFree(change, node);
-  return done(time);
+  return done(change.date);
 }
 
 function servedIn({ serves, namedKeys }: JournalCommand & { kind: 'journal.attend' }): readonly Served[] {

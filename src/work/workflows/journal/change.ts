@@ -41,7 +41,9 @@ export const maxRunsAtOnce = 64;
 export class Change {
   readonly context: RowContext;
   readonly rows: Rows;
+  /** Leases and deadlines count in agreed time. Entries, and all that follows from them, have the agreed date. */
   readonly time: number;
+  readonly date: number;
   readonly runs: Runs;
   readonly workers: Workers;
   /** Runs with work that may be long: children to cancel, or rows to delete. See `deferred-work.ts`. */
@@ -53,6 +55,7 @@ export class Change {
     this.context = context;
     this.rows = context.rows;
     this.time = context.time;
+    this.date = context.date;
     this.runs = new Runs(context.rows);
     this.workers = new Workers(context.rows);
   }

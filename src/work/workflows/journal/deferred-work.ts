@@ -30,7 +30,7 @@ const isResumed = ({ id, rerunAs }: Run): boolean => rerunAs === id;
 
 /** Cancels an open run that is not being undone yet. */
 export function cancel(change: Change, run: Run, node: NodeId): void {
-  add(change.rows, run, { kind: 'cancel', at: change.time, node });
+  add(change.rows, run, { kind: 'cancel', at: change.date, node });
   cancelChildren(change, run);
   if (run.owner === undefined) assign(change, run);
   else tellOwner(change, run);
@@ -62,7 +62,7 @@ export function doDeferredWork(change: Change): void {
  */
 function copySome(change: Change, run: Run, budget: Budget): boolean {
   if (run.copying === undefined) return true;
-  const { rows, runs, time } = change;
+  const { rows, runs, date } = change;
   const source = runs.get(run.source as number);
   // The agent of both runs was deleted, so the rerun is about to go too.
   if (source === undefined || (source.isForgotten && !isResumed(source))) return true;
@@ -76,11 +76,11 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
     // A replay needs the patches to reach the outcomes, and the questions and marks to know what each was for.
     const isQuestion = kind === 'waits' && call < run.reused && isApproval(entry.name ?? '');
     const isNeeded = isQuestion || isPatchNote(entry) || (call < run.reused && hasMarks(entry));
-    if (change.context.features.patches && isNeeded) add(rows, run, { ...entry, at: time });
+    if (change.context.features.patches && isNeeded) add(rows, run, { ...entry, at: date });
     // A later call may have caused a failure: a wait has lost a race, or the undoing has cancelled a child.
     if (!isOutcome || call >= run.reused || (kind === 'failed' && run.hasDiverged)) continue;
     // If the entry kept its former time, the sleeps and timeouts that follow would be over at once.
-    add(rows, run, { ...entry, at: time });
+    add(rows, run, { ...entry, at: date });
   }
   run.copying = undefined;
   source.copiers -= 1;

@@ -96,6 +96,6 @@ function fail(change: Change, run: Run, call: number, lock: string): void {
   free(change, run, call);
   if (run.undoing !== undefined) return;
   const value = encodeValue({ lostLock: lock });
-  add(change.rows, run, { kind: 'failing', at: change.time, node: run.starter, value });
+  add(change.rows, run, { kind: 'failing', at: change.date, node: run.starter, value });
   cancelChildren(change, run);
 }

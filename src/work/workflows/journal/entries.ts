@@ -3,7 +3,8 @@
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowDeadline, RowReader, Rows, RunCall } from '../../../protocols/store/declare.ts';
-import type { Change } from './change.ts';
+import { endOfDelay, timeOfDate } from '../../../protocols/store/declare.ts';
+import { type Change, maxRunsAtOnce } from './change.ts';
 import { type Entry, isLargeValue, isNote, type WholeEntry, type Written } from './commands.ts';
 import { makesLarge } from './large-runs.ts';
 import { isApproval, noteQuestion } from './questions.ts';
@@ -140,10 +141,23 @@ export const timeoutTimer = ({ number }: Run, at: number): RowDeadline => ({
   kind: 'timer',
 });
 
+/** Yields the first waits that have a timeout: the date at which each ends, and the index of its entry. */
+export const timeoutsOf = ({ rows, context }: Change, run: Run, count: number) =>
+  rows
+    .range(timeouts, [run.number, part.timeout])
+    .take(count)
+    .map(([[, , until, index]]) => {
+      const at = context.setBack ? endOfDelay(entryAt(rows, run, index).at, until, context) : until;
+      return { at, index };
+    });
+
 /** Sets the one deadline of a run to the earliest timeout of its waits. */
-export function watchTimeouts({ rows, context }: Change, run: Run): void {
+export function watchTimeouts(change: Change, run: Run): void {
+  const { context } = change;
   const isWaiting = run.ended === undefined && run.waiting > 0;
-  const at = isWaiting ? rows.first(timeouts, [run.number, part.timeout])?.[0][2] : undefined;
+  // A wait that began before the date was set back is listed too late.
+  const first = isWaiting ? [...timeoutsOf(change, run, context.setBack ? maxRunsAtOnce : 1)] : [];
+  const at = first.length === 0 ? undefined : timeOfDate(Math.min(...first.map((wait) => wait.at)), context);
   if (at === run.timeoutAt) return;
   if (run.timeoutAt !== undefined) context.unschedule(timeoutTimer(run, run.timeoutAt));
   if (at !== undefined) context.schedule(timeoutTimer(run, at), payerOf(run));

@@ -25,9 +25,9 @@ export function hold(
   run: Run,
   { call, name, timeoutMs, command }: JournalCommand & { kind: 'journal.hold' },
 ): Answer {
-  const { rows, context, time } = change;
+  const { rows, context, date } = change;
   if (run.undoing !== undefined || isStale(rows, run, { kind: 'waits', call, name })) return done(run.length);
-  add(rows, run, { kind: 'waits', at: time, node, call, name, timeoutMs });
+  add(rows, run, { kind: 'waits', at: date, node, call, name, timeoutMs });
   rows.put(holdings, [run.number, call], [command.kind, command.id], payerOf(run, node));
   run.holdings += 1;
   if (timeoutMs !== undefined) watchTimeouts(change, run);
@@ -38,10 +38,10 @@ export function hold(
 
 /** Ends the wait of a holding. Returns false if it is over already. */
 export function settleHolding(change: Change, run: Run, call: number, value: Value): boolean {
-  const { rows, time } = change;
+  const { rows, date } = change;
   const [wait, held] = [rows.get(calls, [run.number, part.call, call]), rows.get(holdings, [run.number, call])];
   if (wait === undefined || wait === true || held === undefined) return false;
-  add(rows, run, { kind: 'done', at: time, node: run.starter, call, name: wait[1], value: encodeValue(value) });
+  add(rows, run, { kind: 'done', at: date, node: run.starter, call, name: wait[1], value: encodeValue(value) });
   watchTimeouts(change, run);
   if (endWithAnswer.has(held[0])) forgetHolding(change, run, call);
   return true;

@@ -13,6 +13,7 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
+import { timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import type { Change } from './change.ts';
 import { forEver, nodeTopic, runTopic, type Written } from './commands.ts';
@@ -40,7 +41,7 @@ function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
   if (marking !== undefined) Object.assign(run, { isMarked: true, isLarge: true });
   const chosen = marking ?? workers.choose(run, hints);
   if (chosen === undefined) return;
-  const { context, time } = change;
+  const { context, date } = change;
   const { worker, version, keepMs, hasNamedKeys } = chosen;
   if (run.token === 0) run.hasNamedKeys = hasNamedKeys;
   worker.load += 1;
@@ -50,7 +51,7 @@ function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
   run.keepMs = keepMs;
   run.token = context.nextToken();
   worker.latest = run.token;
-  addMove(change.rows, run, { kind: 'taken', at: time, node: worker.node, name: worker.name });
+  addMove(change.rows, run, { kind: 'taken', at: date, node: worker.node, name: worker.name });
   if (worker.node === hints.claimant) return; // The run is new, so nobody watches it yet.
   context.emit(nodeTopic(worker.node), run.id);
   context.emit(runTopic(run.id), true);
@@ -60,7 +61,7 @@ function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
 function endsUnbegun(change: Change, run: Run): boolean {
   if (run.undoing !== 'cancelled' || run.settled > 0) return false;
   if (run.holder !== undefined && change.workers.get(run.holder) !== undefined) return false;
-  add(change.rows, run, { kind: 'ended', at: change.time, node: run.undoneBy as NodeId, name: 'cancelled' });
+  add(change.rows, run, { kind: 'ended', at: change.date, node: run.undoneBy as NodeId, name: 'cancelled' });
   end(change, run);
   change.context.emit(runTopic(run.id), true);
   return true;
@@ -80,7 +81,7 @@ export function handOver(change: Change, run: Run, how: Loss = 'lost', to?: Node
 /** Removes the owner of a run, and records that. */
 export function lose(change: Change, run: Run, kind: Loss): void {
   const name = run.taken === undefined ? undefined : entryAt(change.rows, run, run.taken).name;
-  addMove(change.rows, run, { kind, at: change.time, node: run.owner as NodeId, name });
+  addMove(change.rows, run, { kind, at: change.date, node: run.owner as NodeId, name });
   release(change, run);
 }
 
@@ -159,13 +160,13 @@ export function advance(change: Change, agent: string, claimed?: Run): void {
   change.agents.delete(agent);
 }
 
-function giveToHolder({ rows, context, time }: Change, run: Run, agent: string, isClaimed: boolean): void {
+function giveToHolder({ rows, context, date }: Change, run: Run, agent: string, isClaimed: boolean): void {
   const hold = validHoldOf(rows, agent);
   if (hold === undefined) return;
   run.owner = hold.node;
   run.hold = hold.token;
   run.token = context.nextToken();
-  addMove(rows, run, { kind: 'taken', at: time, node: hold.node });
+  addMove(rows, run, { kind: 'taken', at: date, node: hold.node });
   if (isClaimed) return;
   context.emit(nodeTopic(ownerKeyOf(run)), run.id);
   context.emit(runTopic(run.id), true);
@@ -174,12 +175,31 @@ function giveToHolder({ rows, context, time }: Change, run: Run, agent: string, 
 type Parking = NonNullable<(Written & { kind: 'left' })['parks']>;
 
 /** Parks a run, unless something has happened that its owner did not know of. */
-export function park({ runs, context, time }: Change, run: Run, { length, until, children }: Parking): void {
+export function park({ runs, context, date }: Change, run: Run, { length, until, children }: Parking): void {
   const awaited = children.map((id) => runs.find(id));
   if (run.length !== length || awaited.some((child) => child === undefined || child.ended !== undefined)) return;
   const isTold = awaited.every((child) => child?.parent === run.number);
-  run.parkedUntil = isTold ? until : Math.min(until, time + pollMs);
+  if (!isFromAhead(run, context)) parkUntil(context, run, isTold ? until : Math.min(until, date + pollMs));
+}
+
+/** Returns true if the date was set back since the run's last entry. Only its code knows when its sleeps end then. */
+const isFromAhead = (run: Run, { date, setBack }: Change['context']): boolean =>
+  setBack !== undefined && run.lastAt > date;
+
+function parkUntil(context: Change['context'], run: Run, date: number): void {
+  run.parkedUntil = date === forEver ? forEver : Math.min(timeOfDate(date, context), forEver);
+  run.parkedDate = date === run.parkedUntil ? undefined : date;
   if (run.parkedUntil !== forEver) context.schedule(timer(run, run.parkedUntil), payerOf(run));
+}
+
+/** Moves the timer of a parked run after the date was corrected. */
+export function repark(change: Change, run: Run): void {
+  const { context } = change;
+  if (isFromAhead(run, context)) unpark(change, run);
+  else if (run.parkedUntil !== undefined) {
+    context.unschedule(timer(run, run.parkedUntil));
+    parkUntil(context, run, run.parkedDate ?? run.parkedUntil);
+  }
 }
 
 /** Has the agent of a run advanced, because the run may have more to do or has ended. Other runs are ignored. */

@@ -17,6 +17,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import {
   type Answer,
+  corrected,
   done,
   isStoredValue,
   type QuotaClass,
@@ -44,7 +45,7 @@ import {
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { answerDoubt, doubtAllLocks } from './doubts.ts';
-import { add, entryAt, isStale, timeoutPrefix, timeoutTimer, watchTimeouts } from './entries.ts';
+import { add, entryAt, isStale, timeoutPrefix, timeoutsOf, timeoutTimer, watchTimeouts } from './entries.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { makesLarge, takesLarge } from './large-runs.ts';
 import {
@@ -58,6 +59,7 @@ import {
   park,
   parkedPrefix,
   release,
+  repark,
   tellOwner,
   unpark,
 } from './owners.ts';
@@ -68,7 +70,7 @@ import { findRun, type Run } from './run.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, rerun, start, startCall } from './starts.ts';
-import { part, spent, timeouts } from './tables.ts';
+import { spent } from './tables.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
 
@@ -138,6 +140,15 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   lost(node: NodeId, epoch: number, context: RowContext): void {
     changing(context, (change) => {
       if ((change.workers.get(node)?.epoch ?? Number.POSITIVE_INFINITY) <= epoch) dismiss(change, node, 'lost');
+    });
+  }
+
+  redate({ key }: RowDeadline, context: RowContext): void {
+    const prefix = [parkedPrefix, timeoutPrefix].find((one) => String(key).startsWith(one));
+    if (prefix === undefined) return;
+    changing(context, (change) => {
+      const run = change.runs.get(Number(String(key).slice(prefix.length)));
+      if (run !== undefined) (prefix === parkedPrefix ? repark : watchTimeouts)(change, run);
     });
   }
 
@@ -239,7 +250,7 @@ function notOwnedBy(
 }
 
 function append(change: Change, node: NodeId, run: Run, { id, token, entries, commits }: Command<'append'>): Answer {
-  const { rows, context, time } = change;
+  const { rows, context, date } = change;
   const refusal = notOwnedBy(change, node, run, { token });
   if (commits && (refusal !== undefined || run.undoing !== undefined)) return refused('CONFLICT', { id });
   if (refusal !== undefined) return refusal;
@@ -252,16 +263,16 @@ function append(change: Change, node: NodeId, run: Run, { id, token, entries, co
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
   doDeferredWork(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
-  return done([from, run.length, time]);
+  return done([from, run.length, date]);
 }
 
 function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void {
   if (entry.kind === 'refused') refuse(change, node, run, entry);
   else if (entry.kind === 'left') leave(change, run, entry);
   else if (entry.kind === 'continued') continueAsNew(change, run, entry);
-  else add(change.rows, run, entryOf(entry, change.time, node));
+  else add(change.rows, run, entryOf(entry, change.date, node));
   // An owner's own time must not keep others from moving a silent run.
-  if ('at' in entry) run.lastAt = change.time;
+  if ('at' in entry) run.lastAt = change.date;
   if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
   else if (entry.kind === 'failed') free(change, run, entry.call);
   else if (entry.kind === 'failing') cancelChildren(change, run);
@@ -279,7 +290,7 @@ function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind:
   const holds = entry.holds === true;
   // The owner had not heard of the cancellation yet. Undoing needs no room, so it begins again at once.
   const goesOn = holds && run.undoing !== undefined;
-  if (!goesOn) add(change.rows, run, { kind: 'refused', at: change.time, node, value: entry.value });
+  if (!goesOn) add(change.rows, run, { kind: 'refused', at: change.date, node, value: entry.value });
   release(change, run);
   if (holds) run.holder = node;
   if (goesOn) assign(change, run);
@@ -304,15 +315,15 @@ function signal(change: Change, node: NodeId, run: Run, { id, what, name, value,
 
 /** Fails a portion of the overdue waits, so that no late answer counts, even while the run has no owner. */
 function timeOut(change: Change, run: Run): void {
-  const { rows, context, time } = change;
+  const { rows, context, time, date } = change;
   if (run.timeoutAt === undefined || run.timeoutAt > time) return;
   context.unschedule(timeoutTimer(run, run.timeoutAt));
   run.timeoutAt = undefined;
   const { length } = run;
-  for (const [[, , at, index]] of rows.range(timeouts, [run.number, part.timeout]).take(maxRunsAtOnce)) {
-    if (at > time) break;
+  for (const { at, index } of timeoutsOf(change, run, maxRunsAtOnce)) {
+    if (at > date) continue;
     const { node, call, name } = entryAt(rows, run, index);
-    add(rows, run, { kind: 'failed', at: time, node, call, name });
+    add(rows, run, { kind: 'failed', at: date, node, call, name });
     free(change, run, call as number);
   }
   watchTimeouts(change, run);
@@ -328,12 +339,12 @@ function applyControl(
   what: 'cancel' | 'pause' | 'resume',
   takes?: true,
 ): Answer {
-  const { rows, time } = change;
+  const { rows, context, date } = change;
   const { undoing, isPaused, refusal } = run;
   const isSo = { cancel: undoing !== undefined, pause: isPaused, resume: !isPaused && refusal === undefined };
   if (isSo[what]) {
     // A repeated request suggests that the owner is not acting on the first one.
-    if (what !== 'pause' && time - run.lastAt >= silentMs) handOver(change, run);
+    if (what !== 'pause' && date - corrected(run.lastAt, context) >= silentMs) handOver(change, run);
     return done();
   }
   if (what === 'cancel') {
@@ -341,7 +352,7 @@ function applyControl(
     cancel(change, run, node);
     return done();
   }
-  add(rows, run, { kind: what, at: time, node });
+  add(rows, run, { kind: what, at: date, node });
   if (run.owner === undefined) assign(change, run, takes && { to: node });
   return announce(change, run);
 }

@@ -1,6 +1,7 @@
 /** How long an ended run is kept. */
 
 import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
+import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { bitsOf } from './bloom.ts';
 import type { Change } from './change.ts';
 import { forEver } from './commands.ts';
@@ -22,6 +23,9 @@ const expiryOf = ({ number, keepMs, isOverdue }: Run, at: number): RowDeadline =
   kind: keepMs === undefined && !isOverdue ? 'spare' : 'retention',
 });
 
+/** Returns the agreed time of a date in a run. */
+const timeOf = ({ context }: Change, past: number): number => timeOfDate(corrected(past, context), context);
+
 function keepUntil({ context }: Change, run: Run, at: number): void {
   run.expiresAt = at;
   context.schedule(expiryOf(run, at), payerOf(run));
@@ -29,7 +33,8 @@ function keepUntil({ context }: Change, run: Run, at: number): void {
 
 /** Begins the retention of a run that has ended. */
 export function keep(change: Change, run: Run): void {
-  if (run.keepMs !== forEver) keepUntil(change, run, Math.min(forEver, run.lastAt + (run.keepMs ?? keptMs)));
+  if (run.keepMs !== forEver)
+    keepUntil(change, run, Math.min(forEver, timeOf(change, run.lastAt) + (run.keepMs ?? keptMs)));
 }
 
 /** Returns whether an open run may still undo this one, itself or through the runs between them. */
@@ -51,13 +56,13 @@ export function isAwaited(change: Change, run: Run): boolean {
   const parent = run.parent === undefined ? undefined : runs.get(run.parent);
   if (parent === undefined || parent.ended !== undefined) return false;
   const isRunning = parent.owner !== undefined && !parent.isPaused;
-  return !isRunning || Math.max(parent.runningSince, run.lastAt) > time - collectMs;
+  return !isRunning || Math.max(timeOf(change, parent.runningSince), timeOf(change, run.lastAt)) > time - collectMs;
 }
 
 /** Forgets a run whose retention has ended, unless somebody may be about to read its result. */
 export function expire(change: Change, run: Run): void {
   const { time } = change;
-  const readBy = run.keepMs === undefined ? run.lastAt + readMs : time;
+  const readBy = run.keepMs === undefined ? timeOf(change, run.lastAt) + readMs : time;
   const until = run.copiers > 0 || isAwaited(change, run) ? time + collectMs : readBy;
   if (until <= time) forget(change, run);
   else {

@@ -24,9 +24,9 @@ export interface Run {
   owner: NodeId | undefined;
   /** The number of entries. */
   length: number;
-  /** The agreed time of the last entry. */
+  /** The agreed date of the last entry. */
   lastAt: number;
-  /** The agreed time at which the run was last taken or resumed. */
+  /** The agreed date at which the run was last taken or resumed. */
   runningSince: number;
   /** The index of the last `taken` entry. */
   taken: number | undefined;
@@ -97,6 +97,8 @@ export interface Run {
   agent: string | undefined;
   hold: number | undefined;
   parkedUntil: number | undefined;
+  /** The date that `parkedUntil` stands for, if that differs from it. */
+  parkedDate: number | undefined;
   /** For a workflow that a durable method has started, also through others: the agent with which it is deleted. */
   forAgent: string | undefined;
   /** The user for whom the run works. */
@@ -164,6 +166,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   agent: undefined,
   hold: undefined,
   parkedUntil: undefined,
+  parkedDate: undefined,
   forAgent: undefined,
   subject: undefined,
   hasNamedKeys: false,
@@ -184,7 +187,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
-  run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended,
+  run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -212,7 +215,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
   timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49], subject: at[50],
   hasNamedKeys: at[51] ?? false, holdings: at[52] ?? 0, isBeside: at[53] ?? false, turn: at[54],
-  isSuspended: at[55] ?? false,
+  isSuspended: at[55] ?? false, parkedDate: at[56],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));

@@ -17,9 +17,9 @@ export interface Signal {
 }
 
 /** Answers the first call that waits for this signal. Returns false if there is none. */
-export function answer({ rows, time }: Change, run: Run, { name, node, value }: Signal): boolean {
+export function answer({ rows, date }: Change, run: Run, { name, node, value }: Signal): boolean {
   const [, call] = rows.first(labels, [run.number, part.label, name]) ?? [];
-  if (call !== undefined) add(rows, run, { kind: 'done', at: time, node, call, name, value });
+  if (call !== undefined) add(rows, run, { kind: 'done', at: date, node, call, name, value });
   return call !== undefined;
 }
 

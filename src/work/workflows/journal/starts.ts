@@ -23,11 +23,11 @@ const maxSources = 4;
 const digestOf = (input: Uint8Array): string => Buffer.from(digestOfStored(input)).toString('base64');
 
 function create(
-  { runs, rows, context, time }: Change,
+  { runs, rows, context, date }: Change,
   given: Pick<Run, 'id' | 'workflow' | 'starter' | 'parent' | 'isGenerated'>,
 ): Run {
   const { id, workflow, starter, parent } = given;
-  const run = newRun({ number: context.nextToken(), id, workflow, starter, parent, startedAt: time });
+  const run = newRun({ number: context.nextToken(), id, workflow, starter, parent, startedAt: date });
   run.isGenerated = given.isGenerated;
   run.isReused = !given.isGenerated && mayHaveBeenUsed(rows, id);
   runs.add(run);
@@ -43,7 +43,7 @@ function findKept(change: Change, id: string): Run | undefined {
 }
 
 export function start(change: Change, node: NodeId, command: JournalCommand & { kind: 'journal.start' }): Answer {
-  const { rows, time } = change;
+  const { rows, date } = change;
   const { id, workflow, input, trace, generated, undoable } = command;
   const claimant = command.claim && node;
   const [parentId, token] = command.parent ?? [];
@@ -76,11 +76,11 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
     run.forAgent = agentOf(parent);
     rows.put(children, [parent.number, part.child, run.number], true, payerOf(run));
   }
-  add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
+  add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
   const previous = claimant && change.workers.get(claimant)?.latest;
   assign(change, run, { claimant });
   if (claimant === undefined || run.owner !== claimant) return done();
-  return claimed(run, previous, time);
+  return claimed(run, previous, date);
 }
 
 function claimed(
@@ -98,7 +98,7 @@ export function startCall(
   { id, workflow, input, trace, subject, namedKeys, attends, takesTurns }: JournalCommand & { kind: 'journal.start' },
   [agent, token, version]: readonly [string, number, number],
 ): Answer {
-  const { rows, time } = change;
+  const { rows, date } = change;
   const known = findKept(change, id);
   if (known !== undefined) {
     // The input of an invitation has the state of its agent, which may have changed since.
@@ -120,12 +120,12 @@ export function startCall(
     isBeside: attends !== undefined,
   });
   takeTurn(rows, run, takesTurns && subject);
-  add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
+  add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
   advance(change, agent, run);
   const attended =
     attends && change.context.forward(Object.assign({}, attends, { agent }), node, { call: [run.number, -1], run: id });
   if (attended?.ok === false) return attended;
-  return run.owner === node ? claimed(run, run.token, time) : done();
+  return run.owner === node ? claimed(run, run.token, date) : done();
 }
 
 /** Gives a run its subject and agent. The keys of a durable call have its number, so its id need not be remembered. */
@@ -177,7 +177,7 @@ function beganWith({ rows }: Change, run: Run, input: Uint8Array): boolean {
 
 /** Gives the id of a run to a fresh one, and drops the former. */
 export function continueAsNew(change: Change, former: Run, entry: Written & { kind: 'continued' }): void {
-  const { rows, runs, context, time } = change;
+  const { rows, runs, context, date } = change;
   const { parent, isGenerated, isUndoable } = former;
   const node = former.owner as NodeId;
   const first = entryAt(rows, former, 0);
@@ -194,8 +194,8 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   if (parent !== undefined && rows.delete(children, [parent, part.child, former.number])) {
     rows.put(children, [parent, part.child, run.number], true, payerOf(run));
   }
-  add(rows, run, { kind: 'started', at: time, node, name: first.name, value: entry.value });
-  if (former.isPaused) add(rows, run, { kind: 'pause', at: time, node });
+  add(rows, run, { kind: 'started', at: date, node, name: first.name, value: entry.value });
+  if (former.isPaused) add(rows, run, { kind: 'pause', at: date, node });
 
   release(change, former);
   // Nobody can read the entry, but the owner learns from the length that it was accepted.
@@ -213,7 +213,7 @@ export function rerun(
   source: Run,
   { id, as, reused, version = 0, generated, resumes }: JournalCommand & { kind: 'journal.rerun' },
 ): Answer {
-  const { rows, runs, time } = change;
+  const { rows, runs, date } = change;
   if (resumes) {
     // Another request has resumed the run already.
     if (source.ended === undefined || source.ended === 'done') return done();
@@ -241,7 +241,7 @@ export function rerun(
   Object.assign(run, { version, source: source.number, rerunOf: id, reused, copying: 1 });
   giveTo(run, source);
   takeTurn(rows, run);
-  add(rows, run, { kind: 'started', at: time, node, value: entryAt(rows, source, 0).value });
+  add(rows, run, { kind: 'started', at: date, node, value: entryAt(rows, source, 0).value });
   source.rerunAs = as;
   source.copiers += 1;
   change.deferred.add(run);
@@ -260,7 +260,7 @@ function replace(change: Change, node: NodeId, stuck: Run, run: Run): void {
   passMail(stuck, run);
   run.isLarge ||= stuck.isLarge;
   Object.assign(stuck, { undoing: 'cancelled', undoneBy: node, refusal: undefined });
-  add(change.rows, stuck, { kind: 'ended', at: change.time, node, name: 'cancelled' });
+  add(change.rows, stuck, { kind: 'ended', at: change.date, node, name: 'cancelled' });
   cancelChildren(change, stuck);
   end(change, stuck);
   change.context.emit(runTopic(stuck.id), true);

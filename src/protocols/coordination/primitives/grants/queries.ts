@@ -86,10 +86,10 @@ export class GrantQueries {
     const runOf = ({ node, value }: Grant) => showsRuns && node === noNode && { run: new TextDecoder().decode(value) };
     const holders = Array.from(this.#store.holders(name).take(most), (grant) => {
       const { node, token, count } = grant;
-      return { node, token, count, leaseEndsAt: this.#store.leaseEndOf(grant), ...runOf(grant) };
+      return { node, token, count, leaseEndsAt: this.#store.dateOf(this.#store.leaseEndOf(grant)), ...runOf(grant) };
     });
     const waiters = Array.from(this.#store.waiters(name).take(most), (grant) => {
-      return { node: grant.node, count: grant.count, waitsUntil: grant.until, ...runOf(grant) };
+      return { node: grant.node, count: grant.count, waitsUntil: this.#store.dateOf(grant.until), ...runOf(grant) };
     });
     return { name, sort, permits, free: Math.max(0, permits - used), holders, waiters, waiting };
   }
@@ -116,7 +116,7 @@ export class GrantQueries {
     const queue = page.some(({ token }) => token === 0) ? [...this.#store.waiters(claimsName)] : [];
     const claims = page.map((claim) => {
       const { node, token, until, value } = claim;
-      return { node, token, place: token > 0 ? 0 : queue.indexOf(claim) + 1, until, value };
+      return { node, token, place: token > 0 ? 0 : queue.indexOf(claim) + 1, until: this.#store.dateOf(until), value };
     });
     return done({ claims, ...(full < 0 ? {} : { next: keyOf(page.at(-1) as Grant) }) });
   }

@@ -55,6 +55,10 @@ export class GrantReducer implements RowReducer<GrantCommand, GrantQuery> {
     return answer;
   }
 
+  hasLeases(rows: RowReader): boolean {
+    return new GrantReader(rows).hasLeases;
+  }
+
   query(query: GrantQuery, rows: RowReader): Answer {
     return new GrantQueries(new GrantReader(rows), (node, id) => endingOf(rows, node, id)).answer(query);
   }

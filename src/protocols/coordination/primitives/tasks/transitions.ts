@@ -21,7 +21,8 @@ export const delayed = ({ date, features }: RowContext, ms: number) => ({
 export function startOf(context: RowContext, task: Task, changes: Changes = {}): number {
   const { notBefore = task.notBefore, delayedAt = task.delayedAt } = changes;
   if (context.setBack === undefined) return timeOfDate(notBefore, context);
-  // Format 8 marks no delays. But a pause after a failure is one, and no date may lie that far ahead.
+  // A task from before the feature `dates` has no `delayedAt`. But a pause after a failure is a delay,
+  // and no date may lie that far ahead.
   const isDelay = task.failures > 0 || notBefore > context.date + maxDelayMs;
   const since = delayedAt ?? (isDelay ? dateAt(context.rows, task.addedAt) : 0);
   return timeOfDate(endOfDelay(since, notBefore, context), context);
