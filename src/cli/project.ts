@@ -1,6 +1,7 @@
 /** Loads the modules of an application that is normally built by a compiler or bundler. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { parseEnv } from 'node:util';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { realClock } from '../base/runtime/clock.ts';
@@ -24,6 +25,9 @@ export async function importFromProject(path: string, interrupted: AbortSignal):
   const { createJiti } = await import('jiti');
   const file = resolve(path);
   using late = new Deadline(realClock, importMs, () => new Error('Its import does not end.'));
+  // Node.js would advise to change the `type` of the package, which is wrong for a project that is compiled.
+  const printers = process.listeners('warning');
+  process.removeAllListeners('warning');
   try {
     const jiti = createJiti(file, {
       // What Node.js can load by itself runs exactly as it does in production.
@@ -44,5 +48,8 @@ export async function importFromProject(path: string, interrupted: AbortSignal):
     interrupted.throwIfAborted();
     const text = `${path} cannot be loaded: ${messageOf(cause)}\nName a module that only defines agents and workflows, and starts nothing. Variables come from .env in the current folder.`;
     throw new QuorateError('INVALID_ARGUMENT', text, { path }, { cause });
+  } finally {
+    await setImmediate(); // Warnings are emitted a tick later.
+    for (const printer of printers) process.on('warning', printer);
   }
 }

@@ -53,8 +53,9 @@ function check(files: Record<string, string>) {
 }
 
 it.each(['module', 'commonjs'])('loads a project of the type %s', async (type) => {
-  const { stdout } = await check({ ...project, 'package.json': JSON.stringify({ type }) });
+  const { stdout, stderr } = await check({ ...project, 'package.json': JSON.stringify({ type }) });
   expect(stdout).toBe('Checked 1 open run and 0 stored states: all fit this code.\n');
+  expect(stderr).not.toContain('Warning');
 });
 
 it('says why a module cannot be loaded', async () => {
