@@ -4,6 +4,7 @@ import type { VerifySignature } from '../protocols/coordination/primitives/barri
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
 import type { Reducers, RowReader, Voice } from '../protocols/store/declare.ts';
+import { EndingsReducer } from '../work/endings/reducer.ts';
 import { validHoldOf } from '../work/holds.ts';
 import { hostsOf } from '../work/host-rules.ts';
 import { alarmsOf } from '../work/schedules/alarm-names.ts';
@@ -16,9 +17,11 @@ import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
 import { DocumentsReducer } from './documents/reducer.ts';
 import { hasDocument } from './documents/store.ts';
+import { guard } from './guard/guard.ts';
 import { HostsReducer } from './guard/reducer.ts';
 import { HomesReducer } from './homes/reducer.ts';
 import { hasNameWith, homeRules, listings } from './homes/rows.ts';
+import { MeshMaps } from './mesh-maps.ts';
 import { type OwnsRows, StatesReducer } from './states/reducer.ts';
 import { exists, savesOf } from './states/saves.ts';
 import { isFenced } from './states/version-vector.ts';
@@ -46,13 +49,14 @@ const homesIn: HomesIn = (rows, after) =>
 /** Returns fresh reducers, the same at every validator, with the application's state machines. */
 export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): Reducers {
   return [
-    ...primitiveReducers({ verify, stateMachines }),
+    ...primitiveReducers({ verify, stateMachines }).map((one) => (one.name === 'map' ? new MeshMaps() : one)),
     new JournalReducer(),
     Object.assign(new StatesReducer(ownsRows), { voiceOf }),
     new SchedulesReducer(),
     new StreamsReducer(),
     new DocumentsReducer(),
     new HostsReducer(),
+    new EndingsReducer(guard),
     new StandInsReducer(homesIn),
     new HomesReducer(),
   ];

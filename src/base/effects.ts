@@ -3,7 +3,6 @@ import { type RunScope, runScope } from './access/admitted.ts';
 import { copyPayload } from './encoding/payload-copy.ts';
 
 interface Place extends RunScope {
-  readonly step?: unknown;
   readonly tenure: RunScope['tenure'] & { readonly lookahead?: { beforeEffect(): Promise<void> | undefined } };
 }
 

@@ -1,15 +1,18 @@
 /** The `alarms` of agents. Each is a schedule that calls its agent. */
 import * as v from 'valibot';
+import { runScope } from '../../base/access/admitted.ts';
 import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Warn } from '../../base/reporting/warn-once.ts';
 import type { AgentId } from '../../base/value.ts';
+import { currentCall } from '../../protocols/messaging/invocation.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import { orderingOptions, parseReply } from '../../protocols/store/store.ts';
 import type { OwnedResources } from '../../work/owned-resources.ts';
 import { alarmsOf, alarmsUnder, maxAlarmName } from '../../work/schedules/alarm-names.ts';
-import { accepted, maxAlarmDelayMs, maxAttempts } from '../../work/schedules/commands.ts';
+import { ringIdOf } from '../../work/schedules/alarm-subjects.ts';
+import { accepted, type CommandOf, maxAlarmDelayMs, maxAttempts } from '../../work/schedules/commands.ts';
 import { leastAt, storedForm } from '../../work/schedules/definition.ts';
 import { MeshSchedules } from '../../work/schedules/mesh-schedules.ts';
 import type { ScheduleDefinition } from '../../work/schedules/schedules.ts';
@@ -81,8 +84,10 @@ export class MeshAlarms {
     } as ScheduleDefinition;
     // A factory that sets an alarm at each wake must not recall the very call that has woken it.
     const recalls = this.#isCallable(owner.id);
+    const origin = currentOrigin();
     const stored = await storedForm(subject, definition, this.#store.clock.wallNow(), { warn: this.#warn, lastThrow });
-    await this.#send(owner, name, { kind: 'schedules.set', ...stored, delayMs }, recalls, options);
+    const setter = this.#store.client.isKnownToSupport('endings') && origin;
+    await this.#send(owner, name, { kind: 'schedules.set', ...stored, ...setter, delayMs }, recalls, options);
   }
 
   async #delete(owner: Owner, name: string, options: OrderingOptions | undefined): Promise<boolean> {
@@ -121,6 +126,21 @@ export class MeshAlarms {
   async #deleteAll(prefix: string, options: OrderingOptions): Promise<boolean> {
     return (await this.#schedules.deleteAll(prefix, options)) > 0;
   }
+}
+
+/** Returns the subject and the run or ring for which the calling code works. What an undo sets is nobody's. */
+function currentOrigin(): Pick<CommandOf<'set'>, 'subject' | 'cause'> {
+  const place = runScope.getStore();
+  // A step that ignores its signal may outlive its cancelled run.
+  if (place !== undefined && (place.step !== undefined || !place.tenure.over.aborted)) {
+    const { subject, id } = place.tenure.run;
+    return place.step?.isUndo ? {} : { subject, cause: id };
+  }
+  const call = currentCall();
+  if (call?.phase !== 'running') return {};
+  const { agent, method, confirmedSender, subject, hasBegun, cause } = call;
+  if (confirmedSender !== undefined) return { cause: ringIdOf(agent, method, confirmedSender) };
+  return hasBegun && cause === undefined ? {} : { subject, cause };
 }
 
 const hasEnded = (agent: AgentId): QuorateError =>

@@ -29,6 +29,10 @@ export interface Definitions {
   /** Returns what a grant with these `methods` opens, or undefined for an agent of another kind. */
   openMethods(agent: AgentId, named?: readonly string[]): readonly string[] | undefined;
   sharedCalls(agent: AgentId): readonly string[];
+  /** False for `chatAgent`, which keeps the rules that it had before it was a definition. */
+  isStrict(agent: AgentId): boolean;
+  /** Returns undefined unless the kind has hosts, and each of them names its actions. */
+  actions(agent: AgentId): readonly string[] | undefined;
 }
 
 /** `KIND@*` stands for any replica of a kind. */
@@ -41,7 +45,8 @@ export function checkCallers({ hosts, registry, membership, messaging, warn, rul
     const definition = definitionOf(id);
     return definition && (named?.filter((method) => !definition.serverOnly.includes(method)) ?? definition.clients);
   };
-  messaging.checkSend = sendCheck((id) => definitionOf(id)?.isStrict === true, warn);
+  const isStrict = (id: AgentId): boolean => definitionOf(id)?.isStrict === true;
+  messaging.checkSend = sendCheck(isStrict, warn);
   // The node that serves a client checks its grant. If that node cannot know the definition, the host must refuse.
   messaging.dispatcher.refusalOfSubject = ({ agent, callerNode }, method) => {
     const sender: NodeId = senderOf(callerNode);
@@ -59,6 +64,11 @@ export function checkCallers({ hosts, registry, membership, messaging, warn, rul
   return {
     kinds: () => hosts?.definedKinds() ?? [],
     openMethods,
+    isStrict,
+    actions(id) {
+      const lists = hosts?.of(registry.lookup(id)?.kind ?? kindNamedIn(id)).map(({ actions }) => actions) ?? [];
+      return lists.length > 0 && lists.every((list) => list !== undefined) ? lists.flat() : undefined;
+    },
     sharedCalls: (id) => definitionOf(id)?.sharedCalls ?? [],
   };
 }

@@ -213,14 +213,16 @@ export class AgentRunner {
   /** Returns undefined unless the call is an invitation. Resolves with the id of its run. */
   acceptInvitation(call: DurableCall): Promise<string> | undefined {
     const { homes, handler, memory, record } = this.#parts;
-    const { agent, method, message, trace } = call;
+    const { agent, method, message, trace, beganAt } = call;
     return invitationFor(findMethod(handler, method), homes, message)?.then(
       async ({ key, attends, content, home, longestMs }) => {
         await this.committing;
         const id = runIdOf(agent, method, key);
         const elsewhere = home === record.store.home ? undefined : ([home, longestMs] as const);
         const input = encodeInput('An invitation', { content, state: memory.stored, elsewhere } satisfies InvitedInput);
-        await this.#enqueue(() => this.#startRun(id, input, { method, trace }, elsewhere ? undefined : attends));
+        await this.#enqueue(() =>
+          this.#startRun(id, input, { method, trace, beganAt }, elsewhere ? undefined : attends),
+        );
         return id;
       },
     );
@@ -246,7 +248,14 @@ export class AgentRunner {
   async #startRun(
     id: string,
     input: Uint8Array,
-    { method, trace, subject, hasBegun }: Pick<DurableCall, 'method' | 'trace' | 'subject' | 'hasBegun'>,
+    {
+      method,
+      trace,
+      subject,
+      hasBegun,
+      cause,
+      beganAt,
+    }: Partial<DurableCall> & Pick<DurableCall, 'method' | 'beganAt'>,
     attends?: Sent,
   ): Promise<void> {
     const { worker, owned, config, memory, record } = this.#parts;
@@ -265,6 +274,12 @@ export class AgentRunner {
       ...(subject !== undefined && { subject }),
       namedKeys: true,
       ...(hasBegun && { hasBegun }),
+      ...(subject !== undefined &&
+        worker.store.client.isKnownToSupport('endings') && {
+          cause,
+          waitedMs: Math.floor(worker.store.clock.now() - beganAt),
+          isRevocable: config.isStrict || undefined,
+        }),
       ...(subject !== undefined && config.order === 'turns' && { takesTurns: true }),
       ...(attends !== undefined && { attends }),
     };

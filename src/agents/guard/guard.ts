@@ -3,10 +3,12 @@
  * a client. It reads only rows, so every validator decides alike.
  *
  * It also keeps the root from creating what lives in another home, and a forgotten home from storing anything.
+ * Last, it refuses the work of a subject that is banned, or whose work has been ended.
  *
  * Every command has an entry in `checks`, or belongs to a reducer in `openReducers`. A test holds that.
  */
 import type { Answer, GuardContext } from '../../protocols/store/declare.ts';
+import { refusalOfEnded } from '../../work/endings/refusal.ts';
 import { hostRules, hostsOfKind, kindAbove } from '../../work/host-rules.ts';
 import { alarmOfCall } from '../../work/schedules/alarm-calls.ts';
 import { alarmsPrefix, isAlarm } from '../../work/schedules/alarm-names.ts';
@@ -218,6 +220,8 @@ const openReducers = [
   ...['auction', 'barrier', 'proposals', 'standIns', 'subjects'],
   // It refuses the kinds with hosts itself.
   'homes',
+  // It passes each of its own commands through this guard.
+  'endings',
 ];
 
 /** Returns whether the guard has been told what to do with commands of this kind. @internal */
@@ -233,7 +237,7 @@ export function guard(command: { readonly kind: string }, sender: GuardContext):
   const check = checks[command.kind as Guarded['kind']] as Check<typeof command> | undefined;
   if (check === undefined || check === open) return undefined;
   const refusal = sender.rows.first(hostRules, []) === undefined ? undefined : check(command, sender);
-  return refusal ?? ofHome(command, sender);
+  return refusal ?? ofHome(command, sender) ?? refusalOfEnded(command, sender);
 }
 
 const ownId = ({ id }: { readonly id: string }): string[] => [id];

@@ -81,6 +81,7 @@ export class AgentRecords implements Records {
     });
     if (result.outcome !== 'taken') return result;
     const { record, saves, input } = result;
+    record.deletedAt = saves.find(({ state }) => state === undefined)?.savedAt ?? 0;
     try {
       record.startWith(input && decodeStored(input), await this.#stateOf(kind, saves, options));
     } catch (error) {

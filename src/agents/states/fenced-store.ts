@@ -66,6 +66,8 @@ export class FencedStore implements StateStore {
    */
   lists: readonly (readonly [list: string, length: number])[] | undefined;
   isDue = false;
+  /** The stamp of the agent's deletion, if it had saved nothing since when the record was taken. Otherwise 0. */
+  deletedAt = 0;
   /** A copy of the take may still be on its way. */
   isDoubtful = false;
   /** Set once the record is being given up. Never rejects. */

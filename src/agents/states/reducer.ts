@@ -51,6 +51,7 @@ import {
   withdrawnFrom,
 } from '../../work/holds.ts';
 import { findRun } from '../../work/workflows/journal/run.ts';
+import { deleteAnswers, sweepAnswers } from './answer-rows.ts';
 import {
   type Command,
   type CommandOf,
@@ -177,6 +178,7 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
     else {
       forgetDeletion(deadline, context);
       sweepLists(deadline.key as string, context);
+      sweepAnswers(deadline.key as string, context);
     }
   }
 
@@ -259,6 +261,7 @@ function deleteBelongings(agent: string, context: RowCommandContext): void {
   const command = { kind: 'journal.drop', agent };
   if (hasRuns(context.rows, agent)) context.forward(command, context.client);
   deleteLists(agent, asHolder(context.client), context);
+  deleteAnswers(agent, context);
 }
 
 function asIncarnation(

@@ -163,6 +163,8 @@ export interface Gate {
   /** Resolves with what is left of `storedBytes` there. */
   roomOf(client: Principal, need: Need): Promise<number>;
   sharesCalls(agent: string): boolean;
+  /** Reports whether the client is known to have only the queries of an agent. */
+  onlyQueries(client: Principal, agent: string): boolean;
   /** Resolves with those of the durable calls of one agent that exist, and whose callers let the client use the verb. */
   reachable(client: Principal, verb: Verbs['runs'], ids: readonly string[]): Promise<readonly string[]>;
 }

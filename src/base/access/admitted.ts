@@ -6,12 +6,14 @@ import type { LoadControl } from '../load/load-control.ts';
 export interface RunScope {
   readonly tenure: {
     readonly run: {
+      readonly id: string;
       readonly subject?: string | undefined;
       readonly store: { readonly load?: LoadControl | undefined };
     };
     readonly isOfAgent: boolean;
     readonly over: { readonly aborted: boolean };
   };
+  readonly step?: { readonly isUndo: boolean };
 }
 
 export const runScope = new AsyncLocalStorage<RunScope>();
@@ -21,6 +23,12 @@ export function isInRunOf(subject: string | undefined): boolean {
   if (subject === undefined) return false;
   const tenure = runScope.getStore()?.tenure;
   return tenure?.run.subject === subject && !tenure.over.aborted;
+}
+
+/** Returns the id of that run, so that the work which it sends ends with it. What an undo sends must go on. */
+export function causeFor(subject: string | undefined): string | undefined {
+  const place = isInRunOf(subject) ? runScope.getStore() : undefined;
+  return place?.step?.isUndo ? undefined : place?.tenure.run.id;
 }
 
 /** Set in the handlers of tasks. */

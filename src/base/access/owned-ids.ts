@@ -87,3 +87,5 @@ export const isNamedAfter = (name: string, subject: string): boolean =>
 
 /** The map of the answers that are kept for a repeat. The keys of one subject are alike up to their dot. */
 export const answersMap = 'quorate/http/keys';
+
+export const isAnswersMap = (map: string): boolean => map.replace(/^zone\/[^/]+\//, '') === answersMap;

@@ -7,7 +7,7 @@
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { isLimitReached } from '../../base/access/limit-reached.ts';
-import { answersMap } from '../../base/access/owned-ids.ts';
+import { agentInIds, answersMap } from '../../base/access/owned-ids.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { isFields, tagged } from '../../control/json-form.ts';
 import type { Fields, Input, Operation } from '../../control/operation.ts';
@@ -25,6 +25,9 @@ interface KeyRecord {
   readonly id: string;
   /** `unused`: the operation was refused before it had any effect. */
   readonly state: 'begun' | 'unused' | 'answered';
+  /** The agent that was called. When it is deleted, the validators remove the answer and set `isDeleted`. */
+  readonly agent?: string | undefined;
+  readonly isDeleted?: true;
   readonly replies?: readonly Reply[];
   readonly problem?: Problem | undefined;
 }
@@ -33,6 +36,7 @@ export interface KeyedRequest {
   readonly key: string;
   /** Each subject has keys of its own. */
   readonly subject: string | undefined;
+  readonly agent: string | undefined;
   readonly operation: Operation;
   readonly input: Input<Fields>;
   run(input: Input<Fields>): Replies;
@@ -95,6 +99,10 @@ export class IdempotencyKeys {
       const detail = 'This Idempotency-Key was used for another request. Use a new key for each request.';
       throw refusal(422, 'ALREADY_EXISTS', detail, { reason: 'key-reused' });
     }
+    if (seen?.value.isDeleted) {
+      const detail = 'The agent was deleted, and with it the answer to this request. A new request needs a new key.';
+      throw refusal(404, 'NOT_FOUND', detail, { reason: 'agent-deleted' });
+    }
     if (seen?.value.state === 'answered') {
       asked.onReplay?.();
       yield* seen.value.replies ?? [];
@@ -103,7 +111,8 @@ export class IdempotencyKeys {
     }
     const lock = await this.#lock(key);
     try {
-      const record: KeyRecord = { request, id: seen?.value.id ?? randomUUID(), state: 'begun' };
+      const agent = asked.agent && agentInIds(asked.agent);
+      const record: KeyRecord = { request, id: seen?.value.id ?? randomUUID(), state: 'begun', agent };
       const expiry = `${String(Date.now() + this.#settings.keepKeysMs).padStart(16, '0')} ${key}`;
       if (seen === undefined) await this.#expiries.set(expiry, null);
       // This fails if the former holder of the lock has changed the record since it was read.
@@ -159,8 +168,8 @@ export class IdempotencyKeys {
     }
     const state = problem === undefined ? 'answered' : stateAfter(problem);
     const notStored = (why: unknown): void => {
-      // A user who is at a limit must not fill the log.
-      if (!isLimitReached(why))
+      // A user who is at a limit must not fill the log. A conflict means that the agent or the user was erased.
+      if (!isLimitReached(why) && !isQuorateError(why, 'CONFLICT'))
         this.#report(`The answer to '${asked.operation.name}' was not stored for its Idempotency-Key`, why);
     };
     // The client gets the answer even if it cannot be stored. Only a repeat then finds the outcome unknown.

@@ -69,8 +69,12 @@ export class Runner {
     const { operation, input, client, key, onReplay } = request;
     const run = (given: Input<Fields>): Replies => this.#run(request, given);
     if (key === undefined) return run(input);
+    const [need] = typeof operation.access === 'object' ? operation.access.needs(input) : [];
+    const agent = need?.resource === 'agents' && need.verb === 'call' ? need.name : undefined;
+    // A reader could otherwise store a copy of the agent with each request.
+    if (client && agent && this.#mesh.access.gate.onlyQueries(client, agent)) return run(input);
     const describe = (error: unknown): Problem => problemFor(client, operation, error);
-    return this.#once({ key, subject: client?.subject, operation, input, run, describe, onReplay }, client);
+    return this.#once({ key, subject: client?.subject, agent, operation, input, run, describe, onReplay }, client);
   }
 
   /** Resolves with the JSON of a single reply. Calls come this way, so it avoids the generators where it can. */

@@ -13,10 +13,10 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { isRetryable } from '../../protocols/store/store.ts';
+import { banPrefix } from '../../work/endings/bans.ts';
 import { type Home, type Homes, PerHome } from '../../work/homes/homes.ts';
 import { Leads } from './leads.ts';
 import {
-  banPrefix,
   type Entry,
   keyPrefix,
   Ledger,
@@ -30,7 +30,7 @@ import {
 import { beyondHome, opensAnything } from './own-names.ts';
 import { type ProviderParts, Providers } from './providers.ts';
 import { makerOf, Signer, type SignerParts } from './signer.ts';
-import { Site } from './site.ts';
+import { adoptedBan, Site } from './site.ts';
 import * as tokens from './tokens.ts';
 import type { Trusted } from './trusted.ts';
 
@@ -152,7 +152,16 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
 
   /** Makes this node pass the revocations of the root on to its home, whether or not it serves clients. */
   async follow(): Promise<void> {
-    await this.#own?.follow();
+    const { own } = this.#parts.homes;
+    if (own !== undefined) await this.#sites.at(own).follow();
+  }
+
+  /** Gives a home the root's ban of a subject, or its lifting, without waiting for the home to fetch it. */
+  async passBan(subject: string, { name, coordination }: Home): Promise<void> {
+    const key = keyOfBan(subject);
+    const entry = name === this.#parts.homes.root.name ? undefined : await this.#root.read(key);
+    if (entry !== undefined)
+      await new Ledger({ ...this.#parts, coordination }).update(key, (here) => adoptedBan(entry, here));
   }
 
   async verify(token: string): Promise<Principal> {
@@ -206,12 +215,15 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       throw invalid('Nothing was revoked', { token: 'must be a whole token, unless subject is given in its place' });
   };
 
-  async ban(subject: string): Promise<void> {
+  async ban(subject: string, endsWork: boolean): Promise<void> {
     checked(banArguments, { subject }, 'Nobody was banned');
     const [banKey, subjectKey] = [keyOfBan(subject), keyOfSubject(subject)];
     const now = this.#parts.clock.wallNow();
     await this.#inBoth([banKey, subjectKey], async (ledger) => {
-      await ledger.update(banKey, (entry) => withBan(entry, subject, now, now + tokens.maxLifeMs));
+      await ledger.update(banKey, (entry) => {
+        const ban = withBan(entry, subject, now, now + tokens.maxLifeMs);
+        return endsWork ? { ...ban, workEndedAt: ban.at } : ban;
+      });
       await ledger.update(subjectKey, (entry) => raised(entry, now, now + tokens.maxLifeMs));
     });
   }
@@ -220,7 +232,15 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     checked(banArguments, { subject }, 'No ban was lifted');
     const [key, now] = [keyOfBan(subject), this.#parts.clock.wallNow()];
     const lifted = (entry: Entry | undefined): Entry => withBan(entry, undefined, now, now + tokens.maxLifeMs);
-    await this.#inBoth([key], (ledger) => ledger.update(key, lifted));
+    const subjectKey = keyOfSubject(subject);
+    await this.#inBoth([key, subjectKey], async (ledger) => {
+      const { banned, at = 0 } = (await ledger.read(key)) ?? {};
+      // The node that wrote the ban may have died before it revoked the tokens.
+      const revoked = (entry: Entry | undefined): Entry | undefined =>
+        (entry?.at ?? 0) < at ? raised(entry, at, now + tokens.maxLifeMs) : undefined;
+      if (banned !== undefined) await ledger.update(subjectKey, revoked);
+      await ledger.update(key, lifted);
+    });
   }
 
   async banned(): Promise<Ban[]> {

@@ -20,6 +20,8 @@ const entrySchema = v.object({
   rootAt: v.optional(v.number()),
   /** Of a ban: its subject, until it is lifted. */
   banned: v.optional(v.string()),
+  /** Of a ban: equals `at` if it ends the subject's work too. The validators act on that (`work/endings/bans.ts`). */
+  workEndedAt: v.optional(v.number()),
   /** Of a lead: how far the clock of an identity provider was ahead. */
   leadMs: v.optional(v.number()),
   /** Of a token: the home that has signed it. */
@@ -43,7 +45,6 @@ export interface LedgerParts {
 
 export const keyPrefix = 'key/';
 export const subjectPrefix = 'subject/';
-export const banPrefix = 'ban/';
 export const leadPrefix = 'lead/';
 export const tokenPrefix = 'token/';
 export const rotationPrefix = 'rotation/';

@@ -9,10 +9,13 @@ import { QuorateError } from '../../base/errors.ts';
 import { delay } from '../../base/runtime/clock.ts';
 import { accessMap } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import { isExpected } from '../../protocols/store/client/client.ts';
+import { banPrefix } from '../../work/endings/bans.ts';
+import { bansTopic } from '../../work/endings/commands.ts';
 import type { Home } from '../../work/homes/homes.ts';
+import { askEach } from '../../work/homes/listing.ts';
 import { SubjectGate } from '../subjects/gate.ts';
 import { endWork, subjectsOver } from '../subjects/mesh-subjects.ts';
-import type { SubjectParts } from '../subjects/parts.ts';
+import { groupsOf, type SubjectParts } from '../subjects/parts.ts';
 import type { Authority, AuthorityParts } from './authority.ts';
 import { type MemberParts, Members } from './members.ts';
 import { checkTrusted, type Trusted } from './trusted.ts';
@@ -23,6 +26,9 @@ async function noMembers(): Promise<never> {
     "A local mesh has no other members and no network key. Use mode: 'cluster'.",
   );
 }
+
+/** An event brings the first ban. This interval only makes up for one that was lost. */
+const lookForBansMs = 60_000;
 
 const workArgument = v.object({ work: v.optional(oneOf('cancel', 'keep')) });
 
@@ -48,9 +54,20 @@ export function accessOver(parts: AccessParts): Access {
       await delay(clock, 1_000, stopping);
     }
   };
+  /** Any home may have the work of a banned subject, and may be out of reach when the ban is made. */
+  const followIfBanned = async (): Promise<void> => {
+    const { store, coordination } = homes.root;
+    const read = async () =>
+      (await Array.fromAsync(coordination.map(accessMap).entries({ prefix: banPrefix, limit: 1 })))[0];
+    await store.client.until({ topic: bansTopic, everyMs: lookForBansMs, read });
+    await (await authority()).follow();
+  };
   const { own } = homes;
-  if (own !== undefined)
-    homes.whenUsed(() => void followIfGranted(own).catch(reportUnless(onError, 'following revocations', isExpected)));
+  if (own !== undefined) {
+    const report = reportUnless(onError, 'following revocations', isExpected);
+    homes.whenUsed(() => void followIfGranted(own).catch(report));
+    followIfBanned().catch(report);
+  }
   const endTokens = async (node: string): Promise<void> => (await authority()).rotateSigningKey({ node, graceMs: 0 });
   const members = parts.member && new Members({ ...parts, ...parts.member, endTokens });
   const ofSubjects = { ...parts, ...parts.subjects };
@@ -76,14 +93,22 @@ export function accessOver(parts: AccessParts): Access {
       if (work !== undefined && whose.subject === undefined)
         throw invalid('Nothing was revoked', { work: 'needs a subject' });
       await (await authority()).revoke(work === undefined ? what : whose);
-      if (whose.subject !== undefined) await endWork(ofSubjects, whose.subject, options, 'queued');
+      const scope = options.work === 'cancel' ? 'open' : 'unstored';
+      if (whose.subject !== undefined) await endWork(ofSubjects, whose.subject, { ...options, scope });
     },
     async ban(subject, given) {
-      const options = checkCall('ban', workArgument, given);
-      await (await authority()).ban(subject);
-      await endWork(ofSubjects, subject, options, 'cancel');
+      const { work } = checkCall('ban', workArgument, given);
+      const tokens = await authority();
+      await tokens.ban(subject, work !== 'keep');
+      await endWork(ofSubjects, subject, { work, scope: 'all', prepare: (home) => tokens.passBan(subject, home) });
     },
-    unban: async (subject) => (await authority()).unban(subject),
+    async unban(subject) {
+      const tokens = await authority();
+      await tokens.unban(subject);
+      const onAbsent = (home: string): void =>
+        ofSubjects.warn(`The home '${home}' does not answer, so it keeps the ban of '${subject}' until it is back.`);
+      await askEach(groupsOf(homes), (home) => tokens.passBan(subject, home), onAbsent);
+    },
     banned: async () => (await authority()).banned(),
     rotateSigningKey: async (options) => (await authority()).rotateSigningKey(options),
     trust(provider: Trusted) {

@@ -10,17 +10,9 @@ import { QuorateError } from '../../base/errors.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { isExpected } from '../../protocols/store/client/client.ts';
+import { banPrefix } from '../../work/endings/bans.ts';
 import type { Home, Homes } from '../../work/homes/homes.ts';
-import {
-  banPrefix,
-  type Entry,
-  type Ledger,
-  type LedgerParts,
-  raised,
-  retires,
-  rotationPrefix,
-  subjectPrefix,
-} from './ledger.ts';
+import { type Entry, type Ledger, type LedgerParts, raised, retires, rotationPrefix, subjectPrefix } from './ledger.ts';
 import { Signer, type SignerParts } from './signer.ts';
 
 interface SiteParts extends Omit<LedgerParts, 'coordination'>, SignerParts {
@@ -35,6 +27,10 @@ const patienceMs = 1_000;
 /** A node stops watching another home after this long without its tokens, so that it can cease to follow that group. */
 const idleMs = 60_000;
 const appliedAtOnce = 32;
+
+/** Returns a home's next entry for a ban of the root, or undefined if it has applied that one. */
+export const adoptedBan = (entry: Entry, here: Entry | undefined): Entry | undefined =>
+  (entry.at ?? 0) > (here?.rootAt ?? 0) ? { ...entry, rootAt: entry.at } : undefined;
 
 export class Site {
   readonly name: string;
@@ -151,7 +147,7 @@ export class Site {
       await ledger.update(key, (here) => {
         const entry = this.#dueOf(key, here);
         if (entry?.at === undefined) return entry;
-        if (key.startsWith(banPrefix)) return { ...entry, rootAt: entry.at };
+        if (key.startsWith(banPrefix)) return adoptedBan(entry, here);
         return { ...raised(here, this.#parts.clock.wallNow(), entry.until), rootAt: entry.at };
       });
     }

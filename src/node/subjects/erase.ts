@@ -4,13 +4,15 @@ import type { Erasure, SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { unwrap } from '../../protocols/store/store.ts';
+import { notAHost, unwrap } from '../../protocols/store/store.ts';
+import { progressSchema, type Scope } from '../../work/endings/commands.ts';
 import type { Found, Inventory } from './inventory.ts';
 
 const atOnce = 64;
 /** How long an erasure waits for the next cancelled run to end. */
 const undoMs = 10_000;
 const lookAgainMs = 200;
+const progressMs = 25;
 
 async function inPortions<T>(all: AsyncIterable<T> | Iterable<T>, act: (one: T) => Promise<unknown>): Promise<void> {
   const portion: T[] = [];
@@ -24,7 +26,7 @@ const hasReason =
     isQuorateError(error, 'NOT_PERMITTED') && reasons.includes(`${error.data['reason']}`);
 
 /** Cancels the calls that wait in the queues of these agents, and have never begun. */
-export function withdrawCalls(inventory: Inventory, isMeant: (agent: string) => boolean): Promise<void> {
+function withdrawCalls(inventory: Inventory, isMeant: (agent: string) => boolean): Promise<void> {
   return inPortions(inventory.things('openRun'), async ([id]) => {
     const agent = agentOfRun(id);
     if (agent === undefined || !isMeant(agent)) return;
@@ -33,7 +35,30 @@ export function withdrawCalls(inventory: Inventory, isMeant: (agent: string) => 
   });
 }
 
-export async function cancelWork(inventory: Inventory): Promise<void> {
+/**
+ * Resolves when the work is cancelled. With `unstored`, that is only the waiting actions of `defineAgent`: the callers of
+ * any other durable method, workflow or queue were promised that what is stored will run.
+ */
+export async function cancelWork(inventory: Inventory, scope: Scope): Promise<void> {
+  const { parts, home, options } = inventory;
+  if (await home.store.client.supports('endings', options)) await endInOrder(inventory, scope);
+  else if (scope !== 'unstored') await cancelEach(inventory);
+  if (scope === 'unstored') await withdrawCalls(inventory, (agent) => parts.definitions?.isStrict(agent) === true);
+}
+
+async function endInOrder(inventory: Inventory, scope: Scope): Promise<void> {
+  const { parts, home, options, subject: of } = inventory;
+  unwrap(await home.store.client.repeat({ kind: 'endings.end', of, scope }, options));
+  for (;;) {
+    const { isDone, sparedKind } = await inventory.ask({ kind: 'endings.progress', of, scope }, progressSchema);
+    if (isDone && sparedKind !== undefined) throw notAHost(sparedKind);
+    if (isDone) return;
+    await pause(parts.clock, progressMs, options.signal);
+  }
+}
+
+/** Serves a group that is still in format 8. It finds only what is stored. */
+async function cancelEach(inventory: Inventory): Promise<void> {
   const { home, options } = inventory;
   // Otherwise the end of a running call would begin the next.
   await withdrawCalls(inventory, () => true);
@@ -66,7 +91,7 @@ export async function eraseFrom(inventory: Inventory): Promise<Erasure> {
     }
   };
 
-  await cancelWork(inventory);
+  await cancelWork(inventory, 'all');
   // The deletion of an agent would cut off the undoing of its calls.
   await drain(async () => (await Array.fromAsync(inventory.things('openRun'))).length);
   for await (const found of inventory.agents()) await erase(found);

@@ -64,6 +64,11 @@ export class SubjectGate implements Gate {
     return (this.#parts.definitions?.sharedCalls(agent).length ?? 0) > 0;
   }
 
+  onlyQueries(client: Principal, name: string): boolean {
+    const isClosed = (part: string): boolean => !client.may({ verb: 'call', resource: 'agents', name, part });
+    return this.#parts.definitions?.actions(name)?.every(isClosed) === true;
+  }
+
   async reachable(client: Principal, verb: Verbs['runs'], ids: readonly string[]): Promise<readonly string[]> {
     const { homes, definitions } = this.#parts;
     const found: string[] = [];

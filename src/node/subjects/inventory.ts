@@ -24,20 +24,20 @@ export class Inventory {
   readonly parts: SubjectParts;
   readonly home: Home;
   readonly options: { readonly signal?: AbortSignal };
-  readonly #subject: string;
+  readonly subject: string;
   readonly #kinds: readonly string[];
 
   constructor(parts: SubjectParts, home: Home, subject: string, { signal, kinds = [] }: SubjectDataOptions) {
     this.parts = parts;
     this.home = home;
     this.options = signal ? { signal } : {};
-    this.#subject = subject;
+    this.subject = subject;
     this.#kinds = kinds;
   }
 
   /** Yields the things in which the subject has a share. */
   async *things(sort: Sort): AsyncGenerator<readonly [name: string, key: string], void> {
-    for await (const { things } of this.#pages({ kind: 'subjects.things', of: this.#subject, sort }, thingsSchema))
+    for await (const { things } of this.#pages({ kind: 'subjects.things', of: this.subject, sort }, thingsSchema))
       yield* things;
   }
 
@@ -58,7 +58,7 @@ export class Inventory {
   async *work(): AsyncGenerator<Found, void> {
     const runs = new Set(await Array.fromAsync(this.things('run'), ([id]) => id));
     // The journal's own index also has the workflows without a share.
-    for await (const page of this.#pages({ kind: 'journal.list', subject: this.#subject }, listSchema))
+    for await (const page of this.#pages({ kind: 'journal.list', subject: this.subject }, listSchema))
       for (const { id } of page.runs) runs.add(id);
     for (const name of runs) if (await this.#isOwnRun(name)) yield { item: { type: 'run', name }, isOwn: true };
     for await (const [name, key] of this.things('task')) yield { item: { type: 'task', name, key }, isOwn: true };
@@ -74,12 +74,12 @@ export class Inventory {
       for await (const [name] of this.things(type)) {
         if (type === 'stream' && outputs.has(name)) continue;
         // The mesh keeps a topic of its own for each A2A task of a subject.
-        const isNamed = isNamedAfter(name, this.#subject) || name.startsWith('quorate/a2a/');
+        const isNamed = isNamedAfter(name, this.subject) || name.startsWith('quorate/a2a/');
         yield { item: { type, name }, isOwn: isNamed && !(await this.#isShared({ type, name }, ...agentAbove(name))) };
       }
     }
     for await (const [name, key] of this.things('entry'))
-      yield { item: { type: 'entry', name, key }, isOwn: isNamedAfter(`${name}/${key}`, this.#subject) };
+      yield { item: { type: 'entry', name, key }, isOwn: isNamedAfter(`${name}/${key}`, this.subject) };
     for await (const [name, prefix] of this.things('answers')) {
       const entries = this.home.coordination.map(name).entries({ prefix, largeValues: false, ...this.options });
       for await (const { key } of entries) yield { item: { type: 'answer', name, key }, isOwn: true };
@@ -91,7 +91,7 @@ export class Inventory {
   /** A share outlasts its run while others use one of its large values, and the id may then go to another run. */
   async #isOwnRun(id: string): Promise<boolean> {
     const [found] = await this.ask({ kind: 'journal.callers', ids: [id] }, callersSchema);
-    return found?.[2] === this.#subject;
+    return found?.[2] === this.subject;
   }
 
   /** Returns what comes before the subject in the id of one of its agents: the kind, and the home if keys name it. */
@@ -100,14 +100,14 @@ export class Inventory {
   }
 
   #isNamesake(agent: string): boolean {
-    return spellingsOf(this.#subject).some((spelled) => `${agent}/`.startsWith(`${this.#stemOf(agent)}/${spelled}/`));
+    return spellingsOf(this.subject).some((spelled) => `${agent}/`.startsWith(`${this.#stemOf(agent)}/${spelled}/`));
   }
 
   async *#namesakes(used: readonly string[]): AsyncGenerator<string, void> {
     const stems = new Set(used.filter((id) => id.includes('/')).map((id) => this.#stemOf(id)));
     for await (const { kinds } of this.#pages({ kind: 'states.kinds' }, kindsSchema))
       for (const [kind] of kinds) stems.add(this.#stemOf(`${kind}/${this.home.name}`));
-    const ids = [...stems].flatMap((stem) => spellingsOf(this.#subject).map((spelled) => `${stem}/${spelled}`));
+    const ids = [...stems].flatMap((stem) => spellingsOf(this.subject).map((spelled) => `${stem}/${spelled}`));
     for (const id of ids.filter(({ length }) => length < maxNameLength)) {
       if ((await this.ask({ kind: 'states.record', id }, v.unknown())) !== undefined) yield id;
       const below = { kind: 'states.records', of: kindOf(id), prefix: `${id}/` };
@@ -126,7 +126,7 @@ export class Inventory {
 
   async #isShared(...items: readonly SubjectItem[]): Promise<boolean> {
     for (const { type: sort, name } of items)
-      if (await this.ask({ kind: 'subjects.shared', of: this.#subject, sort, name }, v.boolean())) return true;
+      if (await this.ask({ kind: 'subjects.shared', of: this.subject, sort, name }, v.boolean())) return true;
     return false;
   }
 

@@ -14,9 +14,10 @@ import {
   unwrap,
   useSchema,
 } from '../../protocols/store/store.ts';
+import type { Scope } from '../../work/endings/commands.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { acrossHomes, askEach, reportAbsent } from '../../work/homes/listing.ts';
-import { cancelWork, eraseFrom, withdrawCalls } from './erase.ts';
+import { cancelWork, eraseFrom } from './erase.ts';
 import { exportFrom } from './export.ts';
 import { Inventory } from './inventory.ts';
 import { groupsOf, type SubjectParts } from './parts.ts';
@@ -84,23 +85,22 @@ async function usageOf(
   return sums.sort((a, b) => b.storedBytes - a.storedBytes || byText(a.subject, b.subject)).slice(0, limit);
 }
 
-/**
- * Reaches the work of a subject whose tokens have ended. `queued` takes only the waiting actions of `defineAgent`: the
- * callers of any other durable method, workflow or queue were promised that what is stored will run.
- */
+interface EndOptions extends EndWorkOptions {
+  readonly scope: Scope;
+  readonly prepare?: (home: Home) => Promise<void>;
+}
+
+/** Reaches the work of a subject whose tokens have ended. */
 export async function endWork(
   parts: SubjectParts,
   subject: string,
-  { work }: EndWorkOptions,
-  otherwise: 'cancel' | 'queued',
+  { work, scope, prepare }: EndOptions,
 ): Promise<void> {
-  const { homes, definitions, warn } = parts;
+  const { homes, warn } = parts;
   if (work === 'keep') return;
   const endIn = async (home: Home): Promise<void> => {
-    const inventory = new Inventory(parts, home, subject, {});
-    if ((work ?? otherwise) === 'cancel') return cancelWork(inventory);
-    const isDefined = (agent: string): boolean => definitions?.openMethods(agent) !== undefined;
-    await withdrawCalls(inventory, isDefined);
+    await prepare?.(home);
+    await cancelWork(new Inventory(parts, home, subject, {}), scope);
   };
   try {
     await askEach(groupsOf(homes), endIn);

@@ -30,8 +30,8 @@ import type { Located } from './router.ts';
 import { laneHeaderBytes, SharedChannel } from './shared-channel.ts';
 import { StreamChannels } from './stream-channels.ts';
 
-/** The format that the first release with marked keys announces. */
-const keyMarksFormat = 9;
+/** The format that the first release with marked keys and causes announces. */
+const marksFormat = 9;
 
 /** Making this many small calls or replies takes longer than the extra write that lets the peer begin. */
 const earlyFrames = 32;
@@ -258,7 +258,7 @@ export class ClusterMessaging extends LocalMessaging {
     return {
       limits: this.limits,
       clock: this.clock,
-      readsKeyMarks: (peer) => (this.#options.membership.get(peer)?.formats?.state ?? 0) >= keyMarksFormat,
+      readsMarks: (peer) => (this.#options.membership.get(peer)?.formats?.state ?? 0) >= marksFormat,
       onAnswered: (peer) => this.#options.membership.heardFrom(peer),
       catchUp: (peer, head, signal) => this.#options.heads?.reached(peer, head, signal),
       follow: (call, from, hint) => this.#follow(call, from, hint),

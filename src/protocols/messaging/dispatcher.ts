@@ -58,6 +58,7 @@ export class Dispatcher implements RunHost {
   readonly clock: Clock;
   readonly counters: DispatcherCounters = { invocations: 0, failures: 0, refused: 0 };
   readonly queues: AgentQueues;
+  readonly keyed: KeyedRuns;
   confirm: Confirm | undefined;
   durable: DurableRuns | undefined;
   waiting: WaitingCalls | undefined;
@@ -67,7 +68,6 @@ export class Dispatcher implements RunHost {
   refusalOfSubject: ((invocation: Invocation, method: string) => QuorateError | undefined) | undefined;
   readonly #handlers: LocalHandlers;
   readonly #options: DispatcherOptions;
-  readonly #keyed: KeyedRuns;
   readonly #results = new ResultWaits();
   /**
    * The asynchronous context of all handlers. Otherwise a handler would inherit the `AsyncLocalStorage` of whichever
@@ -85,7 +85,7 @@ export class Dispatcher implements RunHost {
     this.#handlers = options.handlers;
     this.queues = new AgentQueues(options);
     this.clock = options.clock;
-    this.#keyed = new KeyedRuns(this, options.limits, options.receipts);
+    this.keyed = new KeyedRuns(this, options.limits, options.receipts);
     options.handlers.onGone((agent) => this.#onGone(agent));
   }
 
@@ -120,8 +120,7 @@ export class Dispatcher implements RunHost {
     const handler = this.#handlers.get(invocation.agent);
     const method = handler && findMethod(handler, invocation.method);
     const durable = handler && durableNameIn(handler, invocation.method, method);
-    if (durable === undefined && isBindingKey(invocation.idempotencyKey) && this.#keyed.take(invocation, direct))
-      return;
+    if (durable === undefined && isBindingKey(invocation.idempotencyKey) && this.keyed.take(invocation, direct)) return;
     if (this.#draining && !invocation.nested) {
       this.#refuse(invocation, rejected(invocation.agent, 'draining'));
       return;

@@ -33,6 +33,9 @@ export interface DurableCall {
   readonly trace: string | undefined;
   readonly subject?: string | undefined;
   readonly hasBegun?: boolean | undefined;
+  readonly cause?: string | undefined;
+  /** When this node got the call, on the monotonic clock. */
+  readonly beganAt: number;
   /** Its caller waits for the result, and not only for it to be stored. */
   readonly isAwaited: boolean;
 }
@@ -78,7 +81,7 @@ export async function answerDurably(
   method: string,
   sender: string | undefined,
 ): Promise<void> {
-  const { agent, trace, subject, hasBegun } = invocation;
+  const { agent, trace, subject, hasBegun, cause, beganAt } = invocation;
   const key = sender ?? keyOf(invocation);
   const isAwaited = method === invocation.method && (invocation.expectsReply || invocation.takesStream);
   invocation.phase = 'running';
@@ -90,6 +93,8 @@ export async function answerDurably(
       isKeyless: sender !== undefined || key === undefined || isGeneratedKey(key),
       subject,
       hasBegun: hasBegun && subject !== undefined,
+      cause,
+      beganAt,
       isAwaited,
       message: invocation.message,
       trace: trace?.traceparent,

@@ -152,7 +152,10 @@ function readMessage<Type>(
   isHere: (agent: AgentId) => boolean,
 ): RequestFrame & { readonly type: Type; readonly id: number } {
   const flags = reader.u8();
-  const agent = readAgent();
+  const first = reader.text(maxAgentIdBytes);
+  const cause = first === '' && flags & flag.begun ? reader.text(maxSubjectBytes) : undefined;
+  const agent = cause === undefined ? first : reader.text(maxAgentIdBytes);
+  if (agent === '') throw new MalformedFrame('An empty agent id.');
   return {
     type,
     id,
@@ -166,6 +169,7 @@ function readMessage<Type>(
     claim: flags & flag.claim ? reader.u64() : undefined,
     subject: flags & flag.subject ? reader.text(maxSubjectBytes) : undefined,
     hasBegun: flags & flag.begun ? true : undefined,
+    cause,
     message: isHere(agent) ? reader.value() : undefined,
     memoryBytes: reader.memoryBytes,
   };
@@ -176,12 +180,6 @@ function readRemaining(): number {
   const remaining = reader.u32();
   if (remaining > 0x7fff_ffff) throw new MalformedFrame('A deadline is longer than 24 days.');
   return remaining;
-}
-
-function readAgent(): AgentId {
-  const agent = reader.text(maxAgentIdBytes);
-  if (agent === '') throw new MalformedFrame('An empty agent id.');
-  return agent;
 }
 
 function readTrace(): TraceContext {

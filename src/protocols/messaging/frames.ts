@@ -144,6 +144,11 @@ function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader, hasBe
       (subject === undefined ? 0 : flag.subject) |
       (hasBegun ? flag.begun : 0),
   );
+  if (hasBegun && header.cause !== undefined) {
+    // All flags are taken, so an empty text in the place of the agent announces this field.
+    out.text('');
+    out.text(header.cause);
+  }
   out.text(agent);
   if (method !== '') out.text(method);
   if (idempotencyKey !== undefined) out.text(idempotencyKey);

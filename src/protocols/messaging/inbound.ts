@@ -204,6 +204,7 @@ abstract class InboundInvocation extends Invocation {
       trace: frame.trace,
       subject: frame.subject,
       hasBegun: frame.hasBegun,
+      cause: frame.cause,
       claim: frame.claim,
       beganAt: host.now(),
     };

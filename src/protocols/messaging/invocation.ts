@@ -28,6 +28,8 @@ export interface MessageHeader {
   readonly subject?: string | undefined;
   /** A run of the subject has sent it, so its limits do not refuse it. */
   readonly hasBegun?: boolean | undefined;
+  /** That run, unless it has sent the message from an undo. */
+  readonly cause?: string | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
   /** The `claimedAt` of the only registration that may take the message (see `send-queues.ts`). */
@@ -86,6 +88,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   callerAgent: AgentId | undefined;
   readonly subject: string | undefined;
   readonly hasBegun: boolean | undefined;
+  readonly cause: string | undefined;
   readonly idempotencyKey: string | undefined;
   trace: TraceContext | undefined;
   readonly claim: number | undefined;
@@ -138,6 +141,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.claim = header.claim;
     this.subject = header.subject;
     this.hasBegun = header.hasBegun;
+    this.cause = header.cause;
   }
 
   /** Whether the handler may reply with a stream. */

@@ -5,8 +5,11 @@
  * A lost connection does not abort the run, because the retry will need its result. The run's deadline is the latest
  * deadline of its callers.
  */
+
+import { keepNewest } from '../../base/collections/newest.ts';
 import { decodeHeld, encodeHeld } from '../../base/encoding/codec.ts';
-import type { QuorateError } from '../../base/errors.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { AgentId } from '../../base/value.ts';
 import { senderOf, via } from './caller.ts';
 import { type DedupEntry, DedupWindow } from './dedup.ts';
 import { Invocation, type InvocationHost, type TimedHeader } from './invocation.ts';
@@ -20,7 +23,9 @@ export interface RunHost extends InvocationHost {
 }
 
 /** A stored outcome. Replies are stored encoded, because a decoded value can use 200 times as much memory. */
-type KeptOutcome = { readonly reply: Uint8Array } | { readonly error: QuorateError };
+type Kept = { readonly reply: Uint8Array } | { readonly error: QuorateError };
+/** `deletedAt` is that of the agent when the run began. */
+type KeptOutcome = Kept & { readonly deletedAt: number };
 
 /** Estimated size of a stored outcome, excluding its reply. */
 const entryBytes = 256;
@@ -28,17 +33,29 @@ const entryBytes = 256;
 export class KeyedRuns {
   readonly #window: DedupWindow<KeyedRun, KeptOutcome>;
   readonly #dispatcher: RunHost;
-  readonly #keptBytes: number;
+  readonly #limits: MessagingLimits;
+  /** When each agent was last deleted. The outcomes from before that are not repeated. */
+  readonly #deletedAt = new Map<AgentId, number>();
   readonly #receipts: Receipts | undefined;
 
   constructor(dispatcher: RunHost, limits: MessagingLimits, receipts?: Receipts) {
-    this.#keptBytes = limits.dedupBytes;
+    this.#limits = limits;
     this.#receipts = receipts;
     this.#dispatcher = dispatcher;
     this.#window = new DedupWindow(limits);
   }
 
+  noteDeletion(agent: AgentId, at: number): void {
+    keepNewest(this.#deletedAt, agent, at, this.#limits.dedupEntries);
+  }
+
   #repeat(invocation: Invocation, outcome: KeptOutcome): void {
+    const { agent, method } = invocation;
+    if (outcome.deletedAt < (this.#deletedAt.get(agent) ?? 0)) {
+      const text = `Agent '${agent}' was deleted, and with it the answer to this call. A new call needs a new key.`;
+      invocation.fail(handlerFailed(agent, method, new QuorateError('NOT_FOUND', text, { agent })));
+      return;
+    }
     if ('error' in outcome) {
       invocation.fail(outcome.error);
       return;
@@ -71,7 +88,7 @@ export class KeyedRuns {
       else invocation.reply(ended.value);
       return true;
     }
-    const run = new KeyedRun(this.#dispatcher, invocation, this.#keptBytes, this.#receipts);
+    const run = new KeyedRun(this.#dispatcher, invocation, this.#limits.dedupBytes, this.#receipts);
     const entry = this.#window.begin(caller, key, run);
     if (entry === undefined) {
       run.dropMessage();
@@ -79,6 +96,7 @@ export class KeyedRuns {
       return true;
     }
     run.bind(this.#window, entry);
+    run.deletedAt = this.#deletedAt.get(invocation.agent) ?? 0;
     run.join(invocation);
     this.#dispatcher.submit(run, direct);
     return true;
@@ -92,6 +110,7 @@ function headerOf(first: TimedHeader): TimedHeader {
 }
 
 export class KeyedRun extends Invocation {
+  deletedAt = 0;
   /** The invocation that started the run. It owns the memory quota of the message. */
   readonly #first: Invocation;
   readonly #waiters = new Set<Invocation>();
@@ -149,14 +168,14 @@ export class KeyedRun extends Invocation {
     }
     this.#receipts?.keep(this, outcome);
     if (this.#entry === undefined) return;
-    let kept: KeptOutcome;
+    let kept: Kept;
     try {
       kept = 'value' in outcome ? { reply: encodeHeld(outcome.value, this.#mostBytes) } : outcome;
     } catch (error) {
       kept = { error: handlerFailed(this.agent, this.method, error) };
     }
     const bytes = entryBytes + ('reply' in kept ? kept.reply.length : 0);
-    this.#window?.settle(this.#entry, kept, bytes, this.dispatcher.clock.now());
+    this.#window?.settle(this.#entry, { ...kept, deletedAt: this.deletedAt }, bytes, this.dispatcher.clock.now());
   }
 
   protected override sendReply(value: unknown): void {

@@ -1,5 +1,5 @@
 /** An outgoing message with its options, and the validation of those options. */
-import { isInRunOf, isInWork } from '../../base/access/admitted.ts';
+import { causeFor, isInRunOf, isInWork } from '../../base/access/admitted.ts';
 import { invalid, type Problems } from '../../base/checks/arguments.ts';
 import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
 import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
@@ -26,6 +26,7 @@ export class Outgoing implements TimedHeader {
   readonly callerAgent: AgentId | undefined;
   readonly subject: string | undefined;
   readonly hasBegun: boolean;
+  readonly cause: string | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
   /** `beganAt` and `deadlineAt` are on the monotonic clock. */
@@ -52,6 +53,7 @@ export class Outgoing implements TimedHeader {
     this.scope = scope;
     this.subject = options?.subject;
     this.hasBegun = this.subject === undefined ? isInWork() : isInRunOf(this.subject);
+    this.cause = causeFor(this.subject);
     if (options === undefined) {
       this.method = '';
       this.callerAgent = scope?.agent;

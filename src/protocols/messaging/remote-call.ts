@@ -40,8 +40,8 @@ export class PendingCalls {
 export interface RemoteCallHost {
   readonly limits: MessagingLimits;
   readonly clock: Clock;
-  /** Returns false for a peer of 0.3.0, which would take the mark of a generated key for a part of it. */
-  readsKeyMarks(peer: NodeId): boolean;
+  /** Returns false for a peer of 0.3.0, which would take the mark of a generated key for a part of it, and refuse a `cause`. */
+  readsMarks(peer: NodeId): boolean;
   /** Reports that the peer replied, and is therefore alive. */
   onAnswered(peer: NodeId): void;
   /** Resolves when the peer's registry feed is replicated up to `head`. Returns undefined if it already is. */
@@ -125,9 +125,13 @@ export class RemoteCall implements LinkedCall {
         this.isCast ? frameType.cast : frameType.request,
         id,
         outgoing.agent,
-        outgoing.idempotencyKey === undefined || this.#host.readsKeyMarks(link.peer)
+        (outgoing.idempotencyKey ?? outgoing.cause) === undefined || this.#host.readsMarks(link.peer)
           ? outgoing
-          : { ...outgoing, idempotencyKey: withoutMark(outgoing.idempotencyKey) },
+          : {
+              ...outgoing,
+              cause: undefined,
+              idempotencyKey: outgoing.idempotencyKey && withoutMark(outgoing.idempotencyKey),
+            },
         remaining,
         outgoing.message,
         this.#host.limits.maxMessageBytes,

@@ -2,7 +2,7 @@
  * The durable calls that wait for their node to admit them. They are not stored yet.
  *
  * A program's call counts as running, so it carries on when its caller gives up, as a stored call does. A subject's call
- * must not outlive its request, because a revocation finds only stored work. It is refused before it can time out.
+ * must not outlive its request, because its token may have ended. It is refused before it can time out.
  */
 import { whenSettled } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';

@@ -41,6 +41,7 @@ export {
   readArguments,
   readOptions,
   signalArguments,
+  startFields,
   subjectField,
   subjectOption,
   waitingOptions,

@@ -4,6 +4,7 @@ import type { RowCommandContext } from '../../protocols/store/declare.ts';
 import { type Answer, done } from '../../protocols/store/declare.ts';
 import { hasOpenRun, noteCall } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
+import { noteRing } from './alarm-subjects.ts';
 import { alarmsTopic, callsTopic, maxBacklog, type Plan, refused, type Span } from './commands.ts';
 import { noteStarted, startedUntil } from './corrections.ts';
 import { idOf, inputs, openWork, type PastTick, type Schedule, type Work } from './store.ts';
@@ -111,6 +112,7 @@ export function start(
   const answer = context.forward(startCommand(target, work[2], id, input), schedule.owner);
   if (!answer.ok) return answer;
   if (isAlarm(schedule.name)) noteCall(context, schedule, work[1], id);
+  noteRing(context, schedule, work[1], id);
   if (target.kind === 'agent') context.emit(isAlarm(schedule.name) ? alarmsTopic : callsTopic, true);
   schedule.open = [...schedule.open, work].slice(-maxOpen);
   schedule.counts.started += 1;

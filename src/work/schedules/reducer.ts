@@ -24,6 +24,7 @@ import { type Answer, done } from '../../protocols/store/declare.ts';
 import { holderToken } from '../holds.ts';
 import { checkCall, follow, recallAll, recallUnrung, ring, withdrawAll, withdrawWaiting } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
+import { checkRing, setterOf } from './alarm-subjects.ts';
 import {
   type CommandOf,
   maxTime,
@@ -48,6 +49,7 @@ import {
   type Schedule,
   save,
   schedules,
+  setSubject,
   spanOf,
 } from './store.ts';
 
@@ -79,7 +81,11 @@ export class SchedulesReducer implements RowReducer<ScheduleCommand, ScheduleQue
     if (typeof deadline.key === 'string') this.expire(deadline, context);
   }
 
-  expire({ key }: RowDeadline, context: RowContext): void {
+  expire({ key, kind }: RowDeadline, context: RowContext): void {
+    if (kind === 'retention') {
+      checkRing(context, String(key));
+      return;
+    }
     const schedule = typeof key === 'string' ? context.rows.get(schedules, [key]) : undefined;
     if (schedule !== undefined) save(context, schedule);
     else if (typeof key === 'number' && key !== reminderKey) checkCall(context, key);
@@ -138,6 +144,7 @@ function set(context: RowCommandContext, known: Schedule | undefined, command: C
   if (schedule.problem !== undefined) schedule.problem = { ...schedule.problem, retryAt: date };
   if (known === undefined || isRetimed) restart(schedule);
   rows.put(inputs, [name], input, payerOf(schedule));
+  if (isAlarm(name)) setSubject(context, schedule, setterOf(rows, command));
   save(context, schedule);
   return done(known === undefined ? 'created' : 'changed');
 }

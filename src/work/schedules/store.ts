@@ -33,6 +33,8 @@ export interface Schedule {
   changedAt: number;
   /** The node that set the definition. It pays for the schedule and its work. */
   owner: NodeId;
+  /** For an alarm: the user who has set it. */
+  subject?: string;
   definition: Definition;
   /** A token, new with each write. */
   version: number;
@@ -67,6 +69,8 @@ export const schedules = table<[name: string], Schedule>('schedules.schedule');
 export const inputs = table<[name: string], Uint8Array>('schedules.input');
 /** The schedules that a node must fire, each with the agreed date at which it was put here. */
 export const due = table<[version: number], readonly [name: string, since: number]>('schedules.due');
+/** The alarms of each subject, under the ring `''`, and their rings (`alarm-subjects.ts`). */
+export const alarmsBySubject = table<[subject: string, name: string, ring: string]>('schedules.subject');
 export const stalled = table<[name: string]>('schedules.stalled');
 /** Exists while schedules are due: the deadline of the next reminder, and how many went unheeded. */
 const reminders = table<[], readonly [at: number, round: number]>('schedules.reminder');
@@ -152,7 +156,17 @@ export function save(context: RowContext, schedule: Schedule): void {
   rows.put(schedules, [name], schedule, payer);
 }
 
+export function setSubject({ rows }: RowContext, schedule: Schedule, subject: string | undefined): void {
+  if (schedule.subject !== undefined) rows.delete(alarmsBySubject, [schedule.subject, schedule.name, '']);
+  if (subject === undefined) delete schedule.subject;
+  else {
+    schedule.subject = subject;
+    rows.put(alarmsBySubject, [subject, schedule.name, ''], true, payerOf(schedule));
+  }
+}
+
 export function remove(context: RowContext, schedule: Schedule): void {
+  setSubject(context, schedule, undefined);
   dequeue(context, schedule);
   context.rows.delete(schedules, [schedule.name]);
   context.rows.delete(inputs, [schedule.name]);

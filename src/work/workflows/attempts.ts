@@ -301,7 +301,13 @@ export class Attempts {
       notes.push(why.message);
       void this.#journal.write({ kind: 'retrying', call, name, tries: attempt - 1, value: encodeFailure(why) });
     };
-    const step = { call, key, holdUp, isRetried: (error: unknown) => isRetried(job, attempt, error) };
+    const step = {
+      call,
+      key,
+      holdUp,
+      isUndo: job.isUndo,
+      isRetried: (error: unknown) => isRetried(job, attempt, error),
+    };
     let blocked: QuorateError | undefined;
     const running = underLease(
       () => inRun.run({ tenure: this.#tenure, step }, traced),

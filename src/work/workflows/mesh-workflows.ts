@@ -13,8 +13,8 @@ import {
   orderingArguments,
   orderingOptions,
   type Store,
+  startFields,
   subjectField,
-  workFields,
 } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
 import type { Child } from './children.ts';
@@ -127,7 +127,7 @@ export class MeshWorkflows implements Workflows {
       workflow,
       input,
       ...(parent !== undefined && { parent }),
-      ...(parent === undefined ? workFields(subject) : subjectField(subject)),
+      ...(parent === undefined ? startFields(client, subject) : subjectField(subject)),
       ...(isGenerated && { generated: true }),
       ...(isUndoable && { undoable: true }),
       ...(onAnswer !== undefined && { claim: true }),

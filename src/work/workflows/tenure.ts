@@ -20,6 +20,7 @@ export interface PlaceInRun extends RunScope {
   readonly step?: {
     readonly call: number;
     readonly key: string;
+    readonly isUndo: boolean;
     isRetried(error: unknown): boolean;
     /** Notes what the attempt waits for. Throws if it should wait no longer on this node. */
     holdUp(why: QuorateError): void;

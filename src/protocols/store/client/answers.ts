@@ -1,6 +1,7 @@
 /** Interprets the machine's answers: checks the shape of values, and turns refusals into errors. */
 import * as v from 'valibot';
 import { limitReached } from '../../../base/access/limit-reached.ts';
+import { workEnded } from '../../../base/access/work-ended.ts';
 import { decodeLarge } from '../../../base/encoding/codec.ts';
 import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { byteSize } from '../../../base/reporting/byte-size.ts';
@@ -35,6 +36,7 @@ function refusalError(refusal: Refusal, messages: ErrorMessages, wording: Wordin
   const { code, data } = refusal;
   if (code === 'LIMIT_EXCEEDED' && data['what'] === 'storage') return new QuorateError(code, noRoom(data), data);
   if (data['reason'] === 'client-limit') return limitReached(data);
+  if (data['reason'] === 'revoked') return workEnded(data);
   if (data['reason'] === 'not-a-host') return notAHost(String(data['kind']));
   return new QuorateError(code, messages[code]?.(data) ?? defaultMessage(refusal, wording), data);
 }

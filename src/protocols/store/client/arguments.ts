@@ -1,12 +1,13 @@
 /** Schemas and checks for the arguments that many coordination calls share. */
 
 import * as v from 'valibot';
-import { isInRunOf } from '../../../base/access/admitted.ts';
+import { causeFor, isInRunOf } from '../../../base/access/admitted.ts';
 import { checked, oneOf } from '../../../base/checks/arguments.ts';
 import { encodeLarge, encodeValue } from '../../../base/encoding/codec.ts';
 import { digestOfStored } from '../../../base/encoding/same-value.ts';
 import { digests } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import type { Feature } from '../machine/formats.ts';
 import { maxNameLength, maxValueBytes } from '../machine/limits.ts';
 
 const above0 = (text: string) => v.optional(v.pipe(v.number(text), v.gtValue(0, text)));
@@ -47,6 +48,15 @@ export const workFields = (
   subject: string | undefined,
 ): { readonly subject?: string; readonly hasBegun?: true } | undefined =>
   isInRunOf(subject) ? { ...subjectField(subject), hasBegun: true } : subjectField(subject);
+
+/** Like `workFields`, for a command that starts a run or a task. */
+export function startFields(
+  client: { isKnownToSupport(feature: Feature): boolean },
+  subject: string | undefined,
+): ReturnType<typeof workFields> & { readonly cause?: string } {
+  const cause = causeFor(subject);
+  return { ...workFields(subject), ...(cause !== undefined && client.isKnownToSupport('endings') && { cause }) };
+}
 
 const names = v.record(v.string(), givenName);
 

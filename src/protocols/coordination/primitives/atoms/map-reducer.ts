@@ -4,7 +4,7 @@
  */
 
 import * as v from 'valibot';
-import { answersMap } from '../../../../base/access/owned-ids.ts';
+import { isAnswersMap } from '../../../../base/access/owned-ids.ts';
 import { valueBytes } from '../../../../base/encoding/value-reference.ts';
 import {
   type Answer,
@@ -111,7 +111,7 @@ export class MapReducer implements RowReducer<MapCommand, MapQuery> {
 }
 
 const shareIn = (map: string, key: string, subject: string | undefined): Share | undefined =>
-  subject !== undefined && map.replace(/^zone\/[^/]+\//, '') === answersMap
+  subject !== undefined && isAnswersMap(map)
     ? shareOf(subject, 'answers', map, key.slice(0, key.indexOf('.') + 1))
     : shareOf(subject, 'entry', map, key);
 

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { checkCall, invalid, numberFrom, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
-import { encodedWithin, encodeInput, givenName, type Store, subjectOption, workFields } from '../../../store/store.ts';
+import { encodedWithin, encodeInput, givenName, type Store, startFields, subjectOption } from '../../../store/store.ts';
 import { maxAfter, maxAttempts, maxBackoffMs, maxCriteriaBytes, maxDelayMs, type NewTaskCommand } from './commands.ts';
 import type { NewTask } from './tasks.ts';
 
@@ -76,7 +76,7 @@ export function newTaskCommand(store: Store, task: NewTask<unknown>): NewTaskCom
     backoffMs,
     ...(task.maxLosses !== undefined && { maxLosses: task.maxLosses }),
     ...(task.group !== undefined && { group: task.group }),
-    ...workFields(task.subject),
+    ...startFields(store.client, task.subject),
     ...(task.delayMs !== undefined && { delayMs: Math.ceil(task.delayMs) }),
     ...(task.replace && { replace: true, addId: newAddId(store) }),
     input: encodeInput('The input of a task', input),
@@ -102,11 +102,11 @@ export function keptTaskCommand(store: Store, task: NewTask<unknown>, origin: st
 export function firstPart(tasks: readonly NewTaskCommand[], from: number): NewTaskCommand[] {
   let to = from;
   for (let bytes = 0; to < tasks.length; to++) {
-    const { input, key, after, for: criteria, group, subject, replace } = tasks[to] as NewTaskCommand;
+    const { input, key, after, for: criteria, group, subject, cause = '', replace } = tasks[to] as NewTaskCommand;
     bytes += 160 + input.length + (criteria?.length ?? 0) + 3 * (key + after.join('')).length;
     // These write more rows, of which one command may touch only so many.
     if (group !== undefined || replace) bytes += 400 + 3 * (group?.length ?? 0);
-    if (subject !== undefined) bytes += 400 + 3 * subject.length;
+    if (subject !== undefined) bytes += 400 + 3 * (subject + cause).length;
     if (to > from && bytes > maxAddedBytes) break;
   }
   return tasks.slice(from, to);

@@ -1,0 +1,33 @@
+/** The maps of a mesh. Two of them are its own, and the validators act on their entries in the same command. */
+import { isAnswersMap } from '../base/access/owned-ids.ts';
+import {
+  accessMap,
+  entries,
+  type MapCommand,
+  type MapQuery,
+  MapReducer,
+} from '../protocols/coordination/primitives/atoms/map-reducer.ts';
+import { type Answer, done, type RowCommandContext, type RowReader } from '../protocols/store/declare.ts';
+import { banPrefix, followBan } from '../work/endings/bans.ts';
+import { erasedAnswer, followAnswer } from './states/answer-rows.ts';
+
+export class MeshMaps extends MapReducer {
+  override apply(command: MapCommand, context: RowCommandContext): Answer {
+    const { name, key } = command;
+    const isBan = name === accessMap && key.startsWith(banPrefix);
+    const before = isBan ? context.rows.get(entries, [name, key])?.[0] : undefined;
+    const answer = super.apply(command, context);
+    if (!answer.ok || !context.features.endings) return answer;
+    const now = command.kind === 'map.set' ? command.value : undefined;
+    if (isBan) followBan(before, now, context);
+    else if (isAnswersMap(name)) followAnswer([name, key], now, context);
+    return answer;
+  }
+
+  override query(query: MapQuery, rows: RowReader): Answer {
+    if (query.kind !== 'map.get' || !isAnswersMap(query.name)) return super.query(query, rows);
+    const place = [query.name, query.key] as const;
+    const entry = rows.get(entries, place);
+    return done(entry && [erasedAnswer(rows, place) ?? entry[0], entry[1]]);
+  }
+}

@@ -1,0 +1,35 @@
+/** A ban is an entry in a home's ledger of tokens. The command that writes the entry also puts it in force for work. */
+import * as v from 'valibot';
+import { decodeValue } from '../../base/encoding/codec.ts';
+import { decodedAs, name, type RowCommandContext } from '../../protocols/store/declare.ts';
+import { bansTopic, type EndCommand } from './commands.ts';
+import { bans } from './rows.ts';
+
+export const banPrefix = 'ban/';
+
+const maxEntryBytes = 2_048;
+const entrySchema = v.object({ banned: name, at: v.number(), workEndedAt: v.optional(v.number()) });
+
+/** Returns undefined for a ban that is lifted, or that ends only tokens. */
+function banIn(stored: Uint8Array | undefined): v.InferOutput<typeof entrySchema> | undefined {
+  const entry = stored && decodedAs(entrySchema, stored, maxEntryBytes, decodeValue);
+  return entry?.workEndedAt === entry?.at ? entry : undefined;
+}
+
+/** Follows a change of an entry. Its value is undefined while it does not exist. */
+export function followBan(
+  before: Uint8Array | undefined,
+  now: Uint8Array | undefined,
+  context: RowCommandContext,
+): void {
+  const { rows, time, client } = context;
+  const former = banIn(before);
+  const ban = banIn(now);
+  if (former !== undefined && former.banned !== ban?.banned) rows.delete(bans, [former.banned]);
+  if (ban === undefined || rows.get(bans, [ban.banned])?.bannedAt === ban.at) return;
+  const row = { token: context.nextToken(), at: time, bannedAt: ban.at };
+  rows.put(bans, [ban.banned], row, { node: client, name: 'bans' });
+  const command: EndCommand = { kind: 'endings.end', of: ban.banned, scope: 'all' };
+  context.forward(command, client);
+  context.emit(bansTopic, true);
+}

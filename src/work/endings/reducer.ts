@@ -1,0 +1,151 @@
+/**
+ * Cancels the work that precedes an ending. The validators do that in portions, so it needs no node to stay alive.
+ * `refusal.ts` keeps out what arrives later.
+ */
+import { numbers as taskNumbers } from '../../protocols/coordination/primitives/tasks/task.ts';
+import {
+  type Answer,
+  done,
+  nextThing,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
+  type RowReader,
+  type RowReducer,
+  since,
+} from '../../protocols/store/declare.ts';
+import type { Sent } from '../../protocols/store/store.ts';
+import { isOnlyFor, nextAlarm, ringOf } from '../schedules/alarm-subjects.ts';
+import { schedules } from '../schedules/store.ts';
+import { findRun } from '../workflows/journal/run.ts';
+import { type EndCommand, endCommand, type ProgressQuery, progressQuery, type Scope } from './commands.ts';
+import { bans, type Ending, endings, type Piece, precedes } from './rows.ts';
+
+const piecesAtOnce = 32;
+/** The pause before a piece is tried again that could not end yet. */
+const againMs = 100;
+/** An ending outlasts the work that was on its way. Then it goes, so that an erased user leaves no row. */
+const keptMs = 3_600_000;
+
+interface Pass {
+  next(rows: RowReader, subject: string, after: Piece | undefined): Piece | undefined;
+  /** Returns the commands that end a piece. There are none if it began after the ending. */
+  commandsFor(rows: RowReader, piece: Piece, ending: Ending, subject: string): readonly Sent[];
+}
+
+const cancel = (id: string): Sent => ({ kind: 'journal.tell', id, what: 'cancel' });
+
+const ofAlarms: Pass = {
+  next: nextAlarm,
+  commandsFor(rows, [name, id], { token }, subject) {
+    if (!isOnlyFor(rows, name, subject) || (ringOf(rows, id)?.token ?? 0) > token) return [];
+    const alarm = rows.get(schedules, [name]);
+    const isReplaced = alarm !== undefined && alarm.subject !== subject;
+    const deletion = isReplaced ? [] : [{ kind: 'schedules.delete', name, recalls: true }];
+    return id === '' ? deletion : [...deletion, cancel(id)];
+  },
+};
+
+const ofRuns = (commandFor: (id: string) => Sent): Pass => ({
+  next: (rows, subject, after) => nextThing(rows, subject, 'openRun', after),
+  commandsFor(rows, [id], ending) {
+    const run = findRun(rows, id);
+    return run !== undefined && run.undoing === undefined && precedes(run, ending) ? [commandFor(id)] : [];
+  },
+});
+
+const ofTasks: Pass = {
+  next: (rows, subject, after) => nextThing(rows, subject, 'openTask', after),
+  commandsFor: (rows, [queue, key], { token }) =>
+    (rows.get(taskNumbers, [queue, key]) ?? token) < token ? [{ kind: 'tasks.cancel', queue, key }] : [],
+};
+
+/** The queued calls go first. Otherwise the end of a running call would begin the next. */
+const ofQueued = ofRuns((id) => ({ kind: 'journal.withdraw', id }));
+const passes: Record<Scope, readonly Pass[]> = {
+  unstored: [],
+  open: [ofQueued, ofRuns(cancel), ofTasks],
+  all: [ofQueued, ofAlarms, ofRuns(cancel), ofTasks],
+};
+
+type Guard = NonNullable<RowReducer['guard']>;
+
+export class EndingsReducer implements RowReducer<EndCommand, ProgressQuery> {
+  readonly name = 'endings';
+  readonly commands = since(9, endCommand);
+  readonly queries = since(9, progressQuery);
+  readonly #guard: Guard;
+
+  /** `guard` keeps a node from ending through its subject what it could not end directly. */
+  constructor(guard: Guard) {
+    this.#guard = guard;
+  }
+
+  quotaClassOf(): QuotaClass {
+    return 'end';
+  }
+
+  apply({ of: subject, scope }: EndCommand, context: RowCommandContext): Answer {
+    const { rows, time, client: by } = context;
+    const former = rows.get(endings, [subject, scope]);
+    if (former !== undefined) context.unschedule(deadlineOf(subject, scope, former));
+    // What has begun since a ban belongs to undos, and must go on.
+    const ban = scope === 'all' ? rows.get(bans, [subject]) : undefined;
+    const { token, at } = ban ?? { token: context.nextToken(), at: time };
+    save(context, subject, scope, { token, at, by, pass: 0, after: undefined, sparedKind: undefined, dueAt: time });
+    return done();
+  }
+
+  query({ of, scope }: ProgressQuery, rows: RowReader): Answer {
+    const ending = rows.get(endings, [of, scope]);
+    return done({ isDone: ending === undefined || isDone(scope, ending), sparedKind: ending?.sparedKind });
+  }
+
+  expire({ key }: RowDeadline, context: RowContext): void {
+    const [scope, subject] = JSON.parse(String(key)) as [Scope, string];
+    const ending = context.rows.get(endings, [subject, scope]) as Ending;
+    if (isDone(scope, ending)) context.rows.delete(endings, [subject, scope]);
+    else {
+      ending.dueAt = context.time + this.#endSome(context, subject, passes[scope], ending);
+      save(context, subject, scope, ending);
+    }
+  }
+
+  /** Ends a portion, and returns the pause before the next. */
+  #endSome(context: RowContext, subject: string, all: readonly Pass[], ending: Ending): number {
+    for (let left = piecesAtOnce; left > 0 && ending.pass < all.length; left--) {
+      const { next, commandsFor } = all[ending.pass] as Pass;
+      const piece = next(context.rows, subject, ending.after);
+      if (piece === undefined) ending.pass += 1;
+      else if (!commandsFor(context.rows, piece, ending, subject).every((one) => this.#run(one, ending, context)))
+        return againMs;
+      ending.after = piece;
+    }
+    return 0;
+  }
+
+  /** Returns false if the command must be repeated. None of these commands writes before it is refused. */
+  #run(command: Sent, ending: Ending, { rows, validators, time, forward }: RowContext): boolean {
+    const client = ending.by;
+    const answer = this.#guard(command, { rows, validators, time, client }) ?? forward(command, client);
+    if (answer.ok) return answer.value !== 'more';
+    if (answer.data['reason'] === 'not-a-host') ending.sparedKind = String(answer.data['kind']);
+    return answer.data['reason'] !== 'copying';
+  }
+}
+
+const isDone = (scope: Scope, { pass }: Ending): boolean => pass === passes[scope].length;
+
+const deadlineOf = (subject: string, scope: Scope, { dueAt }: Ending): RowDeadline => ({
+  at: dueAt,
+  key: JSON.stringify([scope, subject]),
+  kind: 'timer',
+});
+
+function save(context: RowContext, subject: string, scope: Scope, ending: Ending): void {
+  const payer = { node: ending.by, name: 'endings' };
+  if (isDone(scope, ending)) ending.dueAt = context.time + keptMs;
+  context.rows.put(endings, [subject, scope], ending, payer);
+  context.schedule(deadlineOf(subject, scope, ending), payer);
+}

@@ -1,0 +1,72 @@
+/**
+ * Refuses the work of a banned subject, and work that was on its way when its subject's work was ended.
+ *
+ * An undo may need new work, such as a refund. It sends that with `hasBegun` and without a `cause`, so it passes.
+ */
+import type { TaskCommand } from '../../protocols/coordination/primitives/tasks/commands.ts';
+import { type Answer, type GuardContext, type RowReader, refused } from '../../protocols/store/declare.ts';
+import { isOnlyFor, ringOf, setterOf } from '../schedules/alarm-subjects.ts';
+import type { ScheduleCommand } from '../schedules/commands.ts';
+import type { JournalCommand } from '../workflows/journal/commands.ts';
+import { findRun } from '../workflows/journal/run.ts';
+import { bans, endings, precedes } from './rows.ts';
+
+interface NewWork {
+  readonly subject?: string | undefined;
+  readonly hasBegun?: boolean | undefined;
+  readonly cause?: string | undefined;
+  readonly waitedMs?: number | undefined;
+  readonly isRevocable?: boolean | undefined;
+}
+
+const ended = (rows: RowReader, subject: string): Answer =>
+  refused('NOT_PERMITTED', { reason: 'revoked', subject, isBanned: rows.has(bans, [subject]) });
+
+export function refusalOfEnded(given: { readonly kind: string }, context: GuardContext): Answer | undefined {
+  const command = given as JournalCommand | ScheduleCommand | TaskCommand;
+  const { rows } = context;
+  switch (command.kind) {
+    case 'journal.start': {
+      // A child ends with its parent.
+      if (command.parent !== undefined) return undefined;
+      const refusal = command.subject === undefined ? ofRing(command.id, rows) : ofWork(command, context);
+      // A repeat of a stored start begins nothing, and its sender must hear that it was stored.
+      return refusal && findRun(rows, command.id) === undefined ? refusal : undefined;
+    }
+    case 'journal.rerun':
+      return ofWork({ subject: findRun(rows, command.id)?.subject }, context);
+    case 'tasks.add':
+      return command.tasks.map((task) => ofWork(task, context)).find((refusal) => refusal !== undefined);
+    case 'schedules.set': {
+      const { name, cause } = command;
+      const subject = setterOf(rows, command);
+      if (subject === undefined || !isOnlyFor(rows, name, subject)) return undefined;
+      if (cause === undefined) return ofWork({ subject }, context);
+      return ofRing(cause, rows) ?? ofWork({ subject, cause, hasBegun: true }, context);
+    }
+    default:
+      return undefined;
+  }
+}
+
+function ofWork(work: NewWork, { rows, time }: GuardContext): Answer | undefined {
+  const { subject, hasBegun, cause, waitedMs, isRevocable } = work;
+  if (subject === undefined) return undefined;
+  if (!hasBegun && rows.has(bans, [subject])) return ended(rows, subject);
+  for (const [[, scope], ending] of rows.range(endings, [subject])) {
+    const wasWaiting = waitedMs !== undefined && time - waitedMs < ending.at;
+    const run = cause === undefined ? undefined : findRun(rows, cause);
+    const isOfEndedRun = run?.subject === subject && precedes(run, ending);
+    if (scope === 'unstored' ? wasWaiting && isRevocable : wasWaiting || isOfEndedRun) return ended(rows, subject);
+  }
+  return undefined;
+}
+
+/** The call of an alarm has no subject of its own, because handlers tell the server's calls by that. */
+function ofRing(id: string, rows: RowReader): Answer | undefined {
+  const ring = ringOf(rows, id);
+  if (ring === undefined) return undefined;
+  const { subject, name, token } = ring;
+  const point = rows.get(bans, [subject]) ?? rows.get(endings, [subject, 'all']);
+  return token < (point?.token ?? 0) && isOnlyFor(rows, name, subject) ? ended(rows, subject) : undefined;
+}

@@ -1,0 +1,36 @@
+/**
+ * An *ending* is the point in a home's log before which all work of a subject is over. A *ban* also refuses what comes
+ * after that point.
+ */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { table } from '../../protocols/store/declare.ts';
+import type { Run } from '../workflows/journal/run.ts';
+import type { Scope } from './commands.ts';
+
+interface Point {
+  /** Higher than the number of each earlier run, task and call of an alarm. */
+  readonly token: number;
+  readonly at: number;
+}
+
+/** The name and key of a piece of work. */
+export type Piece = readonly [name: string, key: string];
+
+export interface Ending extends Point {
+  /** The work is cancelled with the rights of this node. */
+  readonly by: NodeId;
+  /** How far the cancelling has come: the pass, and its last piece. */
+  pass: number;
+  after: Piece | undefined;
+  sparedKind: string | undefined;
+  /** The time of its deadline: the next portion, or else its own removal. */
+  dueAt: number;
+}
+
+export const endings = table<[subject: string, scope: Scope], Ending>('endings.ending');
+/** `bannedAt` is that of the ledger's entry, and tells a new ban from a second copy of this one. */
+export const bans = table<[subject: string], Point & { readonly bannedAt: number }>('endings.ban');
+
+/** Returns whether a run began before a point, itself or as its parent or the run that it continues. */
+export const precedes = (run: Run, { token, at }: Point): boolean =>
+  (run.parent ?? run.number) < token || (run.continued > 0 && run.startedAt <= at);
