@@ -40,9 +40,9 @@ export interface Access extends Subjects {
    * Ends one token, or all that a subject has got so far, and their connections on every node.
    *
    * @remarks
-   * It also cancels the subject's queued actions of `defineAgent`, such as the turns of a chat that have not begun. They
-   * stay listed as `cancelled`. Other work goes on, unless `work` says otherwise. If some work is out of reach, that is
-   * logged, or with `work: 'cancel'` an error.
+   * It also cancels the subject's queued actions of `defineAgent`, such as the turns of a `defineChat` that have not
+   * begun. They stay listed as `cancelled`. Other work goes on, also that of a `chatAgent`, unless `work` says otherwise.
+   * If some work is out of reach, that is logged, or with `work: 'cancel'` an error.
    *
    * **A home that is cut off goes on serving the tokens that it has signed,** until they expire or its link is back. It
    * then applies the revocation for good, also to the tokens that it has granted the subject in the meantime.
@@ -62,10 +62,11 @@ export interface Access extends Subjects {
    * @remarks
    * It reaches a home as `revoke` does.
    *
-   * It cancels all open work of the subject, unless `work` is `keep`.
+   * Unless `work` is `keep`, it cancels the subject's open work and deletes its alarms. New calls, runs and tasks with
+   * that subject are then refused with the same error, except those that an undo starts.
    */
   ban(subject: string, options?: EndWorkOptions): Promise<void>;
-  /** Lets a subject have tokens again. Those from before the ban stay revoked. */
+  /** Lets a subject have tokens and start work again. What the ban has ended stays ended. */
   unban(subject: string): Promise<void>;
   /** Lists the bans of the whole mesh, oldest first. */
   banned(): Promise<Ban[]>;

@@ -391,6 +391,24 @@ const command: fc.Arbitrary<Value> = fc.oneof(
     maybe('parent', fc.tuple(name, fc.integer({ min: 1, max: 60 }))),
   ),
   make('journal.start', { id: name, workflow: name, input: stored, claim: fc.constant(true) }),
+  make('journal.start', { id: name, workflow: name, input: stored, subject: name, cause: name, waitedMs: ms }),
+  make('endings.end', { of: name, scope: fc.constantFrom('unstored', 'open', 'all') }),
+  make('map.set', {
+    name: fc.constant('quorate/access'),
+    key: fc.constant('ban/a'),
+    value: fc.oneof(
+      stored,
+      fc.record({ banned: name, at: whole(2), workEndedAt: whole(2) }).map((ban) => encodeValue({ ...ban })),
+    ),
+  }),
+  make('map.set', {
+    name: fc.constant('quorate/http/keys'),
+    key: name,
+    value: fc.oneof(
+      stored,
+      name.map((agent) => encodeValue({ request: 'r', id: 'i', state: 'begun', agent })),
+    ),
+  }),
   make('journal.attend', {
     session: fc.tuple(whole(2), whole(2)),
     leaseMs: ms,
