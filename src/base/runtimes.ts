@@ -35,6 +35,9 @@ export function collectGarbageSooner(): void {
   process.getBuiltinModule('node:v8').setFlagsFromString('--heap-growing-percent=60');
 }
 
+/** Reports whether Deno's permissions forbid a call. Unlike that of Node.js, its error has no code. */
+export const isDeniedByDeno = (error: unknown): boolean => error instanceof Error && error.name === 'NotCapable';
+
 /** SQLite's primary result codes. `error` is what a missing table or column gives. */
 export const sqliteResults = {
   error: 1,

@@ -25,6 +25,12 @@ export interface System {
   readonly syncsWrites: boolean;
   /** Whether a rename can replace a file that is open. */
   readonly replacesOpenFiles: boolean;
+  /** Whether `stat` and `fstat` agree on a file's device. On Windows, some versions of libuv do not. */
+  readonly hasDeviceIds: boolean;
+  /** Whether closing any descriptor of a file drops all of the process's locks on it, as POSIX demands. */
+  readonly dropsLocksOnClose: boolean;
+  /** `O_EXLOCK`, with which `open` takes a lock that belongs to its descriptor. Node.js has no name for it. */
+  readonly lockFlag?: number;
   /** The environment variable that names the user's directory for state. */
   readonly stateVariable: string;
   /** The temporary directory that all users share, whatever the environment says. */
@@ -46,6 +52,8 @@ const unix: System = {
   syncsDirectories: true,
   syncsWrites: false,
   replacesOpenFiles: true,
+  hasDeviceIds: true,
+  dropsLocksOnClose: true,
   stateVariable: 'XDG_STATE_HOME',
   sharedTemporary: '/tmp',
   reservedNames: /^\.{0,2}$|[/\0]/,
@@ -53,7 +61,13 @@ const unix: System = {
 
 const systems: Partial<Record<NodeJS.Platform, System>> = {
   linux: { ...unix, name: 'linux', maxSocketBytes: 107, syncsWrites: true },
-  darwin: { ...unix, name: 'macos', ignoresCase: true, temporaryQuery: ['getconf', 'DARWIN_USER_TEMP_DIR'] },
+  darwin: {
+    ...unix,
+    name: 'macos',
+    ignoresCase: true,
+    lockFlag: 0x20,
+    temporaryQuery: ['getconf', 'DARWIN_USER_TEMP_DIR'],
+  },
   win32: {
     name: 'windows',
     paths: win32,
@@ -65,6 +79,8 @@ const systems: Partial<Record<NodeJS.Platform, System>> = {
     syncsDirectories: false,
     syncsWrites: false,
     replacesOpenFiles: false,
+    hasDeviceIds: false,
+    dropsLocksOnClose: false,
     stateVariable: 'LOCALAPPDATA',
     sharedTemporary: undefined,
     // Devices, also with an extension, and names whose end is dropped.

@@ -322,6 +322,7 @@ export class Node<Custom> {
       lookAtStorage,
       facts: () => ({
         state: this.#state,
+        failure: this.#failure?.message,
         isDrained: this.#isDrained,
         isReplaced: this.#retirement !== undefined,
         mode: this.#options.mode,

@@ -1,19 +1,19 @@
 /** Gives each data directory a single owner, by locking a file in it. */
 import { constants } from 'node:fs';
-import { access, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { hostname } from 'node:os';
+import { access, mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { codeOf, ignoring, isSystemError } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
 import { sqliteResultOf } from '../base/runtimes.ts';
-import { type FileLock, lockFile } from './file-lock.ts';
+import { lockFile } from './file-lock.ts';
+import { thisProcess } from './owner-file.ts';
+import { type Ownership, takeOwnership } from './ownership.ts';
 import { createWhole, ifThere, isTemporary, unusable } from './whole-file.ts';
 
 export const lockName = 'node.lock';
-/** Names the process that holds the lock. This is a separate file because only the owner can read the locked one. */
 const ownerName = 'node.owner';
 
-export interface DataDirLock {
+export interface DataDirLock extends Pick<Ownership, 'lost'> {
   /** Idempotent. */
   release(): Promise<void>;
 }
@@ -89,27 +89,12 @@ export function isHeld(path: string): boolean {
  */
 export async function lockDataDir(path: string): Promise<DataDirLock> {
   await prepareDataDir(path);
-  const owner = join(path, ownerName);
-  const lock = await locked(path, owner);
+  const { lost, release } = await locked(path);
   await removeLeftovers(path);
-  const letGo = async (): Promise<void> => {
-    try {
-      // Remove the file while the lock is still held, before the next owner writes its own.
-      await rm(owner, { force: true });
-    } finally {
-      lock.release();
-    }
-  };
+  const letGo = async (): Promise<void> => release();
   let released: Promise<void> | undefined;
-  try {
-    // Create the file anew, because a write would follow a link.
-    await rm(owner, { force: true });
-    await writeFile(owner, `${thisProcess()}\n`, { mode: 0o600, flag: 'wx' });
-  } catch (cause) {
-    await letGo();
-    throw unusable(path, cause);
-  }
   return {
+    lost,
     release: () => {
       released ??= letGo();
       return released;
@@ -175,19 +160,18 @@ async function isOld(file: string): Promise<boolean> {
   return found !== undefined && Math.abs(Date.now() - found.mtimeMs) > 60_000;
 }
 
-const thisProcess = (): string => `process ${process.pid} on ${hostname()}`;
-
-async function locked(path: string, owner: string): Promise<FileLock> {
+async function locked(path: string): Promise<Ownership> {
+  const owner = resolve(path, ownerName);
   try {
-    const lock = lockFile(join(path, lockName));
-    if (lock !== undefined) return lock;
+    const ownership = await takeOwnership({ lock: resolve(path, lockName), owner });
+    if (ownership !== undefined) return ownership;
   } catch (error) {
     const { message } = error as Error;
     const why = `${lockName} in it cannot be locked: ${message}. Choose a directory on a local disk`;
     throw unusable(path, sqliteResultOf(error) === undefined ? error : new Error(why, { cause: error }));
   }
   const named = await readFile(owner, 'utf8').catch(ignoring(isSystemError));
-  const holder = named?.trim() || 'another node';
+  const holder = named?.replace(/\(pid:.*/, '').trim() || 'another node';
   const hint = ' That is this very process. If a dev server reloads your module, give createMesh reuse: true.';
   const message = `The data directory ${path} is in use by ${holder}. Stop it, or give this node a directory of its own.${holder === thisProcess() ? hint : ''}`;
   throw new QuorateError('DATA_DIR_LOCKED', message, { path, holder });

@@ -1,11 +1,12 @@
 /**
  * A file lock that is released when its owner ends, even if the process is killed or the worker thread is terminated.
  *
- * The lock is an open exclusive transaction on an empty SQLite database, because SQLite uses the locks of the operating
- * system. A process id would not show whether the owner is alive: ids are reused, and differ between containers.
- * Nothing else in this process may open the file, because closing it would release the lock (POSIX).
+ * The lock is an open transaction on an empty SQLite database, because SQLite uses the locks of the operating system.
+ * POSIX drops such a lock when any code in the process closes the file, so the holder renews it. `ownership.ts` protects
+ * a directory until then.
  */
 import type * as Sqlite from 'node:sqlite';
+import { attempt } from '../base/catching.ts';
 import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { sqlite } from './sqlite.ts';
 
@@ -13,28 +14,41 @@ export interface FileLock {
   release(): void;
 }
 
-/** Keeps the databases from being garbage-collected, which would close them and free their locks. */
-const held = new Set<Sqlite.DatabaseSync>();
+export const renewalMs = 250;
 
 /** Locks the file, creating it if necessary. Returns undefined if it is already locked. */
 export function lockFile(file: string): FileLock | undefined {
-  let database: Sqlite.DatabaseSync | undefined;
+  const database = new (sqlite().DatabaseSync)(file);
   try {
-    const { DatabaseSync } = sqlite();
-    database = new DatabaseSync(file);
     // No journal: there is nothing to write.
     database.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+    return hold(database);
   } catch (error) {
-    database?.close();
+    database.close();
     if (sqliteResultOf(error) === sqliteResults.busy) return undefined;
     throw error;
   }
-  const locked = database;
-  held.add(locked);
+}
+
+/** Keeps the queries from being garbage-collected, which would end them and free their locks. */
+const held = new Set<object>();
+
+function hold(database: Sqlite.DatabaseSync): FileLock {
+  // An unfinished query keeps a shared lock between transactions, which is enough to refuse others an exclusive one.
+  const statement = database.prepare('SELECT count(*) FROM sqlite_schema');
+  const query = { statement, rows: statement.iterate() };
+  query.rows.next();
+  database.exec('ROLLBACK');
+  held.add(query);
+  // SQLite asks the system only when the lock changes. That fails while another process looks, or if the file is gone.
+  const renew = (): void => database.exec('BEGIN EXCLUSIVE; ROLLBACK');
+  const timer = setInterval(() => attempt(renew, (error) => sqliteResultOf(error) !== undefined), renewalMs).unref();
   return {
     release() {
-      held.delete(locked);
-      locked.close();
+      clearInterval(timer);
+      held.delete(query);
+      query.rows.return?.();
+      database.close();
     },
   };
 }

@@ -1,11 +1,22 @@
 /** The file system interface of the log, and its real implementation. Tests substitute one that fails or crashes. */
-import { constants, fdatasync, close as fsClose, open as fsOpen, write as fsWrite, writeSync } from 'node:fs';
+import {
+  constants,
+  fdatasync,
+  close as fsClose,
+  open as fsOpen,
+  fstatSync,
+  write as fsWrite,
+  readSync,
+  writeSync,
+} from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { Sealing } from '../base/encoding/sealing.ts';
 import { systemOf } from '../base/system.ts';
-import { ifThere, renameOver, syncDirectory } from './whole-file.ts';
+import { isAt } from './owner-file.ts';
+import { type Fence, fenceOf } from './ownership.ts';
+import { ifThere, renameOver, replacedFile, syncDirectory } from './whole-file.ts';
 
 export interface LogFile {
   /**
@@ -40,6 +51,7 @@ const readChunkBytes = 64 << 20;
  * Other systems use `fdatasync`, which on macOS flushes the disk cache, unlike O_DSYNC.
  */
 const writesAreSynced = systemOf().syncsWrites;
+const createFlags = constants.O_CREAT | constants.O_EXCL | constants.O_RDWR | (writesAreSynced ? constants.O_DSYNC : 0);
 
 const openFd = promisify(fsOpen);
 const closeFd = promisify(fsClose);
@@ -48,18 +60,37 @@ const closeFd = promisify(fsClose);
 export async function openLogFiles(directory: string, cipher?: Sealing): Promise<LogFiles> {
   const path = resolve(directory);
   await makeDirectory(path);
+  const fence = fenceOf(path);
+  /** The names in a lost directory may be those of another node's files. */
+  const ownPath = (name: string): string => {
+    fence();
+    return join(path, name);
+  };
+  const created = new Map<string, DiskFile>();
   return {
     cipher,
     read: (name) => readWhole(join(path, name)),
-    create: (name) => createFile(join(path, name)),
-    rename: (from, to) => renameOver(join(path, from), join(path, to)),
-    remove: (name) => rm(join(path, name), { force: true }),
+    async create(name) {
+      await rm(ownPath(name), { force: true });
+      const file = new DiskFile(await openFd(ownPath(name), createFlags, 0o600), join(path, name), fence);
+      created.set(name, file);
+      return file;
+    },
+    async rename(from, to) {
+      await renameOver(ownPath(from), join(path, to));
+      const file = created.get(from);
+      if (file === undefined) return;
+      file.path = join(path, to);
+      created.set(to, file).delete(from);
+    },
+    remove: async (name) => rm(ownPath(name), { force: true }),
     sync: () => syncDirectory(path),
   };
 }
 
 /** Creates a directory (0700) and its parents, durably. */
 export async function makeDirectory(path: string): Promise<void> {
+  fenceOf(path)();
   const first = await mkdir(path, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
   for (let made = path; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made));
@@ -84,21 +115,57 @@ async function readWhole(file: string): Promise<Uint8Array | undefined> {
   }
 }
 
-async function createFile(file: string): Promise<LogFile> {
-  await rm(file, { force: true });
-  const flags = constants.O_CREAT | constants.O_EXCL | constants.O_RDWR;
-  const fd = await openFd(file, writesAreSynced ? flags | constants.O_DSYNC : flags, 0o600);
-  return {
+const sampleBytes = 32;
+
+/** Writes to a deleted or replaced file succeed, and are lost. So each write checks that the next start would find it. */
+class DiskFile implements LogFile {
+  path: string;
+  readonly #fd: number;
+  readonly #fence: Fence;
+  /** The start of the last write. `cp` overwrites a file in place, so only the content shows an older copy. */
+  #sample = { offset: 0, bytes: Buffer.alloc(0) };
+
+  constructor(fd: number, path: string, fence: Fence) {
+    this.#fd = fd;
+    this.path = path;
+    this.#fence = fence;
+  }
+
+  async write(bytes: Uint8Array, offset: number): Promise<number> {
+    this.#checkSample();
     // The callback API has half the overhead per call of a FileHandle.
-    write: (bytes, offset) =>
-      new Promise((done, failed) => {
-        fsWrite(fd, bytes, 0, bytes.length, offset, (error, written) => {
-          if (error !== null) failed(error);
-          else if (writesAreSynced) done(written);
-          else fdatasync(fd, (syncError) => (syncError === null ? done(written) : failed(syncError)));
-        });
-      }),
-    writeNow: writesAreSynced ? (bytes, offset) => writeSync(fd, bytes, 0, bytes.length, offset) : undefined,
-    close: () => closeFd(fd),
-  };
+    const count = await new Promise<number>((done, failed) => {
+      fsWrite(this.#fd, bytes, 0, bytes.length, offset, (error, written) => {
+        if (error !== null) failed(error);
+        else if (writesAreSynced) done(written);
+        else fdatasync(this.#fd, (syncError) => (syncError === null ? done(written) : failed(syncError)));
+      });
+    });
+    return this.#confirm(bytes, offset, count);
+  }
+
+  readonly writeNow = writesAreSynced ? this.#writeNow.bind(this) : undefined;
+
+  close(): Promise<void> {
+    return closeFd(this.#fd);
+  }
+
+  #writeNow(bytes: Uint8Array, offset: number): number {
+    this.#checkSample();
+    return this.#confirm(bytes, offset, writeSync(this.#fd, bytes, 0, bytes.length, offset));
+  }
+
+  #checkSample(): void {
+    const { offset, bytes } = this.#sample;
+    const found = Buffer.alloc(bytes.length);
+    readSync(this.#fd, found, 0, found.length, offset);
+    if (!found.equals(bytes)) throw replacedFile(this.path);
+  }
+
+  #confirm(bytes: Uint8Array, offset: number, count: number): number {
+    this.#fence();
+    if (!isAt(this.path, fstatSync(this.#fd, { bigint: true }))) throw replacedFile(this.path);
+    this.#sample = { offset, bytes: Buffer.from(bytes.subarray(0, Math.min(count, sampleBytes))) };
+    return count;
+  }
 }

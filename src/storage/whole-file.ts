@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { codeOf, ignoring } from '../base/catching.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { type System, systemOf } from '../base/system.ts';
+import { fenceOf } from './ownership.ts';
 
 type Content = string | Uint8Array | AsyncIterable<Uint8Array>;
 
@@ -42,9 +43,12 @@ const longestPauseMs = 2_560;
 
 /** Renames a file. On Windows it waits while another reader has the target open, such as a backup or a virus scanner. */
 export async function renameOver(from: string, to: string, system: System = systemOf()): Promise<void> {
+  const fence = fenceOf(to);
   for (let pauseMs = 5; ; pauseMs *= 2) {
     try {
-      return await rename(from, to);
+      fence();
+      await rename(from, to);
+      return fence();
     } catch (error) {
       if (system.replacesOpenFiles || !inUse.has(codeOf(error)) || pauseMs > longestPauseMs) throw error;
     }
@@ -70,6 +74,7 @@ export const ifThere = <T>(reading: Promise<T>): Promise<T | undefined> => readi
 export const isTemporary = (name: string): boolean => /\.\d+\.[0-9a-f]{8}\.tmp$/.test(name);
 
 async function writeTemporary(file: string, content: Content): Promise<string> {
+  fenceOf(file)();
   const temporary = `${file}.${process.pid}.${randomBytes(4).toString('hex')}.tmp`;
   const handle = await open(temporary, 'wx', 0o600);
   try {
@@ -124,4 +129,10 @@ export function unusable(path: string, error: unknown): QuorateError {
   const why = (code === undefined ? undefined : reasons[code]) ?? said;
   const message = `The data directory ${path} cannot be used: ${why}.`;
   return new QuorateError('DATA_DIR_UNUSABLE', message, { path, code }, { cause: error });
+}
+
+/** The error of a write to an open file that the next start would not find. */
+export function replacedFile(path: string): QuorateError {
+  const message = `The file ${path} was deleted, moved or replaced while this node wrote to it. Keep clean-ups and copies out of the data directory. If no other node has its content, restore a backup.`;
+  return new QuorateError('DATA_DIR_UNUSABLE', message, { path });
 }

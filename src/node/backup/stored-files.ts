@@ -77,7 +77,7 @@ export async function checkStoredFiles(dataDir: string, options: EncryptionOptio
   const ifPresent = async <T>(name: string, read: (path: string) => Promise<T>): Promise<T | undefined> =>
     names.includes(name) ? attempt(join(dataDir, name), () => read(join(dataDir, name))) : undefined;
 
-  // Opening this file would free the lock, if this process holds it.
+  // Opening this file would drop the lock until its renewal, if this process holds it.
   await ifPresent(lockName, (path) => access(path, constants.R_OK | constants.W_OK));
   const identity = await ifPresent('node.key', () => readIdentity(dataDir, cipher));
   await ifPresent('node.epoch', readEpoch);

@@ -31,6 +31,8 @@ import { ofAlarms } from './stuck-work.ts';
 /** The inputs of the health checks. */
 export interface HealthFacts {
   readonly state: MeshStatus['state'];
+  /** Why the node has stopped by itself. */
+  readonly failure?: string | undefined;
   readonly isDrained: boolean;
   readonly isReplaced?: boolean;
   readonly mode: MeshStatus['mode'];
@@ -84,7 +86,11 @@ export function* symptoms(
     return;
   }
   if (state !== 'running') {
-    yield unready('stopping', `this node is ${state}`, 'Send work to other nodes; start it again if it should run.');
+    yield unready(
+      'stopping',
+      `this node is ${state}`,
+      facts.failure ?? 'Send work to other nodes; start it again if it should run.',
+    );
     return;
   }
   if (isDrained) {

@@ -78,6 +78,7 @@ export async function assembleOnSite<Custom>(
   if (site === undefined) return assembleCluster(assembly, keys);
   // Closed last, so that other nodes can find this one until it has stopped.
   lifecycle.add('site', () => site.close());
+  void site.lost.then(assembly.fail);
   if (options.dataDir === undefined) await shareKeysBeside(site.dataDir, keys, options);
   if (takeOver !== undefined && site.validatorDir !== site.dataDir) throw secondProcess(site);
   await takeOver?.(site.dataDir);

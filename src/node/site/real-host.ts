@@ -123,6 +123,7 @@ async function openIdentity<Custom>(
   if (assembly.isDataDirLocked !== true) {
     const lock = await lockDataDir(dataDir);
     assembly.lifecycle.add('data directory', () => lock.release());
+    void lock.lost.then(assembly.fail);
   }
   const cipher = await open?.(dataDir);
   return { identity: await loadOrCreateIdentity(dataDir, cipher), epoch: await nextEpoch(dataDir), cipher };

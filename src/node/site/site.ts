@@ -59,7 +59,7 @@ export interface Seat {
   isWanted(): Promise<boolean>;
 }
 
-export interface Site {
+export interface Site extends Pick<DataDirLock, 'lost'> {
   /** The data directory of this node, locked until `close`. */
   readonly dataDir: string;
   /** The addresses of a few nodes of the mesh that run on this machine. */
@@ -157,6 +157,7 @@ export async function openSite(state: string, options: SiteOptions): Promise<Sit
     const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}${isGuest ? guestMark : ''}`);
     return {
       dataDir: own.path,
+      lost: own.lock.lost,
       neighbours: isApart ? [] : neighbours.map(({ address }) => address),
       beside: beside.map(({ address }) => address),
       isDecidedBeside: (await Promise.all(beside.map(({ dataDir: other }) => knowsMeshGroup(other)))).includes(true),

@@ -291,7 +291,10 @@ export class FeedJournal implements JournalMirror {
 
   #report(cause: unknown): QuorateError {
     const { path, log } = this.#parts;
-    const { code, message, data } = unusable(path, cause);
+    const error = unusable(path, cause);
+    const { code, message, data } = error;
+    // A node that has lost its directory stops, and logs that itself.
+    if (data['reason'] === 'lost') this.#failure = error;
     const text = `${message} Until then, changes are not saved to disk. This node keeps running, and tries again every second.`;
     if (this.#failure === undefined) log('error', text, data);
     this.#failure ??= new QuorateError(code, text, data, { cause });

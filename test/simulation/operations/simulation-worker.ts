@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
-import { fileLock, fs, fsPromises } from './machine/files.ts';
+import { fileLock, fs, fsPromises, ownership } from './machine/files.ts';
 import { loadSourcesFrom, substitute } from './machine/hooks.ts';
 import { crypto, dns, os, replaceGlobals, zlib } from './machine/system.ts';
 import type { Job } from './simulator.ts';
@@ -14,6 +14,7 @@ substitute('node:os', os);
 substitute('node:crypto', crypto);
 substitute('node:zlib', zlib);
 substitute('src/storage/file-lock.ts', fileLock);
+substitute('src/storage/ownership.ts', ownership);
 loadSourcesFrom(workerData.checkout);
 /** The sources of an earlier commit lack some files. */
 const has = (file: string): boolean => existsSync(join(workerData.checkout, file));

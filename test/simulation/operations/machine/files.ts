@@ -1,4 +1,4 @@
-/** `node:fs`, `node:fs/promises` and `src/storage/file-lock.ts` on the disk of the running process. */
+/** `node:fs`, `node:fs/promises` and the locks of `src/storage` on the disk of the running process. */
 import * as realFs from 'node:fs';
 import * as realPromises from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -175,6 +175,11 @@ export const fs = inPlaceOf(realFs, {
     const synced = call((disk) => disk.sync(file), syncMs);
     answer(synced, done);
   },
+  readSync: ({ file }: Descriptor, into: Uint8Array, offset: number, length: number, position: number) =>
+    file.read(into.subarray(offset, offset + length), position),
+  // An entry stands in for its own number.
+  fstatSync: ({ file }: Descriptor) => ({ ino: file }),
+  statSync: (path: string) => ({ ino: current().machine.disk.get(path) }),
   close: (_: Descriptor, done: Callback<void>) => current().after(callMs, () => done(null)),
 });
 
@@ -190,5 +195,27 @@ export const fileLock = {
         if (process.locks.delete(file)) file.isLocked = false;
       },
     };
+  },
+};
+
+/** No simulated program drops its lock, so the lock alone decides. */
+export const ownership = {
+  fenceOf: () => () => undefined,
+  async takeOwnership(files: { lock: string; owner: string }) {
+    const { disk } = current().machine;
+    const lock = fileLock.lockFile(files.lock);
+    if (lock === undefined) return undefined;
+    const release = (): void => {
+      if (disk.find(files.owner) !== undefined) disk.name(files.owner, undefined);
+      lock.release();
+    };
+    try {
+      const file = asFile(openOn(disk, files.owner, 'w'), files.owner);
+      disk.write(file, Buffer.from(`process ${process.pid}\n`), 0, false);
+    } catch (error) {
+      release();
+      throw error;
+    }
+    return { lost: new Promise(() => undefined), release };
   },
 };
