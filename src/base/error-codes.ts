@@ -73,7 +73,8 @@ export type ErrorCode =
    *
    * What to do: Follow the advice in the message. Never put back an older copy of `node.epoch` or of a validator's log.
    * See docs/operations/backups.md.
-   * Data: `path` or `file`, and the system's error `code`. A damaged log has `offset` and `reason`.
+   * Data: `path` or `file`, and the system's error `code`. A damaged log has `offset` and `reason`. The `reason` is
+   * `'lost'` if the node has stopped because its directory was deleted, moved or taken by another process.
    */
   | 'DATA_DIR_UNUSABLE'
   /**

@@ -400,7 +400,7 @@ export class ReplicaDriver {
     this.#parts.onFailed(
       new QuorateError(
         'VALIDATOR_FAILED',
-        `The validator of this process has stopped: ${why} Its log is kept, and its earlier votes remain valid.`,
+        `The validator of this process has stopped: ${why} Its earlier votes remain valid.`,
         { reason: why, ...known?.data, ...(known === undefined ? {} : { code: known.code }) },
         { cause },
       ),
