@@ -123,6 +123,19 @@ export class MembershipView {
     return [...this.#adopted.keys()].filter((id) => this.#entries.get(id)?.verdict === 'hearsay');
   }
 
+  /**
+   * Returns the unreachable members that live nodes accuse, but too few for a verdict. This node's own verdict rests on
+   * accusers that have gone since, and their votes do not count at a node that has joined later.
+   */
+  shortOfVotes(): NodeId[] {
+    return [...this.#verdicts.accusations.accused()].filter((id) => {
+      const verdict = this.#entries.get(id)?.verdict;
+      if (typeof verdict !== 'object') return false;
+      const votes = this.#verdicts.active(id).filter(({ accuser }) => this.rings.has(accuser)).length;
+      return votes > 0 && votes < verdict.needed;
+    });
+  }
+
   /** Returns true if the member is unreachable by the votes of its observers, without any finding of this node. */
   isSharedVerdict(id: NodeId): boolean {
     return typeof this.#entries.get(id)?.verdict === 'object' && !this.isUnanswering(id);

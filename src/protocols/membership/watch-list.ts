@@ -2,7 +2,7 @@
  * Decides which nodes the detector watches:
  * - The nodes that this node observes according to the rings.
  * - The nodes that it has accused, until they return.
- * - The nodes that were accused when it joined, and that it would observe.
+ * - The nodes that were accused when it joined, or whose accusers have gone, and that it would observe.
  * - While a verdict lacks votes, the accused and the witnesses that have not voted.
  *
  * In a forming mesh, every new member changes the neighbours of all nodes, and each new neighbour costs a connection.
@@ -105,8 +105,9 @@ export class WatchList {
       const state = this.#view.get(id)?.state;
       if (state !== undefined && state !== 'left') ids.add(id);
     }
-    // Older members may need this node's vote: it may have restarted, and so withdrawn its earlier one.
-    for (const id of this.#view.adopted()) if (this.#view.rings.observersOf(id).includes(this.#self)) ids.add(id);
+    // Other members may need this node's vote: it may have restarted, and so withdrawn its earlier one.
+    for (const id of [...this.#view.adopted(), ...this.#view.shortOfVotes()])
+      if (this.#view.rings.observersOf(id).includes(this.#self)) ids.add(id);
     const most = ids.size + maxConsulted;
     for (const { id, waitingFor, needsOwnEvidence } of this.#view.undecided()) {
       const consulted = this.#view.ownAccusation(id) === undefined ? [] : waitingFor;
