@@ -56,6 +56,9 @@ describe('a lock of the mesh that a run in a home takes', () => {
     return lock.token;
   };
 
+  const cancelHolder = async ({ coordination, workflows }: Mesh) =>
+    workflows.get(`${(await coordination.inspect('gpu'))?.holders[0]?.run}`).cancel();
+
   it('excludes the office through sleep, crashes and a cut, until the run releases it', async () => {
     await using all = await chain({ hold });
     const { sim, office } = all;
@@ -111,6 +114,40 @@ describe('a lock of the mesh that a run in a home takes', () => {
       expect([await all.isFree('gpu'), await open()]).toEqual([true, []]);
     },
   );
+
+  it('is taken again, with the later ones and in their order, if its stand-in was cancelled', async () => {
+    const both: Script = async (flow) => {
+      await flow.lock('gpu', { wait: false });
+      await flow.lock('disk');
+      await flow.event('done');
+    };
+    await using all = await chain({ both });
+    const { sim, office } = all;
+    const run = await all.till('1').act.start('both');
+    await sim.advance(1_000);
+    await cancelHolder(office);
+    const others = [
+      await office.coordination.lock('gpu'),
+      await office.coordination.lock('disk', { timeoutMs: 30_000 }),
+    ];
+    await run.signal('done');
+    for (const other of others) {
+      await sim.advance(30_000);
+      expect((await run.status()).delay?.message).toContain(`when it has the lock '${other.name}' again`);
+      await other.release();
+    }
+    await run.result();
+  });
+
+  it('fails its run if it cannot be taken again', async () => {
+    await using all = await chain({ hold });
+    const run = await all.till('1').act.start('hold');
+    await all.sim.advance(1_000);
+    await cancelHolder(all.office);
+    await all.sim.advance(100);
+    await all.office.coordination.semaphore('gpu', { permits: 2 });
+    await expect(run.result({ timeoutMs: 60_000 })).rejects.toMatchObject({ cause: { code: 'GRANT_LOST' } });
+  });
 
   it('is waited for across a cut, and the status says so', async () => {
     await using all = await chain({ take: async (flow) => (await flow.lock('gpu')).name });

@@ -213,7 +213,7 @@ export async function recoverAlone(deployment: Deployment, backup: Backup, while
   deployment.record.endRisks('rollback');
   deployment.wipe(host);
   await whileDown();
-  await command(deployment, host, 'recover the root from the backup', () =>
+  await command(deployment, host, 'recover its group from the backup', () =>
     recoverDataDir(dataDir, fetchBackup(backup)),
   );
   deployment.start(host);

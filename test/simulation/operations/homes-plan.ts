@@ -83,7 +83,7 @@ async function run(d: Deployment, root: Host, isHasty: boolean): Promise<void> {
 }
 
 /** Waits until the health of a host's node names a problem with homes. */
-async function untilReported(d: Deployment, { name, programs }: Host, problem: RegExp): Promise<void> {
+export async function untilReported(d: Deployment, { name, programs }: Host, problem: RegExp): Promise<void> {
   const isReported = () => programs[0]?.health?.findings.some(({ found }) => problem.test(found));
   for (let waitedMs = 0; waitedMs < 60_000 && !isReported(); waitedMs += 500) await work(d, 500);
   if (!isReported())

@@ -11,6 +11,7 @@ import { agents } from './workloads/agents.ts';
 import { alarms } from './workloads/alarms.ts';
 import { counter } from './workloads/counter.ts';
 import { durableCalls } from './workloads/durable.ts';
+import { holdings } from './workloads/holdings.ts';
 import { type HomesSetup, homedAgents } from './workloads/homes.ts';
 import { locks } from './workloads/locks.ts';
 import { Payloads } from './workloads/payloads.ts';
@@ -41,8 +42,8 @@ export type WorkloadName = keyof typeof workloads;
 type Program = Pick<Client, 'name' | 'process' | 'signal'>;
 
 export interface Pace {
-  /** `homes` runs only with the counter, and only if it is the busy one. */
-  readonly busy: WorkloadName | 'homes';
+  /** `homes` runs with the counter and `holdings` alone, each only if it is the busy one. */
+  readonly busy: WorkloadName | 'homes' | 'holdings';
   /** Below 1, it slows all workloads. Above 1, it quickens the busy one. */
   readonly speed?: number;
   /** Tasks, steps, entries of maps and saved states have up to this size. Without it, they have a few bytes. */
@@ -69,7 +70,8 @@ export class Load {
     this.#rng = rng;
     this.#pace = pace;
     this.payloads = new Payloads(record, rng, pace.largestBytes ?? 0);
-    const chosen = pace.busy === 'homes' ? { counter, homes: () => homedAgents(record, this.homes) } : workloads;
+    const apart = { homes: { counter, homes: () => homedAgents(record, this.homes) }, holdings: { holdings } };
+    const chosen = pace.busy === 'homes' || pace.busy === 'holdings' ? apart[pace.busy] : workloads;
     this.#workloads = Object.entries(chosen).map(([name, create]) => [name, create(record, this.payloads)]);
     record.say(`The busiest workload is '${pace.busy}'`);
   }

@@ -9,6 +9,7 @@ import { present } from './machine/running.ts';
 import { World } from './machine/world.ts';
 import { drawScenario } from './plan.ts';
 import { Record } from './record.ts';
+import { restoreScenarios } from './restores-plan.ts';
 import { type Scenario, scenarios } from './scenarios.ts';
 import type { Job, Outcome } from './simulator.ts';
 import { checkSpace } from './space.ts';
@@ -30,7 +31,8 @@ async function operate(deployment: Deployment, scenario: Scenario): Promise<void
 export async function simulate({ seed, scenario: name, verbose = false }: Job): Promise<Outcome> {
   // The operator has a generator of its own, so a seed draws much the same actions on every commit.
   const rng = seededRng(seed);
-  const scenario = name === undefined ? drawScenario(rng) : { ...scenarios, ...homeScenarios }[name];
+  const scenario =
+    name === undefined ? drawScenario(rng) : { ...scenarios, ...homeScenarios, ...restoreScenarios }[name];
   if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);
   const { checkpointInterval = usualInterval } = scenario;
   Object.assign(coordinationParameters, { checkpointInterval, window: 2 * checkpointInterval });

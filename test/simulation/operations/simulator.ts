@@ -13,7 +13,7 @@ const runsPerThread = 100;
 
 export interface Job {
   readonly seed: number;
-  /** A name in scenarios.ts or homes-plan.ts. Without it, the seed draws the hosts and what happens to them. */
+  /** A name in scenarios.ts or a *-plan.ts. Without it, the seed draws the hosts and what happens to them. */
   readonly scenario?: string | undefined;
   /** Adds what each node logs, and each operation of the load, to the transcript. */
   readonly verbose?: boolean;
