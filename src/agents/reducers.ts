@@ -21,7 +21,7 @@ import { guard } from './guard/guard.ts';
 import { HostsReducer } from './guard/reducer.ts';
 import { HomesReducer } from './homes/reducer.ts';
 import { hasNameWith, homeRules, listings } from './homes/rows.ts';
-import { MeshMaps } from './mesh-maps.ts';
+import { MeshMaps } from '../work/endings/mesh-maps.ts';
 import { type OwnsRows, StatesReducer } from './states/reducer.ts';
 import { exists, savesOf } from './states/saves.ts';
 import { isFenced } from './states/version-vector.ts';

@@ -51,7 +51,7 @@ import {
   withdrawnFrom,
 } from '../../work/holds.ts';
 import { findRun } from '../../work/workflows/journal/run.ts';
-import { deleteAnswers, sweepAnswers } from './answer-rows.ts';
+import { deleteAnswers, sweepAnswers } from '../../work/endings/answers.ts';
 import {
   type Command,
   type CommandOf,

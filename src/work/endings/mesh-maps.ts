@@ -1,15 +1,15 @@
 /** The maps of a mesh. Two of them are its own, and the validators act on their entries in the same command. */
-import { isAnswersMap } from '../base/access/owned-ids.ts';
+import { isAnswersMap } from '../../base/access/owned-ids.ts';
 import {
   accessMap,
   entries,
   type MapCommand,
   type MapQuery,
   MapReducer,
-} from '../protocols/coordination/primitives/atoms/map-reducer.ts';
-import { type Answer, done, type RowCommandContext, type RowReader } from '../protocols/store/declare.ts';
-import { banPrefix, followBan } from '../work/endings/bans.ts';
-import { erasedAnswer, followAnswer } from './states/answer-rows.ts';
+} from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
+import { type Answer, done, type RowCommandContext, type RowReader } from '../../protocols/store/declare.ts';
+import { banPrefix, followBan } from './bans.ts';
+import { erasedAnswer, followAnswer } from './answers.ts';
 
 export class MeshMaps extends MapReducer {
   override apply(command: MapCommand, context: RowCommandContext): Answer {
