@@ -70,6 +70,8 @@ export const featureFormats = {
   subjects: 8,
   /** `storage.ready` answers with the group's format. */
   statedFormat: 9,
+  /** A run that is being undone never gets stuck, even if its owner has not heard of the cancellation yet. */
+  undoingGoesOn: 9,
   /** The validators end the work of a subject, enforce bans, and delete the kept answers of a deleted agent. */
   endings: 9,
   /** The date can be corrected apart from the agreed time (`dates.ts`). */

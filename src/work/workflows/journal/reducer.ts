@@ -288,8 +288,8 @@ function leave(change: Change, run: Run, { to, parks }: Written & { kind: 'left'
 
 function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind: 'refused' }): void {
   const holds = entry.holds === true;
-  // The owner had not heard of the cancellation yet. Undoing needs no room, so it begins again at once.
-  const goesOn = holds && run.undoing !== undefined;
+  // The owner had not heard of the cancellation yet. Undoing needs neither room nor code that fits, so it goes on.
+  const goesOn = (holds || change.context.features.undoingGoesOn) && run.undoing !== undefined;
   if (!goesOn) add(change.rows, run, { kind: 'refused', at: change.date, node, value: entry.value });
   release(change, run);
   if (holds) run.holder = node;

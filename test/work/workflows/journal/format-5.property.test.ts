@@ -29,11 +29,20 @@ function seenIn(journals: Journals): unknown {
   };
 }
 
-/** The one difference: in format 5, a name also answers a later question. */
+/** One difference: in format 5, a name also answers a later question. */
 function isAskedAgain(model: Journals, said: { kind: string; id?: string; what?: string; name?: string }): boolean {
   if (said.what !== 'approve' || !model.ids().has(said.id ?? '')) return false;
   const entries = model.all<Value[]>({ kind: 'journal.read', id: said.id }, 'entries');
   return entries.filter(([kind, , , name]) => kind === 'waits' && name === `approval ${said.name}`).length > 1;
+}
+
+/** The other difference: in format 5, a run can get stuck while it is being undone. */
+function refusesUndoing(model: Journals, command: Value): boolean {
+  const { id = '', entries = [] } = command as { id?: string; entries?: { kind: string }[] };
+  const at = entries.findIndex(({ kind }) => kind === 'refused');
+  if (at < 0 || !model.ids().has(id)) return false;
+  const before = [...model.kindsIn(id), ...entries.slice(0, at).map(({ kind }) => kind)];
+  return before.includes('cancel') || before.includes('failing');
 }
 
 it('gives the same answers and events as format 5, and leaves nothing behind', () => {
@@ -61,7 +70,8 @@ it('gives the same answers and events as format 5, and leaves nothing behind', (
           upgrading.upgrade();
           compare();
         }
-        if (!isAskedAgain(model, said)) say(...resolved(model, client, said), afterMs);
+        const [sender, command] = resolved(model, client, said);
+        if (!isAskedAgain(model, said) && !refusesUndoing(model, command)) say(sender, command, afterMs);
         if (index % 8 === 0) compare();
       }
       compare();

@@ -274,6 +274,14 @@ describe('a rerun', () => {
     expect([scene.head('b').state, scene.say(0, { kind: 'journal.delete', id: 'a' })]).toEqual(['running', ok]);
   });
 
+  it('is not needed for a run that was cancelled just before it got stuck', () => {
+    const scene = running();
+    scene.append('a', done(0));
+    scene.tell('a', 'cancel');
+    scene.append('a', { kind: 'refused' });
+    expect(scene.head('a').state).toBe('undoing');
+  });
+
   it('takes the place of a stuck run, with its signals, and stops its children', () => {
     const scene = running();
     scene.child('child', 'a');
