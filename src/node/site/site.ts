@@ -54,7 +54,7 @@ export interface Seat {
   /** Reports whether no other node that could run the validator runs on this machine. */
   isLast(): Promise<boolean>;
   /** Marks the directory as kept, so that a starting node may reclaim it. Throws `DATA_DIR_LOCKED` if it is already kept. */
-  keep(): Promise<DataDirLock>;
+  keep(): Promise<Pick<DataDirLock, 'release'>>;
   /** Reports whether a starting node wants the directory. */
   isWanted(): Promise<boolean>;
 }
