@@ -89,6 +89,27 @@ it('a home and the root come back from their own archives, each while the other 
   expect(await endRefund(restored, second)).toBe(large);
 });
 
+it('a closed home tells a root whose backup is older that it was forgotten', async () => {
+  const folder = await directory();
+  const path = (name: string): string => join(folder, name);
+  const inEurope = { home: 'eu', dataDir: path('eu') };
+  const first = await node({ dataDir: path('office'), coordination: { validators: ['self'] } });
+  const eu = hosting(await beside([first], inEurope));
+  await first.agents.get(cart, 'ada').sell('milk');
+  await eu.stop();
+  await first.stop();
+  await backupDataDir(path('office'), path('backup'));
+  const office = await node({ dataDir: path('office') });
+  await office.homes.forget('eu');
+  const back = hosting(await beside([office], inEurope));
+  const sales = back.coordination.counter('sales', { scope: 'zone' });
+  await expect.poll(() => sales.add(1).then(String, String), patience).toContain('has been forgotten');
+  await office.stop();
+  await restoreDataDir(path('backup'), path('restored'), { validator: 'alone' });
+  const restored = await beside([back], { dataDir: path('restored') });
+  await expect.poll(() => restored.homes.list()[1]?.findings[0]?.check, patience).toBe('forgotten');
+});
+
 it('one node with both groups is backed up, checked, recovered and restored whole, with encryption', async () => {
   const path = (
     (root: string) => (name: string) =>

@@ -232,7 +232,7 @@ export const isDecided = (kind: string): boolean =>
 export function guard(command: { readonly kind: string }, sender: GuardContext): Answer | undefined {
   const home = sender.rows.get(closed, []);
   // A closed group must still follow upgrades, so that its data stays readable.
-  if (home !== undefined && !/^(storage|homes)\./.test(command.kind))
+  if (home !== undefined && !/^(storage\.|homes\.|machines\.declare$)/.test(command.kind))
     return refused('NO_VALIDATORS', { reason: 'home-closed', home });
   const check = checks[command.kind as Guarded['kind']] as Check<typeof command> | undefined;
   if (check === undefined || check === open) return undefined;

@@ -124,8 +124,10 @@ export class Directory {
     const read = await Array.fromAsync(this.#parts.client.pages(query, homesPage, (page) => page?.next, options));
     options.signal?.throwIfAborted();
     const [first] = read;
-    // Two reads may overtake each other.
-    if (first === undefined || (first.term === this.term && first.version < (this.#version ?? 0))) return;
+    if (first === undefined) return;
+    // Two reads may overtake each other. Otherwise a lower version comes from a lone validator's restored disk.
+    const wasOvertaken = this.#version !== query.version && first.term === this.term;
+    if (wasOvertaken && first.version < (this.#version ?? 0)) return;
     // A change between two pages leaves the older version here, so the next read makes up for it.
     this.#version = first.version;
     if (first.term !== this.term) this.#termSeenAt = this.#parts.clock.now();

@@ -50,7 +50,9 @@ export function redacted(error: unknown): Error {
   // It decides the status of HTTP.
   if (data['holder'] !== undefined) kept['holder'] = true;
   const cause = ofApplication.has(code) ? thrownByApplication(error.cause) : undefined;
-  return new QuorateError(code, cause?.message ?? texts[code] ?? otherwise, kept, cause && { cause });
+  // Only the operator can end a conflict over an agent's home.
+  const text = data['reason'] === 'home' ? undefined : texts[code];
+  return new QuorateError(code, cause?.message ?? text ?? otherwise, kept, cause && { cause });
 }
 
 /** Returns the error for a limit of a subject, without the subject: a handler may have worked for another. */
