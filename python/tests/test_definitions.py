@@ -101,3 +101,24 @@ def test_mistakes_are_told_at_once():
     for said, mistake in mistakes.items():
         with pytest.raises(TypeError, match=said):
             mistake()
+
+
+async def test_a_ban_deletes_the_alarms_that_the_user_has_set(node, mesh, name):
+    @quorate.agent(name, clients=["plan"])
+    class Kind(quorate.Agent[Credits]):
+        @quorate.action
+        async def plan(self, alarm: str):
+            await self.alarms.set(alarm, method="plan", delay=3600)
+
+        @quorate.query
+        async def planned(self):
+            return list(await self.alarms.list())
+
+    mesh.host(Kind)
+    own = mesh.agents.get(Kind, name)
+    async with mesh.serving():
+        async with node.connect(token=await mesh.access.grant(name, agents=[own.id])) as client:
+            await client.agents.get(Kind, name).plan("hers")
+        await own.plan("ours")
+        await mesh.access.ban(name)
+        assert await own.planned() == ["ours"]

@@ -4,6 +4,7 @@ import type { VerifySignature } from '../protocols/coordination/primitives/barri
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
 import type { Reducers, RowReader, Voice } from '../protocols/store/declare.ts';
+import { MeshMaps } from '../work/endings/mesh-maps.ts';
 import { EndingsReducer } from '../work/endings/reducer.ts';
 import { validHoldOf } from '../work/holds.ts';
 import { hostsOf } from '../work/host-rules.ts';
@@ -21,7 +22,6 @@ import { guard } from './guard/guard.ts';
 import { HostsReducer } from './guard/reducer.ts';
 import { HomesReducer } from './homes/reducer.ts';
 import { hasNameWith, homeRules, listings } from './homes/rows.ts';
-import { MeshMaps } from '../work/endings/mesh-maps.ts';
 import { type OwnsRows, StatesReducer } from './states/reducer.ts';
 import { exists, savesOf } from './states/saves.ts';
 import { isFenced } from './states/version-vector.ts';

@@ -28,6 +28,7 @@ import {
   shareOf,
 } from '../../protocols/store/declare.ts';
 import { isSuspect } from '../../protocols/store/store.ts';
+import { deleteAnswers, sweepAnswers } from '../../work/endings/answers.ts';
 import {
   asHolder,
   attempts,
@@ -51,7 +52,6 @@ import {
   withdrawnFrom,
 } from '../../work/holds.ts';
 import { findRun } from '../../work/workflows/journal/run.ts';
-import { deleteAnswers, sweepAnswers } from '../../work/endings/answers.ts';
 import {
   type Command,
   type CommandOf,

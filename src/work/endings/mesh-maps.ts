@@ -8,8 +8,8 @@ import {
   MapReducer,
 } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import { type Answer, done, type RowCommandContext, type RowReader } from '../../protocols/store/declare.ts';
-import { banPrefix, followBan } from './bans.ts';
 import { erasedAnswer, followAnswer } from './answers.ts';
+import { banPrefix, followBan } from './bans.ts';
 
 export class MeshMaps extends MapReducer {
   override apply(command: MapCommand, context: RowCommandContext): Answer {

@@ -51,7 +51,9 @@ const ofRuns = (commandFor: (id: string) => Sent): Pass => ({
   next: (rows, subject, after) => nextThing(rows, subject, 'openRun', after),
   commandsFor(rows, [id], ending) {
     const run = findRun(rows, id);
-    return run !== undefined && run.undoing === undefined && precedes(run, ending) ? [commandFor(id)] : [];
+    if (run === undefined || run.undoing !== undefined) return [];
+    // A run that continues as new between two portions gets a later number.
+    return precedes(run, ending) || run.continued > 0 ? [commandFor(id)] : [];
   },
 });
 

@@ -31,6 +31,5 @@ export const endings = table<[subject: string, scope: Scope], Ending>('endings.e
 /** `bannedAt` is that of the ledger's entry, and tells a new ban from a second copy of this one. */
 export const bans = table<[subject: string], Point & { readonly bannedAt: number }>('endings.ban');
 
-/** Returns whether a run began before a point, itself or as its parent or the run that it continues. */
-export const precedes = (run: Run, { token, at }: Point): boolean =>
-  (run.parent ?? run.number) < token || (run.continued > 0 && run.startedAt <= at);
+/** Returns whether a run began before a point, or its parent did. */
+export const precedes = (run: Run, { token }: Point): boolean => (run.parent ?? run.number) < token;
