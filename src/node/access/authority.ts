@@ -53,6 +53,7 @@ interface Known extends tokens.Token {
   readonly ledger: Ledger;
 }
 
+const maxClockErrorMs = 86_400_000;
 const checkMs = 1_000;
 /** Changes that come together cause one check of the open tokens. */
 const gatherMs = 25;
@@ -318,7 +319,8 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const { copy } = ledger;
     const now = this.#parts.clock.wallNow();
     if (this.#parts.stopping.aborted) return stopped();
-    if (expiresAt <= now) return tokens.refusedToken('expired');
+    // A token that was granted under a clock far ahead would outlast the record of its revocation.
+    if (expiresAt <= now || expiresAt > now + tokens.maxLifeMs + maxClockErrorMs) return tokens.refusedToken('expired');
     if ((site?.banAt(banKey) ?? copy.get(banKey))?.banned !== undefined) return tokens.banned();
     const key = copy.get(keyPrefix + kid);
     const hasLostKey = kid !== undefined && (key?.until ?? 0) <= now;

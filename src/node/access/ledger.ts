@@ -9,6 +9,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { accessMap } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
+import { earliestDate } from '../../protocols/pbft/agreed-time.ts';
 import { isExpected } from '../../protocols/store/client/client.ts';
 
 const entrySchema = v.object({
@@ -70,6 +71,9 @@ const confirmMs = 5_000;
 /** Entries are deleted this long after their end, so that a wrong clock deletes none too early. */
 const sweepMs = 86_400_000;
 
+/** A machine may boot with a clock that is years ahead, so nothing is deleted before a time service had this long. */
+const settleMs = 600_000;
+
 const entryIn = (value: unknown): Entry | undefined => (v.is(entrySchema, value) ? value : undefined);
 
 export class Ledger {
@@ -90,10 +94,12 @@ export class Ledger {
   #watching: Promise<void> | undefined;
   #running: Promise<void> | undefined;
   #next: Promise<void> | undefined;
+  readonly #settledAt: number;
   #sweptAt = Number.NEGATIVE_INFINITY;
 
   constructor(parts: LedgerParts) {
     this.#parts = parts;
+    this.#settledAt = parts.clock.now() + settleMs;
     this.#map = parts.coordination.map<unknown>(accessMap);
   }
 
@@ -193,10 +199,12 @@ export class Ledger {
 
   async #sweep(): Promise<void> {
     const before = this.#parts.clock.wallNow() - sweepMs;
-    if (this.#sweptAt > before) return;
+    if (this.#sweptAt > before || this.#parts.clock.now() < this.#settledAt) return;
     this.#sweptAt = before + sweepMs;
     for await (const { key, value, version: ifVersion } of this.#map.entries()) {
-      if ((entryIn(value)?.until ?? before) < before)
+      const { until = before, x } = entryIn(value) ?? {};
+      // A revocation that was made before the clock was set has no known end.
+      if (until < before && (x !== undefined || until >= earliestDate))
         await this.#map.delete(key, { ifVersion }).catch(ignoring('CONFLICT'));
     }
   }

@@ -15,6 +15,7 @@ import { underLease } from '../../protocols/store/store.ts';
 import type { StepContext, StepOptions } from './calls.ts';
 import { encodeAbort, encodeFailure, tooLate } from './failures.ts';
 import type { OwnJournal } from './own-journal.ts';
+import type { RunClock } from './run-clock.ts';
 import { inRun, type OwnedRun, type Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
 
@@ -29,7 +30,7 @@ export interface AttemptParts extends OwnedRun {
   readonly turns: Turns;
   /** How long this node keeps its runs without renewing its lease. */
   readonly leaseMs: number;
-  /** Returns this node's estimate of agreed time. */
+  /** Returns this node's estimate of the agreed date. */
   readonly agreedNow: () => number;
 }
 
@@ -87,6 +88,7 @@ const maxHoldUps = 16;
 
 export class Attempts {
   readonly #parts: AttemptParts;
+  readonly #clock: RunClock;
   readonly #journal: OwnJournal;
   readonly #tenure: Tenure;
   /** The run is being handed over. A step that waits for a retry is left to another node. */
@@ -105,8 +107,9 @@ export class Attempts {
   /** The call whose first attempt a client has begun on a reserved slot, while that call is being made. */
   #eager: number | undefined;
 
-  constructor(parts: AttemptParts, journal: OwnJournal, tenure: Tenure) {
+  constructor(parts: AttemptParts, clock: RunClock, journal: OwnJournal, tenure: Tenure) {
     this.#parts = parts;
+    this.#clock = clock;
     this.#journal = journal;
     this.#tenure = tenure;
   }
@@ -225,12 +228,12 @@ export class Attempts {
   async try(job: Job, unwanted: WideAbort): Promise<Tried> {
     const { call, name, earlier } = job;
     const { backoffMs = 1_000, signal } = job.options;
-    const { store, agreedNow } = this.#parts;
+    const { store } = this.#parts;
     const backoff = new Backoff(store.rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
     const needless = job.isChild || job.isUndo ? this.#gone : this.#halted;
     let waitMs = 0;
     for (let past = Math.min(earlier?.tries ?? 0, 32); past > 0; past--) waitMs = backoff.next();
-    if (earlier !== undefined) waitMs += earlier.at - agreedNow();
+    if (earlier !== undefined) waitMs = this.#clock.endOf(earlier.at, waitMs) - this.#clock.date;
     let isLimitShown = false;
     for (let attempt = (earlier?.tries ?? 0) + 1; ; ) {
       try {

@@ -134,7 +134,10 @@ export class Execution implements RunControl {
       },
       onLost: (error) => this.stop(error),
     });
-    const [attempts, isolation] = [new Attempts(parts, journal, this.tenure), new CrashIsolation(parts.store, journal)];
+    const [attempts, isolation] = [
+      new Attempts(parts, this.#clock, journal, this.tenure),
+      new CrashIsolation(parts.store, journal),
+    ];
     const refuse = (why: StuckReason): void => this.#refuse(why);
     const marks = new Marks(journal);
     this.#jobs = new Jobs(parts, { journal, attempts, isolation, calls, keys, marks, replay, refuse }, this.tenure);

@@ -191,7 +191,7 @@ export class ReplicaDriver {
     return this.#estimate().time;
   }
 
-  /** The same for the agreed date. */
+  /** This replica's estimate of the agreed date. */
   get date(): number {
     const { time, dateOffset } = this.#estimate();
     return time + dateOffset;
