@@ -66,7 +66,13 @@ const flowCall = v.variant('type', [
   }),
   v.object({ type: v.literal('sleep'), call, ms: v.number() }),
   v.object({ type: v.literal('event'), call, name: v.string(), options: v.object({ timeoutMs: number }) }),
-  v.object({ type: v.literal('approve'), call, name: v.string(), value, options: v.object({ timeoutMs: number }) }),
+  v.object({
+    type: v.literal('approve'),
+    call,
+    name: v.string(),
+    value,
+    options: v.object({ timeoutMs: number, checkQuestion: flag }),
+  }),
   v.object({ type: v.literal('child'), call, marks, name: v.string(), value, options: v.object({ undo: flag }) }),
   v.object({ type: v.literal('withdraw'), call }),
   v.object({

@@ -169,6 +169,8 @@ export interface WaitOptions {
 export interface AskOptions extends WaitOptions {
   /** Records that approval was given elsewhere, and asks nobody. A question that the run has asked already stands. */
   readonly granted?: boolean | undefined;
+  /** With false, a replay may ask another question, and gets the answer to the one that was shown. Default true. */
+  readonly checkQuestion?: boolean | undefined;
 }
 
 export interface StepOptions<T> {

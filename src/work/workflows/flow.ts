@@ -47,7 +47,8 @@ const stepArguments = v.object({
 const patchArguments = v.object({ name: givenName, retired: v.optional(v.boolean('must be true or false'), false) });
 const sleepArguments = v.object({ ms: timeFrom(0), ...signalArguments.entries });
 const waitArguments = v.object({ name: givenName, timeoutMs: v.optional(timeFrom(1)), ...signalArguments.entries });
-const askArguments = v.object({ ...waitArguments.entries, granted: v.optional(v.boolean('must be true or false')) });
+const flag = v.optional(v.boolean('must be true or false'));
+const askArguments = v.object({ ...waitArguments.entries, granted: flag, checkQuestion: flag });
 const list = v.custom<readonly unknown[]>(Array.isArray, 'must be an array');
 const mapArguments = v.object({
   items: list,
@@ -186,10 +187,11 @@ export function flowOver(
       return (await waits.begin({ label: `event ${name}`, timeoutMs, signal }).outcome) as never;
     }, true),
     approve: handedOut(async (name, given, options = {}) => {
-      const { timeoutMs, signal, granted } = checkCall('flow.approve', askArguments, options, { name });
+      const { timeoutMs, signal, granted, checkQuestion } = checkCall('flow.approve', askArguments, options, { name });
       const question = encodeLarge('A question', given);
       const known = granted ? { value: { approved: true } } : undefined;
-      const answer = await waits.begin({ label: `approval ${name}`, question, known, timeoutMs, signal }).outcome;
+      const label = `approval ${name}`;
+      const answer = await waits.begin({ label, question, checkQuestion, known, timeoutMs, signal }).outcome;
       const approval = { ...(answer as object) } as Approval;
       if (approval.approved !== true) throw notApproved(id, name, approval);
       return approval;

@@ -35,6 +35,7 @@ export interface WaitSpec {
   readonly label: string;
   readonly claim?: Claim;
   readonly question?: Uint8Array;
+  readonly checkQuestion?: boolean | undefined;
   /** The answer, if nobody needs to be asked. */
   readonly known?: Pick<Signal, 'value'> | undefined;
   readonly timeoutMs: number | undefined;
@@ -90,7 +91,7 @@ export class Wait {
     this.#execution = execution;
     this.#onLost = onLost;
     execution.register(label, {
-      question: terms.question,
+      question: terms.checkQuestion === false ? undefined : terms.question,
       begin: (call) => {
         this.#begun = this.#begin(call, terms, unread).then(() => call);
       },

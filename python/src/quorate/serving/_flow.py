@@ -156,11 +156,15 @@ class Flow:
         """Wait for a signal, and return its value. Raises `TimedOutError`."""
         return typed(await self._run.wait("event", name=name, options=given(timeoutMs=milliseconds(timeout))), returns)
 
-    async def approve(self, name: str, question: object = None, *, timeout: Duration | None = None) -> Approval:
-        """Wait for a person. Raises `NotPermittedError` if they refuse, and `TimedOutError`."""
-        answer = await self._run.wait(
-            "approve", name=name, value=without_hints(question), options=given(timeoutMs=milliseconds(timeout))
-        )
+    async def approve(
+        self, name: str, question: object = None, *, timeout: Duration | None = None, check_question: bool = True
+    ) -> Approval:
+        """Wait for a person. Raises `NotPermittedError` if they refuse, and `TimedOutError`.
+
+        A replay that asks another question makes the run `stuck`, unless `check_question` is false.
+        """
+        options = given(timeoutMs=milliseconds(timeout), checkQuestion=check_question)
+        answer = await self._run.wait("approve", name=name, value=without_hints(question), options=options)
         return Approval(answer.get("by"), answer.get("note"))
 
     async def child(
