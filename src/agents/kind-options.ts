@@ -50,6 +50,10 @@ export const placementRules = v.strictObject({
   ),
 });
 
+/** A call that is resent after a crash must still find its run. */
+const isRetention = (ms: unknown): boolean =>
+  ms === Number.POSITIVE_INFINITY || (Number.isSafeInteger(ms) && (ms as number) >= 60_000);
+
 const own = {
   idleMs: v.optional(numberFrom(1, 24 * 24 * hour)),
   hosts: v.optional(hostsOption),
@@ -58,6 +62,7 @@ const own = {
   initialState: v.optional(v.custom<object>(isPlainObject, 'must be a plain object, such as { count: 0 }')),
   stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
   patches: patchList,
+  keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 60000, or Infinity')),
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
   publish: v.optional(functionOf<NonNullable<AgentKindOptions['publish']>>()),
   metadata: v.optional(functionOf<NonNullable<AgentKindOptions['metadata']>>()),
@@ -156,7 +161,7 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
     problems['stateVersion'] = 'needs migrate, which is (state) => state if older states still fit';
   if (given['migrate'] !== undefined && given['stateVersion'] === undefined)
     problems['migrate'] = 'needs stateVersion: 2 for the first change of the state';
-  for (const option of ['publish', 'metadata', 'patches', 'hosts', 'home']) {
+  for (const option of ['publish', 'metadata', 'patches', 'keepMs', 'hosts', 'home']) {
     if (given[option] !== undefined && given['idleMs'] === undefined)
       problems[option] = 'needs idleMs, so that the validators keep the state';
   }

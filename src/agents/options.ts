@@ -118,6 +118,12 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * Default: no list, and any call goes on whose steps match.
    */
   readonly patches?: readonly string[];
+  /**
+   * How long an ended durable call and its `idempotencyKey` are kept, in milliseconds: at least a minute, or `Infinity`.
+   * It applies to the calls that begin from now on. A full storage never shortens it for a call with a key. Default: a
+   * week, or less once nothing else can make room.
+   */
+  readonly keepMs?: number;
   /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
   readonly concurrency?: number;
   /** How many messages may wait for each agent. Default: the node's limit. */
@@ -208,6 +214,7 @@ export interface HostOptions
     | 'capabilities'
     | 'version'
     | 'custom'
+    | 'keepMs'
     | 'timeoutMs'
     | 'startTimeoutMs'
     | 'stopTimeoutMs'

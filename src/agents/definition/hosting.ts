@@ -46,6 +46,7 @@ export const hostOptions = {
   ...{ idleMs: ofKind, timeoutMs: ofKind, startTimeoutMs: ofKind, stopTimeoutMs: ofKind, maxFailures: ofKind },
   ...{ hosts: ofKind, home: ofKind, placement: ofKind, requires: ofKind, concurrency: ofKind, mailboxSize: ofKind },
   ...{ capabilities: ofKind, version: ofKind, custom: ofKind },
+  keepMs: ofKind,
 };
 const hostArguments = v.object({ ...hostOptions, replace: ofKind });
 

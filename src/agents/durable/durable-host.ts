@@ -19,7 +19,7 @@ import { type Homes, PerHome } from '../../work/homes/homes.ts';
 import type { Execution } from '../../work/workflows/execution.ts';
 import { notOwner } from '../../work/workflows/failures.ts';
 import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
-import { foundSchema } from '../../work/workflows/journal/commands.ts';
+import { forEver, foundSchema } from '../../work/workflows/journal/commands.ts';
 import { accepted } from '../../work/workflows/journal/refusals.ts';
 import type { Assignment, OwnedRuns } from '../../work/workflows/owned-runs.ts';
 import type { WorkflowWorker } from '../../work/workflows/workflow-worker.ts';
@@ -221,7 +221,7 @@ export class AgentRunner {
         const elsewhere = home === record.store.home ? undefined : ([home, longestMs] as const);
         const input = encodeInput('An invitation', { content, state: memory.stored, elsewhere } satisfies InvitedInput);
         await this.#enqueue(() =>
-          this.#startRun(id, input, { method, trace, beganAt }, elsewhere ? undefined : attends),
+          this.#startRun(id, input, { method, trace, beganAt, isKeyless: true }, elsewhere ? undefined : attends),
         );
         return id;
       },
@@ -253,6 +253,7 @@ export class AgentRunner {
       trace,
       subject,
       hasBegun,
+      isKeyless,
       cause,
       beganAt,
     }: Partial<DurableCall> & Pick<DurableCall, 'method' | 'beganAt'>,
@@ -273,6 +274,8 @@ export class AgentRunner {
       agent: [agent, hold, config.stateVersion],
       ...(subject !== undefined && { subject }),
       namedKeys: true,
+      ...(isKeyless && { generated: true }),
+      ...(config.keepMs !== undefined && { keepMs: Math.min(config.keepMs, forEver) }),
       ...(hasBegun && { hasBegun }),
       ...(subject !== undefined &&
         worker.store.client.isKnownToSupport('endings') && {

@@ -42,6 +42,7 @@ export const offerSchema = v.variant('type', [
     type: v.literal('kind'),
     ...ofAgents,
     idleMs: v.number(),
+    keepMs: number,
     home: v.exactOptional(v.picklist(['zone', 'spread'])),
     stateVersion: number,
     patches,

@@ -19,6 +19,7 @@ class AgentOptions(TypedDict, total=False):
     timeout: Duration | None
     concurrency: int | None
     idle: Duration | None
+    keep: Duration | None
     home: Literal["zone", "spread"] | None
     initial_state: object
     publish: Sequence[str]
@@ -72,6 +73,7 @@ def agent(
         timeout: How long callers wait, unless they say otherwise. Default: a minute.
         concurrency: How many calls run at once in each process, or how many queries for each key. Default 64.
         idle: When an agent for a key falls asleep. Default: 30 seconds.
+        keep: How long an ended action and its idempotency key are kept, at least a minute. Default: a week.
         home: Where the agents live. With `"zone"` it is the home that begins the key, as in `shop-7/3`, and with
             `"spread"` one that is chosen at first use. It is served in the home of the host's node.
         initial_state: Default: the defaults of the state's class, or an empty dict.
@@ -210,6 +212,7 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
     return given(
         type="kind",
         idleMs=milliseconds(30 if idle is None else idle),
+        keepMs=milliseconds(options.get("keep")),
         home=options.get("home"),
         concurrency=definition.offer.get("concurrency", None if definition.is_durable else 1),
         initialState=None if initial is None else ordered(initial, [*publish, *metadata]),

@@ -161,6 +161,8 @@ export const journalCommands = v.variant('kind', [
     isRevocable: since(9, flag),
     /** The library made the id up, so it will not be used again. */
     generated: flag,
+    /** For a durable method: the retention of its kind. */
+    keepMs: since(9, v.optional(whole(1))),
     /** The parent may undo this child after it has ended. */
     undoable: flag,
     /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */

@@ -20,6 +20,7 @@ import {
   corrected,
   done,
   isStoredValue,
+  type Payer,
   type QuotaClass,
   type RowCommandContext,
   type RowContext,
@@ -65,8 +66,8 @@ import {
 } from './owners.ts';
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
-import { expire, forget, isAwaited, unschedule } from './retention.ts';
-import { findRun, type Run } from './run.ts';
+import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
+import { findRun, payerOf, type Run, readRun } from './run.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, rerun, start, startCall } from './starts.ts';
@@ -150,6 +151,11 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
       const run = change.runs.get(Number(String(key).slice(prefix.length)));
       if (run !== undefined) (prefix === parkedPrefix ? repark : watchTimeouts)(change, run);
     });
+  }
+
+  payerOfKey({ key }: RowDeadline, { rows }: RowContext): Payer | undefined {
+    const run = readRun(rows, Number(key));
+    return run && hasKey(run) ? payerOf(run) : undefined;
   }
 
   /** The key of a deadline is a number for a run, and otherwise text that begins with its purpose. */

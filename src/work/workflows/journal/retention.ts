@@ -17,10 +17,16 @@ const collectMs = 3_600_000;
 /** An undoable run with more undoable ancestors than this is kept until one of them is forgotten. */
 const maxAncestors = 16;
 
-const expiryOf = ({ number, keepMs, isOverdue }: Run, at: number): RowDeadline => ({
+/** Whether a caller may rely on the id of this run to prevent a second one. */
+export const hasKey = (run: Run): boolean => (run.agent === undefined ? !run.isGenerated : !run.isKeyless);
+
+/** A kind's own retention does not let its calls without a key push out the keys of others. */
+const mayGoEarly = ({ keepMs, isKeyless }: Run): boolean => keepMs === undefined || isKeyless;
+
+const expiryOf = (run: Run, at: number): RowDeadline => ({
   at,
-  key: number,
-  kind: keepMs === undefined && !isOverdue ? 'spare' : 'retention',
+  key: run.number,
+  kind: mayGoEarly(run) && !run.isOverdue ? 'spare' : 'retention',
 });
 
 /** Returns the agreed time of a date in a run. */
@@ -33,7 +39,7 @@ function keepUntil({ context }: Change, run: Run, at: number): void {
 
 /** Begins the retention of a run that has ended. */
 export function keep(change: Change, run: Run): void {
-  if (run.keepMs !== forEver)
+  if (run.keepMs !== forEver || mayGoEarly(run))
     keepUntil(change, run, Math.min(forEver, timeOf(change, run.lastAt) + (run.keepMs ?? keptMs)));
 }
 
@@ -62,7 +68,7 @@ export function isAwaited(change: Change, run: Run): boolean {
 /** Forgets a run whose retention has ended, unless somebody may be about to read its result. */
 export function expire(change: Change, run: Run): void {
   const { time } = change;
-  const readBy = run.keepMs === undefined ? timeOf(change, run.lastAt) + readMs : time;
+  const readBy = mayGoEarly(run) ? timeOf(change, run.lastAt) + readMs : time;
   const until = run.copiers > 0 || isAwaited(change, run) ? time + collectMs : readBy;
   if (until <= time) forget(change, run);
   else {

@@ -54,6 +54,8 @@ export interface Run {
   ended: 'done' | 'failed' | 'cancelled' | undefined;
   /** The retention that the last owner's definition chose, if any. */
   keepMs: number | undefined;
+  /** A durable call whose key no caller has chosen. Its `isGenerated` is always set. */
+  isKeyless: boolean;
   /** When the retention of an ended run ends. */
   expiresAt: number | undefined;
   /** The retention has ended, but somebody may still need the result. */
@@ -134,6 +136,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   ended: undefined,
   expiresAt: undefined,
   keepMs: undefined,
+  isKeyless: false,
   parent: given.parent,
   notes: 0,
   waiting: 0,
@@ -187,7 +190,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
-  run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate,
+  run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -216,6 +219,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49], subject: at[50],
   hasNamedKeys: at[51] ?? false, holdings: at[52] ?? 0, isBeside: at[53] ?? false, turn: at[54],
   isSuspended: at[55] ?? false, parkedDate: at[56],
+  isKeyless: at[57] ?? false,
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));

@@ -95,9 +95,10 @@ function claimed(
 export function startCall(
   change: Change,
   node: NodeId,
-  { id, workflow, input, trace, subject, namedKeys, attends, takesTurns }: JournalCommand & { kind: 'journal.start' },
+  command: JournalCommand & { kind: 'journal.start' },
   [agent, token, version]: readonly [string, number, number],
 ): Answer {
+  const { id, workflow, input, trace, subject, namedKeys, attends, takesTurns } = command;
   const { rows, date } = change;
   const known = findKept(change, id);
   if (known !== undefined) {
@@ -118,6 +119,8 @@ export function startCall(
     subject,
     hasNamedKeys: namedKeys === true,
     isBeside: attends !== undefined,
+    keepMs: command.keepMs,
+    isKeyless: change.context.features.keysLast && command.generated === true,
   });
   takeTurn(rows, run, takesTurns && subject);
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
@@ -138,13 +141,17 @@ function giveTo(
     subject,
     hasNamedKeys,
     isBeside,
-  }: Pick<Run, 'subject' | 'agent' | 'version' | 'forAgent' | 'hasNamedKeys' | 'isBeside'>,
+    keepMs,
+    isKeyless,
+  }: Pick<Run, 'subject' | 'agent' | 'version' | 'forAgent' | 'hasNamedKeys' | 'isBeside' | 'keepMs' | 'isKeyless'>,
 ): void {
   run.forAgent = forAgent;
   run.subject = subject;
   if (agent === undefined) return;
   run.hasNamedKeys = hasNamedKeys;
   run.isBeside = isBeside;
+  run.keepMs = keepMs;
+  run.isKeyless = isKeyless;
   Object.assign(run, { agent, version: run.version || version, isGenerated: true, isReused: true, isMarked: true });
 }
 
