@@ -43,7 +43,7 @@ export interface RunControl {
   recall(last?: string): Promise<RecalledCall[]>;
   /** Has the step or sleep that `call` begins continue a recalled call without an outcome, with its key and attempts. */
   inPlaceOf<T>(vacant: RecalledCall | undefined, call: () => T): T;
-  /** Otherwise the keys of steps go by position, as on a node of 0.2.0. */
+  /** Otherwise the keys of steps go by position, as in the runs that 0.2.0 began. */
   readonly hasNamedKeys: boolean;
   readonly client: ClientControl;
 }

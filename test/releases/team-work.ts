@@ -99,7 +99,7 @@ async function sell(node: Node, { till, key }: { readonly till: string; readonly
 }
 
 const sold = (node: Node, till: string) => clerk(node, till).sold(undefined, longWait);
-const homeStatus = async ({ mesh }: Node) => mesh.homes.at('eu').coordination.status();
+const homeStatus = async ({ mesh }: Node) => (mesh.homes.at('eu').coordination as typeof mesh.coordination).status();
 const findings = async ({ mesh }: Node) => mesh.health().findings;
 
 export const teamSteps = {

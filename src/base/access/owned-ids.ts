@@ -25,7 +25,7 @@ export const calledMethod = ({ agent, method }: { readonly agent: AgentId; reado
   method.endsWith(startSuffix) && agent.includes('/') ? method.slice(0, -startSuffix.length) : method;
 
 /** Returns a key that counts only if the method is durable. The caller may not know that. `key` is hexadecimal. */
-export const offeredKey = (key: string): string => `\t${key}`;
+const offeredKey = (key: string): string => `\t${key}`;
 
 /**
  * A call without a key gets a generated one, so that it can be resent. Nobody repeats that key later, so its run may be

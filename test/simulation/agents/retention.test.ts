@@ -59,7 +59,7 @@ type Shop = Awaited<ReturnType<typeof shop>>;
 async function finishTask({ mesh }: Shop, queue: string, task: { key?: string; input: string }) {
   const tasks = mesh.coordination.tasks(queue);
   await tasks.add(task);
-  await (await tasks.take()).finish(null);
+  await (await tasks.take())?.finish(null);
 }
 
 it.each<[string, (t: Shop, n: number) => Promise<unknown>]>([

@@ -24,7 +24,8 @@ export function since<Schema extends v.GenericSchema>(format: number, schema: Sc
 }
 
 /** Returns false if a valid request uses anything that came after `format`. A field counts even if it is undefined. */
-export function isKnownIn(format: number, schema: Composite, value: unknown): boolean {
+export function isKnownIn(format: number, given: v.GenericSchema, value: unknown): boolean {
+  const schema: Composite = given;
   if ((schema[firstFormat] ?? 0) > format) return false;
   if (schema.wrapped !== undefined)
     return value === undefined || value === null || isKnownIn(format, schema.wrapped, value);

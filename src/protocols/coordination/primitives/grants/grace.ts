@@ -12,9 +12,8 @@ import { answersMap } from '../../../../base/access/owned-ids.ts';
 import { table } from '../../../store/declare.ts';
 import type { AcquireCommand } from './commands.ts';
 
-export const defaultLeaseMs = 10_000;
-/** The length of the first stage. The holder of a longer lease asks the new group within this time. */
-export const graceMs = defaultLeaseMs;
+/** The length of the first stage: a default lease. The holder of a longer lease asks the new group within this time. */
+export const graceMs = 10_000;
 /** Has an event at each stage. */
 export const graceTopic = 'grants/grace';
 /** The answer to a run whose lock has gone to another holder. */
