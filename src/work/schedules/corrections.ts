@@ -5,7 +5,7 @@
  */
 
 import { type Dates, endOfDelay } from '../../protocols/store/declare.ts';
-import type { Schedule } from './store.ts';
+import type { Schedule } from './schedule.ts';
 
 /** Missed ticks end a stretch. Only the latest stretches are kept. */
 const maxStretches = 8;

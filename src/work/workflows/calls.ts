@@ -14,7 +14,10 @@ export interface Flow {
   readonly subject?: string | undefined;
   /** The version in which the run began. */
   readonly version: number;
-  /** The time at which the latest call ended, in milliseconds since 1970. It is the same on every node. */
+  /**
+   * The date at which the latest call ended, in milliseconds since 1970. It is the same on every node and in every
+   * replay. It goes back if the validators' clocks are set back.
+   */
   readonly now: number;
   /**
    * The fencing token of this node's turn as the owner, as in a step. It differs between replays: use it only for output
