@@ -185,6 +185,8 @@ it('takes over with an empty or outdated directory, but not with a wrong key or 
   await values(first).set('b', text(2));
   const second = await start('second');
   await first.stop();
+  // A handover loses nothing, so it has no grace period.
+  await (await second.coordination.lock('gpu', { timeoutMs: 5_000 })).release();
   await values(second).set('c', text(3));
   await second.stop();
   expect((await start('second')).id).toBe(second.id);

@@ -316,10 +316,10 @@ export class Execution implements RunControl {
     const { locks, endedAs, lookahead } = this.tenure;
     lookahead?.stop(endedAs !== undefined);
     // A step that still runs may rely on its lock.
-    if (locks !== undefined && endedAs !== 'done') void this.#attempts.idle().then(() => this.abandonLocks());
+    if (locks !== undefined && endedAs !== 'done') void this.#attempts.idle().then(() => this.#abandonLocks());
   }
 
-  abandonLocks(): void {
+  #abandonLocks(): void {
     const names = this.tenure.locks?.abandon() ?? [];
     if (names.length > 0 && this.#parts.onVerdict === undefined) this.warn(locksAbandoned(this.id, names));
   }

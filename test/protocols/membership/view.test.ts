@@ -111,6 +111,17 @@ describe('verdicts', () => {
     expect(bench.view.accusations(target).map(({ accuser }) => accuser)).toEqual([first, second]);
   });
 
+  test('a verdict is short of votes while too few of its accusers remain to convince a new member', () => {
+    const bench = new Bench(12);
+    const [first, second, third] = bench.observers(target) as [NodeId, NodeId, NodeId];
+    bench.give(accuses(first, target), accuses(second, target));
+    expect(bench.view.shortOfVotes()).toEqual([]);
+    bench.give(gone(first));
+    expect([bench.state(target), bench.view.shortOfVotes()]).toEqual(['unreachable', [target]]);
+    bench.give(accuses(third, target));
+    expect(bench.view.shortOfVotes()).toEqual([]);
+  });
+
   test.each([0, 1, 2, 3])('with %i liars one vote more is needed', (liars) => {
     const bench = new Bench(12, liars);
     const observers = bench.observers(target).slice(0, 4);

@@ -11,7 +11,7 @@ import { agents } from './workloads/agents.ts';
 import { alarms } from './workloads/alarms.ts';
 import { counter } from './workloads/counter.ts';
 import { durableCalls } from './workloads/durable.ts';
-import { holdings } from './workloads/holdings.ts';
+import { holdings, type Takers } from './workloads/holdings.ts';
 import { type HomesSetup, homedAgents } from './workloads/homes.ts';
 import { locks } from './workloads/locks.ts';
 import { Payloads } from './workloads/payloads.ts';
@@ -57,6 +57,7 @@ const slower = { idle: 20, others: 10 };
 export class Load {
   readonly payloads: Payloads;
   readonly homes: HomesSetup = { names: new Set(), rolledBack: new Set() };
+  readonly takers: Takers = new Map();
   readonly #record: Record;
   readonly #rng: Rng;
   readonly #pace: Pace;
@@ -70,7 +71,10 @@ export class Load {
     this.#rng = rng;
     this.#pace = pace;
     this.payloads = new Payloads(record, rng, pace.largestBytes ?? 0);
-    const apart = { homes: { counter, homes: () => homedAgents(record, this.homes) }, holdings: { holdings } };
+    const apart = {
+      homes: { counter, homes: () => homedAgents(record, this.homes) },
+      holdings: { holdings: () => holdings(record, this.takers) },
+    };
     const chosen = pace.busy === 'homes' || pace.busy === 'holdings' ? apart[pace.busy] : workloads;
     this.#workloads = Object.entries(chosen).map(([name, create]) => [name, create(record, this.payloads)]);
     record.say(`The busiest workload is '${pace.busy}'`);

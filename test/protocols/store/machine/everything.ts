@@ -293,6 +293,13 @@ const command: fc.Arbitrary<Value> = fc.oneof(
   make('grant.renew', { id, token }),
   make('grant.release', { id, token }),
   make('grant.withdraw', { id }),
+  fc.oneof(
+    make('grant.reopen', { term: whole(3) }),
+    make('grant.reclaim', {}),
+    make('standIns.fence', { before: fc.nat(2), term: fc.nat(2) }),
+    make('standIns.report', { home: name, term: whole(3) }),
+    ...['replace', 'displace', 'reclaim'].map((verb) => make(`standIns.${verb}`, { id: name })),
+  ),
   make(
     'barrier.open',
     {

@@ -44,6 +44,8 @@ it('a refusal of any part holds only codes, and texts that callers gave', () => 
   // These refuse too rarely to meet it by chance.
   for (const command of [
     { kind: 'sequence.next', name: 'a', count: 0 },
+    { kind: 'counter.add', name: '' },
+    { kind: 'endings.end', of: '' },
     { kind: 'documents.delete', name: '' },
     { kind: 'standIns.hold', id: 'a' },
     { kind: 'homes.forget', home: 'a' },

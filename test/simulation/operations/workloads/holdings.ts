@@ -8,8 +8,8 @@ import * as quorate from '../../../../src/index.ts';
 import { type Record, seconds } from '../record.ts';
 import { type Client, eventually, patience, type Workload } from './workload.ts';
 
-const permits = { outer: 1, inner: 1, pool: 2, long: 1 };
-type Name = keyof typeof permits;
+type Name = 'outer' | 'inner' | 'pool' | `${'bait' | 'long'}-${string}`;
+const permitsOf = (name: Name): number => (name === 'pool' ? 2 : 1);
 /** All take their locks in the same order. */
 const plans: readonly (readonly Name[])[] = [['outer'], ['inner'], ['outer', 'inner'], ['pool'], ['inner', 'pool']];
 
@@ -19,6 +19,9 @@ interface Tenure {
   readonly from: number;
   until: number;
 }
+
+/** For each host, a function with which the operator has it hold a lock: `long-` in its process, and others in a run. */
+export type Takers = Map<string, (name: Name, forMs: number) => void>;
 
 function defineKind(name: string, home: 'zone' | undefined, use: (run: string, lock: Name) => void) {
   return quorate.defineAgent({
@@ -31,7 +34,7 @@ function defineKind(name: string, home: 'zone' | undefined, use: (run: string, l
         const useAll = () => flow.step('use', () => void locks.map((lock) => use(flow.id, lock.name as Name)));
         for (const name of names) {
           const taking =
-            name === 'pool' ? flow.semaphore(name, { permits: permits.pool, wait }) : flow.lock(name, { wait });
+            name === 'pool' ? flow.semaphore(name, { permits: permitsOf(name), wait }) : flow.lock(name, { wait });
           const lock = await taking.catch((error) =>
             !wait && error.code === 'TIMED_OUT' ? undefined : Promise.reject(error),
           );
@@ -55,7 +58,7 @@ function defineKind(name: string, home: 'zone' | undefined, use: (run: string, l
   });
 }
 
-export function holdings(record: Record): Workload {
+export function holdings(record: Record, takers: Takers): Workload {
   const tenures = new Map<string, Tenure>();
 
   function use(holder: string, name: Name): void {
@@ -66,7 +69,7 @@ export function holdings(record: Record): Workload {
   }
 
   async function holdInProcess({ name: program, mesh, process, signal }: Client, name: Name, leaseMs: number) {
-    await using lock = await mesh.coordination.lock(name, { leaseMs, signal });
+    await using lock = await mesh.coordination.lock(name, { leaseMs, signal, timeoutMs: leaseMs });
     for (let heldMs = 0; heldMs < leaseMs / 10 && lock.held; heldMs += 100) {
       use(`${program} with token ${lock.token}`, name);
       await process.sleep(100);
@@ -76,8 +79,8 @@ export function holdings(record: Record): Workload {
 
   function checkTenures(): void {
     for (const { name, from } of tenures.values()) {
-      const all = [...tenures.values()].filter((one) => one.name === name && one.from <= from && from < one.until);
-      if (all.length > permits[name])
+      const all = [...tenures.values()].filter((one) => one.name === name && one.from <= from && from <= one.until);
+      if (all.length > permitsOf(name))
         record.violated(
           'holders',
           `at ${seconds(from)}, '${name}' is held by ${all.map(({ holder }) => holder).join(' and ')}`,
@@ -104,8 +107,13 @@ export function holdings(record: Record): Workload {
         });
       }
       client.repeat(300, () => holdInProcess(client, 'outer', 10_000));
-      // The shop is cut off at times, and would then trust so long a lease beyond the grace period.
-      if (home !== 'shop') client.repeat(50, () => holdInProcess(client, 'long', 300_000));
+      takers.set(client.name, (name, restMs) => {
+        const take = (): Promise<unknown> =>
+          name.startsWith('long')
+            ? holdInProcess(client, name, 10 * restMs)
+            : agents.get(`${home ?? 'root'}/${name}`).work.start({ names: [name], restMs, wait: true });
+        client.process.run(take).catch((error) => record.detail(`${client.name} cannot take '${name}': ${error}`));
+      });
       if (home === undefined) return;
       client.repeat(50, async () => {
         await (await agents.get(`${home}/chair`).gather.start(1_000 + rng.below(8_000))).result();
@@ -118,7 +126,7 @@ export function holdings(record: Record): Workload {
       const { workflows, coordination } = client.mesh;
       const left = async (): Promise<string[]> => [
         ...(await workflows.list({ open: true, ...patience })).map(({ id, delay }) => `${id}: ${delay?.message}`),
-        ...(await coordination.held(patience)).flatMap(({ name }) => (name === 'long' ? [] : [name])),
+        ...(await coordination.held(patience)).flatMap(({ name }) => (name.startsWith('long') ? [] : [name])),
       ];
       for (let round = 0; round < 3; round++) await eventually(client, async () => (await left()).length === 0);
       for (const one of await left()) record.violated('waiters', `this never ends: ${one}`);
