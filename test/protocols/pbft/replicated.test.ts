@@ -33,7 +33,7 @@ function requestOf(session: number, number: number, operation: Operation, from =
 }
 
 function runAll(state: Replicated, requests: readonly Request[]): (Outcome | undefined)[] {
-  const batch: Batch = { time: 5, requests, digest: '00', bytes: none };
+  const batch: Batch = { time: 5, dateOffset: 0, requests, digest: '00', bytes: none };
   return executeBatch(state, batch, defaultParameters).map(({ result }) => decodeOutcome(result));
 }
 
@@ -93,7 +93,7 @@ describe('the application', () => {
       return none;
     });
     run(state, open(state), 1, command);
-    expect(seen).toEqual({ seq: 2, time: 5, client, validators });
+    expect(seen).toEqual({ seq: 2, time: 5, dateOffset: 0, client, validators });
   });
 
   it('that throws has failed the command, the same at every replica', () => {

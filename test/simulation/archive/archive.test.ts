@@ -1,8 +1,10 @@
 /** Whatever happens to the validators and the store, the archive restores a prefix of what was acknowledged. */
+
 import { expect, test } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
+import { dateOf } from '../../../src/protocols/pbft/replicated.ts';
 import { decodeEntry, nameIn, type SignedEntry, signEntry } from '../../../src/protocols/store/archive/format.ts';
 import type { MemoryObjectStore } from '../../storage/objects/memory-store.ts';
 import { seeds } from '../seeds.ts';
@@ -246,6 +248,22 @@ test('an outage shows in the status, and a restart during it leaves a gap that a
   await write(5, 1_000);
   await check(frozen(world.store), world.wallNow() - 2_000);
   expect((await restored(frozen(world.store), during)).gapUntil).toBeGreaterThan(during);
+});
+
+test('a restore finds its point by the right date, after the clock was a day ahead', async () => {
+  await using world = await archivedMesh({ nodes: 1 });
+  const { write, check } = writing(world);
+  const clock = world.lastClock();
+  const { wallNow } = clock;
+  await write(3, 1_000);
+  clock.wallNow = () => wallNow() + 86_400_000;
+  await world.advance(30_000);
+  clock.wallNow = wallNow;
+  await world.advance(60_000);
+  await write(10, 2_000);
+  const at = world.wallNow() - 7_000;
+  expect(at - dateOf((await restored(frozen(world.store), at)).state)).toBeLessThan(3_000);
+  await check(frozen(world.store), at);
 });
 
 test('an emptied store is filled again', async () => {

@@ -88,7 +88,7 @@ export async function archivedMesh(
       },
     };
   });
-  return Object.assign(mesh, { store, link, archivers, identities, reports, wallNow });
+  return Object.assign(mesh, { store, link, archivers, identities, reports, wallNow, lastClock: () => clock });
 }
 
 /** Returns the store as it would stay if all machines were lost now. */

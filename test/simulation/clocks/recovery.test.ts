@@ -26,7 +26,7 @@ async function start(shape: Shape, seed = 1) {
   const { nodes, validators, group, users, prefix } = shapes[shape];
   /** The right times at which each thing happened. */
   const happened = new Map<string, number[]>();
-  const note = (what: string): void => void happened.set(what, [...(happened.get(what) ?? []), world.now()]);
+  const note = (what: string): undefined => void happened.set(what, [...(happened.get(what) ?? []), world.now()]);
   const readings = new Map<string, Set<number>>();
   const read = (where: string, now: number) => readings.set(where, (readings.get(where) ?? new Set<number>()).add(now));
   const till = defineAgent({

@@ -1,10 +1,12 @@
 /** What validators agree on is the same after it was stored and read back, whatever the commands were; and it never outgrows what can be stored. */
+
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import type { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
+import { type CoordinationMachine, tickCommand } from '../../../../src/protocols/store/machine/machine.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { oddTexts } from '../../../values.ts';
 import { Known, queries, Replica, type Step, steps } from './everything.ts';
@@ -35,10 +37,22 @@ function sizes({ reducers, deadlines }: Stored): Map<string, number> {
 }
 
 /** Replicas that restart at other places than this one, or never, say and hold the same. */
-function runAlike(all: readonly Step[], restartAt: ReadonlySet<number>, maxBytes: number | undefined): Replica {
+function runAlike(
+  all: readonly Step[],
+  restartAt: ReadonlySet<number>,
+  maxBytes: number | undefined,
+  dateOffsets: readonly number[] = [],
+): Replica {
   const [steady, restarting, always] = [new Replica(maxBytes), new Replica(maxBytes), new Replica(maxBytes)];
   const known = new Known();
   for (const [index, planned] of all.entries()) {
+    const dateOffset = index % 8 === 0 ? dateOffsets[index / 8] : undefined;
+    if (dateOffset !== undefined)
+      for (const { machine } of [steady, restarting, always]) {
+        machine.apply(tickCommand, { seq: 0, time: 0, dateOffset, client: '' as NodeId, validators: [] });
+        machine.takeEvents();
+        expect(machine.dateOffset).toBe(dateOffset);
+      }
     const step = { ...planned, command: known.filled(planned) };
     const told = steady.step(step);
     known.learn(step, told.answer);
@@ -60,6 +74,14 @@ it('is the same at validators that restart and at those that never do', () => {
   fc.assert(
     fc.property(steps, restarts, (all, places) => void runAlike(all, places, undefined)),
     { numRuns: runs(30) },
+  );
+});
+
+it('is the same while the date is corrected', () => {
+  const offsets = fc.array(fc.constantFrom(0, 6_000, -6_000, 864e5, -864e5, 1e12, -1e11), { minLength: 16 });
+  fc.assert(
+    fc.property(steps, restarts, offsets, (all, places, dates) => void runAlike(all, places, undefined, dates)),
+    { numRuns: runs(15) },
   );
 });
 
