@@ -110,6 +110,34 @@ it('a closed home tells a root whose backup is older that it was forgotten', asy
   await expect.poll(() => restored.homes.list()[1]?.findings[0]?.check, patience).toBe('forgotten');
 });
 
+it('a lone validator that is restored with its group leaves a home its lock, and repeats no token', async () => {
+  const folder = await directory();
+  const path = (name: string): string => join(folder, name);
+  const trainer = defineAgent({
+    name: 'trainer',
+    home: 'zone',
+    actions: {
+      async train({ flow }) {
+        const { token } = await flow.lock('gpu');
+        await flow.event('go');
+        return token;
+      },
+    },
+  });
+  const office = await node({ dataDir: path('office'), coordination: { validators: ['self'] } });
+  const eu = hosting(await beside([office], { home: 'eu', dataDir: path('eu') }));
+  await office.agents.get(cart, 'ada').sell('milk');
+  await backupDataDir(path('office'), path('backup'));
+  const run = await eu.agents.host(trainer).get('eu/1').train.start();
+  await expect.poll(async () => (await run.status()).delay?.kind, patience).toBe('event');
+  await office.stop();
+  await restoreDataDir(path('backup'), path('restored'), { validator: 'alone' });
+  const { coordination } = await beside([eu], { dataDir: path('restored') });
+  await expect(coordination.lock('gpu', { wait: false, timeoutMs: 45_000 })).rejects.toThrow('held by a run');
+  await run.signal('go');
+  expect((await coordination.lock('gpu', { timeoutMs: 30_000 })).token).toBeGreaterThan(await run.result());
+});
+
 it('one node with both groups is backed up, checked, recovered and restored whole, with encryption', async () => {
   const path = (
     (root: string) => (name: string) =>

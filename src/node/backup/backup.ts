@@ -27,7 +27,7 @@ import { createWhole, ifThere, unusable, whyOfDisk } from '../../storage/whole-f
 import { ensureNodeKey } from '../files/node-key.ts';
 import { openNewDataDir } from '../files/open-data-dir.ts';
 import { recode } from '../files/recode.ts';
-import { memoryFile } from '../files/validator-files.ts';
+import { memoryFile, restoredMark } from '../files/validator-files.ts';
 import { encodeBackup, openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';
 import {
@@ -61,9 +61,9 @@ export interface BackupOptions extends EncryptionOptions {
 export interface RestoreOptions extends EncryptionOptions {
   /**
    * Required if the node was a validator, because it has lost the votes that it cast after the backup.
-   * - `alone`: it was the only validator, and continues from the state in the backup. Fencing tokens that were issued
-   *   after the backup are issued again, which `recoverDataDir` avoids. If other nodes have become validators since,
-   *   start an empty node instead.
+   * - `alone`: it was the only validator, and continues from the state in the backup. Fencing tokens keep rising, and
+   *   locks wait as after `recoverDataDir`, from the moment when it has started. So start it before the other nodes. If
+   *   those have become validators since, start an empty node instead.
    * - `new`: there are others. It gets a new identity, and does not vote until it is made a validator, which is
    *   automatic by default. A hybrid node that was one of several validators of the mesh needs this, and loses what it
    *   decided alone for its zone.
@@ -193,6 +193,7 @@ export async function restoreDataDir(
       if (isNew && (name === keyName || isOfValidator(name) || alone.get(name) === true)) continue;
       const path = join(dataDir, name);
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+      if (alone.get(name) === true) await createWhole(join(dirname(path), restoredMark), '');
       await createWhole(path, recode(path, files[name] as Uint8Array, { to: cipher }));
     }
   } catch (error) {

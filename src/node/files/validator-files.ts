@@ -1,5 +1,5 @@
 /** A validator's files in the data directory: its log, its stores, and markers that a log existed for a group. */
-import { mkdir, open, readFile, stat } from 'node:fs/promises';
+import { mkdir, open, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -26,6 +26,8 @@ export interface ValidatorFiles extends StoreFiles {
   openLog(definition: GroupDefinition): Promise<WriteAheadLog>;
   /** Returns when this node created its log for the group, in milliseconds since 1970, or undefined if it has none. */
   beganAt(definition: GroupDefinition): Promise<number | undefined>;
+  /** Calls `tell` if the log is from a backup and the group has not been told so yet. */
+  ifRestored?(tell: () => Promise<void>): Promise<void>;
 }
 
 export const validatorFiles = (dataDir: string | undefined, durable: boolean, cipher?: Cipher): ValidatorFiles => ({
@@ -41,12 +43,19 @@ export const validatorFiles = (dataDir: string | undefined, durable: boolean, ci
     await salvageHashedChunks(file, keepsDamaged ? file.replace(/db$/, 'damaged') : undefined, cipher);
   },
   beganAt: (definition) => validatorBeganAt(dataDir, definition),
+  async ifRestored(tell) {
+    const mark = dataDir && join(dataDir, restoredMark);
+    if (mark === undefined || (await changedAt(mark)) === undefined) return;
+    await tell();
+    await kept(mark, rm(mark));
+  },
 });
 
 const logDirectory = 'validator';
 /** The marker files. Each holds the id of the group in hexadecimal. */
 const volatileMark = 'volatile';
 const durableMark = 'started';
+export const restoredMark = 'restored-alone';
 export const memoryFile = 'validators';
 
 const hexOf = ({ id }: Pick<GroupDefinition, 'id'>): string => Buffer.from(id).toString('hex');

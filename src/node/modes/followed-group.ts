@@ -1,9 +1,11 @@
 /** Connects one group of validators to the rest of a node. A member follows the root, and the group of its home. */
 
 import { createReducers } from '../../agents/reducers.ts';
+import { reportUnless } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Timer } from '../../base/runtime/clock.ts';
+import { pause, type Timer } from '../../base/runtime/clock.ts';
+import { within } from '../../base/runtime/waiting.ts';
 import { declareFormats } from '../../migrate/declaration.ts';
 import { validatorsBehind } from '../../migrate/format-machine.ts';
 import { loadMachine } from '../../migrate/load.ts';
@@ -51,6 +53,9 @@ import type { Assembly } from '../parts.ts';
 import { type Directory, stateMachines, storeFor, verifyWith, watchDeclaration } from '../wiring/store.ts';
 import { lastingSplitMs, reportEquivocation, reportGroupEvent, reportLastingSplit } from './group-events.ts';
 import { GroupTenure } from './group-tenure.ts';
+
+/** How often a restored validator looks whether its state has the newest format yet. Milliseconds. */
+const conversionMs = 20;
 
 export interface GroupCoordination extends Omit<PlatformCoordination, 'groups'> {
   readonly home: Home;
@@ -197,13 +202,36 @@ export class FollowedGroup<Custom> {
       ordering,
       store: this.#store,
       registryNames,
-      start: () => ordering.start(),
+      start: () => this.#start(),
       refused: () => ordering.refused,
       neededPeers: () => ordering.neededPeers(),
       whenWriter: () => this.#tenure.whenWriter(),
       stepDown: () => stepDown(this.#reconfiguration),
       stop: () => this.#stop(),
     };
+  }
+
+  async #start(): Promise<void> {
+    await this.#ordering.start();
+    const { clock, timeoutMs, onError } = this.#store;
+    const telling = this.#parts.files.ifRestored?.(() => this.#tellOfRestore());
+    // The program must not take a lock before that. But a node whose group cannot write has to start, and say why.
+    if (telling !== undefined)
+      await within(clock, timeoutMs, telling.catch(reportUnless(onError, 'reporting a restore', 'STOPPED')));
+  }
+
+  /** A lone validator keeps its group in a restore, so its reducers learn of that from a command. */
+  async #tellOfRestore(): Promise<void> {
+    const { client, clock } = this.#store;
+    const { signal } = this.#stopping;
+    const persistence = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
+    while (!(await client.retry((options) => client.supports('reclaims', options), persistence)))
+      await pause(clock, conversionMs, signal);
+    const answer = await client.repeat({ kind: 'restored' }, persistence);
+    if (!answer.ok)
+      this.#assembly.options.logger.warn(
+        'This restored validator is no longer alone, so it cannot hold locks back. Stop the processes that have held one since before the restore.',
+      );
   }
 
   async #stop(): Promise<void> {

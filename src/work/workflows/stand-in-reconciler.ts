@@ -31,8 +31,11 @@ export class StandInReconciler {
   readonly #awaited = new Map<string, Following>();
   /** The homes for which the root withholds its locks, although the former leases have run out. */
   #overdue: readonly string[] = [];
-  /** The group of the root that is known to have no grace period any more. */
-  #settledGroup: string | undefined;
+  /** Counts the signs that a grace period may have begun. */
+  #signs = 0;
+  /** That count, when the root last had no grace period. */
+  #settledAt: number | undefined;
+  #unsubscribe: (() => void) | undefined;
 
   constructor(homes: Homes, workflows: Workflows) {
     this.#homes = homes;
@@ -41,6 +44,8 @@ export class StandInReconciler {
 
   start(): void {
     const { root, own } = this.#homes;
+    const onSign = (): void => void this.#signs++;
+    this.#unsubscribe = root.store.client.subscribe(graceTopic, { onEvent: onSign, onGap: onSign });
     this.#following.push(this.#follow(root, [graceTopic], awaitedMs, (signal) => this.#readAwaited(signal)));
     if (own === undefined) return;
     this.#following.push(
@@ -49,6 +54,7 @@ export class StandInReconciler {
   }
 
   stop(): void {
+    this.#unsubscribe?.();
     for (const following of [...this.#following, ...this.#awaited.values()]) following.stop();
   }
 
@@ -70,9 +76,9 @@ export class StandInReconciler {
   async #readAwaited(signal: AbortSignal): Promise<void> {
     const { root } = this.#homes;
     const { client } = root.store;
-    const { group, origin, replica } = root.coordination.status();
-    if (origin === undefined || group === this.#settledGroup || !(await client.supports('reclaims', { signal })))
-      return;
+    const signs = this.#signs;
+    if (signs === this.#settledAt || !(await client.supports('reclaims', { signal }))) return;
+    const { replica } = root.coordination.status();
     const query = { kind: 'standIns.awaited' };
     const pages = await Array.fromAsync(
       client.pages(query, awaitedPage, (page) => page?.homes[pageSize - 1], { signal }),
@@ -80,7 +86,7 @@ export class StandInReconciler {
     signal.throwIfAborted();
     const names = new Set(pages.flatMap((page) => page?.homes ?? []));
     this.#overdue = pages[0]?.isOverdue ? [...names] : [];
-    if (pages[0] === undefined) this.#settledGroup = group;
+    if (pages[0] === undefined) this.#settledAt = signs;
     for (const [name, following] of this.#awaited) if (!names.has(name) && this.#awaited.delete(name)) following.stop();
     for (const name of replica === undefined ? [] : names.difference(this.#awaited))
       this.#awaited.set(

@@ -11,11 +11,8 @@ import type { Slot } from '../../pbft/log.ts';
 import { type Batch, checkpointBytes, nullBatch } from '../../pbft/messages.ts';
 import { learntBatches, restore } from '../../pbft/recovery.ts';
 import { createReplicated, executeBatch, type Replicated, takeSnapshot } from '../../pbft/replicated.ts';
-import type { CoordinationMachine } from '../machine/machine.ts';
+import { type CoordinationMachine, tokensPerMs } from '../machine/machine.ts';
 import { defineGroup, type GroupDefinition, idOf, maxRecoveries } from './definition.ts';
-
-/** Tokens jump to this many per millisecond since 1970. No group issues them that fast, so they keep rising. */
-const tokensPerMs = 1_000;
 
 export interface RecoveryParts {
   readonly former: GroupDefinition;

@@ -47,6 +47,8 @@ export interface MachineStorage {
   readonly format?: number | undefined;
 }
 
+/** Tokens jump to this many per millisecond since 1970. No group issues them that fast, so they keep rising. */
+export const tokensPerMs = 1_000;
 /** Changing one item takes as long as producing this many result bytes. Measured: 3 µs. */
 const workBytes = 16;
 
@@ -176,7 +178,7 @@ export class CoordinationMachine implements Application {
   }
 
   /**
-   * Makes later tokens and revisions greater than `floor`. Only for a state from which a new group starts. If that
+   * Makes later tokens and revisions greater than `floor`. Only for a state that was restored. If that
    * `isComplete`, it has all that the former group confirmed, so the reducers have nothing to make up for.
    */
   skipTo(floor: number, isComplete = false): void {
@@ -260,6 +262,7 @@ export class CoordinationMachine implements Application {
     if (parsed.kind === 'date' && featuresOf(this.format).dates) return done(this.#sequencer.date);
     if (parsed.kind === 'read') return this.#orderedRead(parsed.value);
     if (parsed.kind === 'lost') return this.#lose(parsed.value, client);
+    if (parsed.kind === 'restored' && featuresOf(this.format).reclaims) return this.#onRestored(client);
     return this.#apply(parsed, client, command.length);
   }
 
@@ -291,6 +294,14 @@ export class CoordinationMachine implements Application {
     if (!this.#sequencer.validators.includes(client)) return refused('NOT_PERMITTED');
     this.#memory.lose(value.node, value.epoch, { client, voiceOf: this.#rows.voiceOf });
     this.#rows.lose(value.node, value.epoch);
+    return done();
+  }
+
+  /** A validator says that the group has gone back to a backup. Among several, a liar could withhold all locks with that. */
+  #onRestored(client: NodeId): Answer {
+    const { validators, time, date } = this.#sequencer;
+    if (validators.length !== 1 || validators[0] !== client) return refused('NOT_PERMITTED');
+    this.skipTo(Math.floor(Math.max(time, date)) * tokensPerMs);
     return done();
   }
 

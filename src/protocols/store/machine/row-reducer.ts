@@ -97,7 +97,7 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   hasLeases?(rows: RowReader): boolean;
   /** Called when a validator reports that the process `node` started in `epoch` has ended, as have earlier ones. */
   lost?(node: NodeId, epoch: number, context: RowContext): void;
-  /** Called when a new group starts from this state, which may lack what the former group did last. Tokens have jumped. */
+  /** Called when this state has been restored, and so may lack what its group did last. Tokens have jumped. */
   recovered?(context: RowContext): void;
   /** The reducer that has the runs receives each `answer` of the others, in a transaction of its own. */
   onAnswer?(call: RunCall, value: Value, context: RowContext): void;

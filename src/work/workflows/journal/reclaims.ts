@@ -38,6 +38,7 @@ export function beginGrace(context: RowContext): void {
   context.rows.put(term, [], context.nextToken(), ofMesh);
   context.rows.put(grace, [], 'leases', ofMesh);
   setTimer(context, 'start', 0);
+  context.emit(graceTopic, true);
 }
 
 /** Ignores the timers of earlier terms. */
