@@ -57,7 +57,7 @@ async function endInOrder(inventory: Inventory, scope: Scope): Promise<void> {
   }
 }
 
-/** Serves a group that is still in format 8. It finds only what is stored. */
+/** Serves a group that lacks the feature `endings`. It finds only what is stored. */
 async function cancelEach(inventory: Inventory): Promise<void> {
   const { home, options } = inventory;
   // Otherwise the end of a running call would begin the next.
