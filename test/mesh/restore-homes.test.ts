@@ -1,7 +1,7 @@
 /** Real nodes with homes that lose their disks, and come back from an archive, a backup or one disk that is left. */
 import { existsSync, globSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import {
   backupDataDir,
   checkStoredFiles,
@@ -10,6 +10,7 @@ import {
   restoreFromArchive,
 } from '../../src/admin.ts';
 import { defineAgent, type Mesh, type MeshOptions } from '../../src/index.ts';
+import { CommandClient } from '../../src/protocols/store/client/client.ts';
 import { checkDeploy } from '../../src/testing.ts';
 import { run } from '../cli/ran.ts';
 import { beside, directory, failure, node } from './mesh-nodes.ts';
@@ -132,7 +133,22 @@ it('a lone validator that is restored with its group leaves a home its lock, and
   await expect.poll(async () => (await run.status()).delay?.kind, patience).toBe('event');
   await office.stop();
   await restoreDataDir(path('backup'), path('restored'), { validator: 'alone' });
-  const { coordination } = await beside([eu], { dataDir: path('restored') });
+  // The validator reports the restore only after a peer has asked for the lock.
+  const { repeat } = CommandClient.prototype;
+  let wasGranted: boolean | undefined;
+  using _ = vi.spyOn(CommandClient.prototype, 'repeat').mockImplementation(async function (
+    this: CommandClient,
+    ...given
+  ) {
+    if (given[0].kind === 'restored')
+      wasGranted = await eu.coordination.lock('gpu', { wait: false, timeoutMs: 5_000 }).then(
+        () => true,
+        () => false,
+      );
+    return repeat.apply(this, given);
+  });
+  const { coordination } = await beside([eu], { dataDir: path('restored'), coordination: { timeoutMs: 120_000 } });
+  expect(wasGranted).toBe(false);
   await expect(coordination.lock('gpu', { wait: false, timeoutMs: 45_000 })).rejects.toThrow('held by a run');
   await run.signal('go');
   expect((await coordination.lock('gpu', { timeoutMs: 30_000 })).token).toBeGreaterThan(await run.result());

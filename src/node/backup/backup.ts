@@ -62,8 +62,7 @@ export interface RestoreOptions extends EncryptionOptions {
   /**
    * Required if the node was a validator, because it has lost the votes that it cast after the backup.
    * - `alone`: it was the only validator, and continues from the state in the backup. Fencing tokens keep rising, and
-   *   locks wait as after `recoverDataDir`, from the moment when it has started. So start it before the other nodes. If
-   *   those have become validators since, start an empty node instead.
+   *   locks wait as after `recoverDataDir`. If other nodes have become validators since, start an empty node instead.
    * - `new`: there are others. It gets a new identity, and does not vote until it is made a validator, which is
    *   automatic by default. A hybrid node that was one of several validators of the mesh needs this, and loses what it
    *   decided alone for its zone.

@@ -26,8 +26,8 @@ export interface ValidatorFiles extends StoreFiles {
   openLog(definition: GroupDefinition): Promise<WriteAheadLog>;
   /** Returns when this node created its log for the group, in milliseconds since 1970, or undefined if it has none. */
   beganAt(definition: GroupDefinition): Promise<number | undefined>;
-  /** Calls `tell` if the log is from a backup and the group has not been told so yet. */
-  ifRestored?(tell: () => Promise<void>): Promise<void>;
+  /** If the log is from a backup and the group has not been told so, resolves with a function that notes that it has. */
+  unreportedRestore?(): Promise<(() => Promise<void>) | undefined>;
 }
 
 export const validatorFiles = (dataDir: string | undefined, durable: boolean, cipher?: Cipher): ValidatorFiles => ({
@@ -43,11 +43,10 @@ export const validatorFiles = (dataDir: string | undefined, durable: boolean, ci
     await salvageHashedChunks(file, keepsDamaged ? file.replace(/db$/, 'damaged') : undefined, cipher);
   },
   beganAt: (definition) => validatorBeganAt(dataDir, definition),
-  async ifRestored(tell) {
+  async unreportedRestore() {
     const mark = dataDir && join(dataDir, restoredMark);
-    if (mark === undefined || (await changedAt(mark)) === undefined) return;
-    await tell();
-    await kept(mark, rm(mark));
+    if (mark === undefined || (await changedAt(mark)) === undefined) return undefined;
+    return () => kept(mark, rm(mark));
   },
 });
 

@@ -212,12 +212,16 @@ export class FollowedGroup<Custom> {
   }
 
   async #start(): Promise<void> {
+    const onReported = await this.#parts.files.unreportedRestore?.();
+    // Neither a peer nor the program may take a lock before the reducers know of a restore.
+    this.#ordering.ignoresPeers = onReported !== undefined;
     await this.#ordering.start();
+    if (onReported === undefined) return;
     const { clock, timeoutMs, onError } = this.#store;
-    const telling = this.#parts.files.ifRestored?.(() => this.#tellOfRestore());
-    // The program must not take a lock before that. But a node whose group cannot write has to start, and say why.
-    if (telling !== undefined)
-      await within(clock, timeoutMs, telling.catch(reportUnless(onError, 'reporting a restore', 'STOPPED')));
+    const telling = this.#tellOfRestore().then(onReported);
+    // A node whose group cannot write has to start all the same, and say why.
+    await within(clock, timeoutMs, telling.catch(reportUnless(onError, 'reporting a restore', 'STOPPED')));
+    this.#ordering.ignoresPeers = false;
   }
 
   /** A lone validator keeps its group in a restore, so its reducers learn of that from a command. */

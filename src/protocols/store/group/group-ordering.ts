@@ -44,6 +44,8 @@ interface Subscription {
 }
 
 export class GroupOrdering implements Ordering {
+  /** While this is set, the messages of other nodes are dropped. Their senders repeat them. */
+  ignoresPeers = false;
   readonly values: GroupValues;
   readonly preparation: Preparation;
   readonly #parts: GroupOrderingParts;
@@ -77,7 +79,9 @@ export class GroupOrdering implements Ordering {
       ensureConnected,
       onMisbehaviour,
       isValidator: (peer) => this.#isValidator(peer),
-      onMessage: (from, packet) => routeMessage(this.#recipients(), from, packet),
+      onMessage: (from, packet) => {
+        if (!this.ignoresPeers || from === this.self) routeMessage(this.#recipients(), from, packet);
+      },
       onFrame: (from, frame) => routeFrame(this.#recipients(), from, frame),
       onLink: (peer, isOpen) => {
         if (!isOpen) this.validator?.replica.suspect(peer);
