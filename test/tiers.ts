@@ -46,6 +46,8 @@ export const pinned = {
     'test/process/{agreement,cli,page,workflows}.test.ts',
     'test/tooling/{checks,tiers}.test.ts',
     'test/simulation/{whole-mesh,pbft/simulation,agents/deploys}.test.ts',
+    'test/simulation/{agents/{bans,retention,rollbacks},clocks/recovery,homes/forgotten,operations/restores}.test.ts',
+    'test/storage/ownership.test.ts',
   ],
 };
 

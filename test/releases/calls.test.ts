@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { callKeyOf, generatedKey, withoutMark } from '../../src/base/access/owned-ids.ts';
 import * as today from '../../src/index.ts';
 import { addressOf, directory, meet, quiet } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
@@ -101,3 +102,18 @@ each(
   },
   120_000,
 );
+
+each("a client's generated key names the same run at the %s host, whichever node sends it", async (version) => {
+  const { host, caller } = await mixed(version, { coordination: { validators: ['self'], durable: false } });
+  const till = versions[version].defineAgent({
+    name: 'till',
+    state: { sold: 0 },
+    actions: { sell: ({ state }) => ++state.sold },
+  });
+  host.agents.host(till);
+  const marked = callKeyOf('ada', generatedKey('7'.repeat(32)));
+  const sell = ({ agents }: today.Mesh, idempotencyKey: string) =>
+    agents.get(till, 'a').sell(undefined, { idempotencyKey });
+  const [present, released] = version === 'present' ? [host, caller] : [caller, host];
+  expect([await sell(present, marked), await sell(released, withoutMark(marked))]).toEqual([1, 1]);
+});
