@@ -28,7 +28,7 @@ const deleted = table<[agent: string], number>('states.answersUpTo');
 
 const removedAtOnce = 32;
 /** A longer record has an answer. */
-const maxRecordBytes = 1_024;
+const maxBegunBytes = 1_024;
 
 /** The fields of `KeyRecord` that matter here. */
 const recordSchema = v.object({ request: name, id: name, state: v.string(), agent: v.optional(name) });
@@ -36,7 +36,7 @@ const recordSchema = v.object({ request: name, id: name, state: v.string(), agen
 /** Follows a change of a record. `stored` is undefined if it was deleted. */
 export function followAnswer(place: Place, stored: Uint8Array | undefined, context: RowCommandContext): void {
   const { rows, client: node } = context;
-  const record = stored && decodedAs(recordSchema, stored, maxRecordBytes, decodeValue);
+  const record = stored && decodedAs(recordSchema, stored, maxBegunBytes, decodeValue);
   if (stored !== undefined && (record?.state ?? 'answered') === 'answered') return;
   const former = rows.get(links, place);
   if (former !== undefined && rows.delete(byAgent, former)) rows.delete(links, place);

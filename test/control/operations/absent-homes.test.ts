@@ -58,7 +58,9 @@ it('names the absent home, and goes on only without those that are given', async
     expect(await quorate(...command, '--without', 'west')).toMatch(/^0 .*east\/1/s);
   }
   expect(await quorate('check', module)).toMatch(/^[1-9] .*--without west/s);
-  expect(await quorate('check', module, '--without', 'west')).toMatch(/^0 Checked 0 open runs and 1 stored state/);
+  expect(await quorate('check', module, '--without', 'west')).toMatch(
+    /^0 ! Not checked: .*'west'\.\nChecked 0 open runs and 1 stored state: .*incomplete/,
+  );
   expect(await quorate('agents', 'search', 'kind=till')).toMatch(/^1 .*till\/east\/1.*the home 'west' did not answer/s);
   expect(await quorate('agents', 'search', '--home', 'east')).toMatch(/^0 .*till\/east\/1/s);
 });

@@ -17,9 +17,6 @@ export const deadlineQueues = {
 type Queue = keyof typeof deadlineQueues;
 const queues = Object.keys(deadlineQueues) as Queue[];
 
-/** The date at which an idempotency key was last forgotten early. */
-export const keyForgottenAt = table<[], number>('due.keyForgotten');
-
 export interface Due {
   readonly reducer: string;
   readonly deadline: RowDeadline;

@@ -5,7 +5,7 @@ import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { type Answer, type Claimant, done, personPrefix, refused, type Voice } from './context.ts';
 import { DatesReducer } from './dates-reducer.ts';
-import { Deadlines, type Due, deadlineQueues, keyForgottenAt } from './deadlines.ts';
+import { Deadlines, type Due, deadlineQueues } from './deadlines.ts';
 import { featuresOf } from './formats.ts';
 import { limitFor, warningShare } from './quota.ts';
 import { parseForwarded } from './requests.ts';
@@ -133,7 +133,7 @@ export class RowMachine {
       }
       this.store.totals.forgotten += 1;
       this.store.totals.forgottenAt = time;
-      if (isKeyed) rows.put(keyForgottenAt, [], date, { node: nobody, name: '' });
+      if (isKeyed) this.store.totals.keyForgottenAt = date;
     }
     reducer.expire?.(deadline, context);
   }

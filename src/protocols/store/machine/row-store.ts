@@ -92,6 +92,7 @@ export class RowStore {
     this.#shares.discard();
     this.#accounts.discard();
     this.values.discard();
+    delete this.totals.keyForgottenAt;
     this.#committed = { ...Object.assign(this.totals, totals) };
   }
 
@@ -133,6 +134,8 @@ export interface Totals {
   /** How many `spare` deadlines came early, and the agreed time of the last. */
   forgotten: number;
   forgottenAt: number;
+  /** The date at which an idempotency key was last forgotten early. Absent until one is. */
+  keyForgottenAt?: number;
   /** The agreed time of the last command that did not fit, and the bytes that were in use then. */
   refusedAt: number;
   refusedWith: number;

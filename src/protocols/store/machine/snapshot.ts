@@ -29,6 +29,7 @@ const schema = v.strictObject({
       quota: count,
       forgotten: count,
       forgottenAt: count,
+      keyForgottenAt: v.exactOptional(count),
       refusedAt: count,
       refusedWith: count,
       announced: count,

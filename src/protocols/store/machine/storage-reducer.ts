@@ -5,7 +5,7 @@ import { byText } from '../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, refused } from './context.ts';
 import { dateAt } from './dates.ts';
-import { deadlineQueues, keyForgottenAt } from './deadlines.ts';
+import { deadlineQueues } from './deadlines.ts';
 import { featuresOf, hasReached } from './formats.ts';
 import { quotaAmong } from './quota.ts';
 import type { QuotaClass, RowCommandContext, RowReducer } from './row-reducer.ts';
@@ -118,7 +118,6 @@ export class StorageReducer implements RowReducer<Command, Query> {
       forgottenAt: dateAt(rows, totals.forgottenAt),
       refusedAt: dateAt(rows, totals.refusedAt),
       ...(rows.first(deadlineQueues.keyed, []) && { sparesKeys: true }),
-      ...(rows.has(keyForgottenAt, []) && { keyForgottenAt: rows.get(keyForgottenAt, []) }),
       ...(fullDisks.length > 0 && { fullDisks }),
       ...(limitedBy.length > 0 && { limitedBy }),
       byNode: byNode.sort((a, b) => b[1] - a[1] || byText(a[0], b[0])).slice(0, maxListed),

@@ -19,7 +19,6 @@ import {
 import { Acquisition, type GrantRequest } from './acquisition.ts';
 import { grantsPage, inspection, maxLeaderValueBytes, maxPermits } from './commands.ts';
 import { orderedElection } from './election.ts';
-import { graceMs } from './grace.ts';
 import { grantError } from './grant-errors.ts';
 import type {
   CampaignOptions,
@@ -36,8 +35,8 @@ import type {
 } from './grants.ts';
 import { HeldGrant } from './held-grant.ts';
 
-/** The grace period after a restore outlasts a lease of this length. */
-const defaultLeaseMs = graceMs;
+/** The grace period after a restore (`graceMs`) must be at least as long. */
+const defaultLeaseMs = 10_000;
 /** How long releasing grants may delay the shutdown of a mesh, in milliseconds. */
 const releaseOnStopMs = 1_000;
 
