@@ -14,7 +14,8 @@ afterAll(() => sources[Symbol.dispose]());
 const { projectFiles, writeProject } = await import(
   pathToFileURL(join(sources.folder, 'src/cli/init/project.ts')).href
 );
-const templates = readdirSync(join(sources.folder, 'templates')).filter((name) => !/^shared$|\./.test(name));
+// python/tests/test_released_template.py runs the one for Python.
+const templates = readdirSync(join(sources.folder, 'templates')).filter((name) => !/^(shared|python)$|\./.test(name));
 
 test.each(templates)('%s', async (template) => {
   const cwd = join(sources.folder, `my-${template}`);
