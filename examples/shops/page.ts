@@ -6,8 +6,11 @@ const get = (id: string): HTMLElement => document.getElementById(id) as HTMLElem
 const { shop, prices } = await (await fetch('shop.json')).json();
 const token = () => fetch('token', { method: 'POST' });
 const client = connect(`ws://${location.host}`, { token, keepTrying: true });
+let problem: string | undefined;
 client.onStatus((_, error) => {
-  get('note').textContent = error?.message ?? '';
+  // A connection that comes back clears only its own note, and not that of a sale.
+  if (client.phase === 'refused' || get('note').textContent === problem) get('note').textContent = error?.message ?? '';
+  problem = error?.message;
 });
 
 async function sell(item: string): Promise<void> {
