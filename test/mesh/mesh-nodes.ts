@@ -18,6 +18,9 @@ afterEveryTest(async () => {
   for (const directory of directories.splice(0)) await rm(directory, { recursive: true, force: true });
 });
 
+/** Stops a node when the test ends, and before its directory is removed. */
+export const stopAfterTest = (mesh: Mesh): void => void started.push(mesh);
+
 const silent = (): void => undefined;
 export const quiet = { debug: silent, info: silent, warn: silent, error: silent };
 

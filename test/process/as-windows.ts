@@ -35,8 +35,9 @@ function checkRename(from: string, to: string): void {
   if (isOpen(to)) refuse(`${to} is open, and cannot be replaced`);
 }
 
-function madeUp<Found extends fs.Stats | undefined>(found: Found): Found {
-  return found && Object.assign(found, { mode: found.mode | 0o666, uid: 0 });
+function madeUp<Found extends fs.Stats | fs.BigIntStats | undefined>(found: Found): Found {
+  const typed = typeof found?.mode === 'bigint' ? BigInt : Number;
+  return found && Object.assign(found, { mode: typed(Number(found.mode) | 0o666), uid: typed(0) });
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: the functions have many overloads.

@@ -1,10 +1,10 @@
 /** Saved states of agents pass between releases: in a mesh with the last release, and on disk from bfe389bf. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { AgentContext, AgentKindOptions, createMesh, Mesh, MeshOptions } from '../../src/index.ts';
 import { add, hostCounters } from '../mesh/counters.ts';
-import { addressOf, directory, meet, node, quiet } from '../mesh/mesh-nodes.ts';
+import { addressOf, directory, meet, node, quiet, stopAfterTest } from '../mesh/mesh-nodes.ts';
 import { noise, same } from '../protocols/store/values/samples.ts';
 import { lastRelease, type Release, releasedPackage } from './releases.ts';
 
@@ -12,7 +12,7 @@ async function released(options: MeshOptions, release: Release = lastRelease): P
   const entry = pathToFileURL(join(await releasedPackage(release), 'dist/index.js'));
   const create: typeof createMesh = (await import(entry.href)).createMesh;
   const mesh = await create({ mode: 'cluster', logger: quiet, ...options });
-  onTestFinished(() => mesh.stop());
+  stopAfterTest(mesh);
   return mesh;
 }
 

@@ -1,10 +1,10 @@
 /** Calls, streams, errors and users' values between a node of release the last release and one of today. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { callKeyOf, generatedKey, withoutMark } from '../../src/base/access/owned-ids.ts';
 import * as today from '../../src/index.ts';
-import { addressOf, directory, meet, quiet } from '../mesh/mesh-nodes.ts';
+import { addressOf, directory, meet, quiet, stopAfterTest } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Answer } from '../values.ts';
 import { lastRelease, releasedPackage } from './releases.ts';
@@ -19,7 +19,7 @@ beforeAll(async () => {
 
 async function start(version: Version, options: today.MeshOptions) {
   const mesh = await versions[version].createMesh({ mode: 'cluster', logger: quiet, discover: false, ...options });
-  onTestFinished(() => mesh.stop());
+  stopAfterTest(mesh);
   return mesh;
 }
 
