@@ -17,7 +17,10 @@ test.each(seeds(costly(12)))('no agent has two homes, and no accepted call is lo
   holds({ scenario: 'homes', seed }),
 );
 
-test.each(seeds(costly(3), [2]))('nor if a home is down when the root is back: seed %i', (seed) =>
+// With seed 1, the home 'eu' gets no call.
+const busySeeds = seeds(costly(3)).map((seed) => seed + 1);
+
+test.each(busySeeds)('nor if a home is down when the root is back: seed %i', (seed) =>
   holds({ scenario: hardest, seed }),
 );
 
