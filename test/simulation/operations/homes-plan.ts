@@ -20,6 +20,15 @@ async function work(d: Deployment, ms: number): Promise<void> {
   }
 }
 
+/** Works until each of these shards has a new key. A short load may draw none that hashes to a shard. */
+async function pinKeys(d: Deployment, shards: readonly string[]): Promise<void> {
+  const keysOf = (shard: string): number => d.record.counts[`keys pinned to ${shard}`] ?? 0;
+  const before = shards.map(keysOf);
+  const lacking = (): string[] => shards.filter((shard, at) => keysOf(shard) === before[at]);
+  for (let waitedMs = 0; waitedMs < 60_000 && lacking().length > 0; waitedMs += 500) await work(d, 500);
+  if (lacking().length > 0) d.record.violated('homes', `${lacking()} got no new key within a minute`);
+}
+
 function addHome(d: Deployment, name: string, isSite = false): void {
   d.start(d.addHost(1, isSite ? { mode: 'hybrid', zone: name } : { home: name }));
   d.load.homes.names.add(name);
@@ -66,7 +75,7 @@ async function run(d: Deployment, root: Host, isHasty: boolean): Promise<void> {
   addHome(d, 'shop', true);
   await untilWhole(d);
   const backup = early ?? (await act.backUp(d, root));
-  await work(d, 3_000);
+  await pinKeys(d, ['eu', 'us']);
   const steps = [
     async () => addHome(d, 'asia'),
     () => untilWhole(d).then(() => restoreRoot(d, backup, isHasty)),
@@ -95,7 +104,7 @@ async function foundAnew(d: Deployment, root: Host): Promise<void> {
   d.start(root);
   for (const name of ['eu', 'us']) addHome(d, name);
   await untilWhole(d);
-  await work(d, 3_000);
+  await pinKeys(d, ['eu']);
   const [eu] = ofHomes(d) as [Host];
   await d.end(eu, 'stop');
   const [{ disk }, identities] = [eu.machine, [...eu.identities]];
@@ -121,7 +130,7 @@ async function upgradeRoot(d: Deployment, root: Host): Promise<void> {
   root.machine.isOld = false;
   await act.restart(d, root, 'stop', 500);
   await untilWhole(d);
-  await work(d, 5_000);
+  await pinKeys(d, ['eu']);
 }
 
 /** Each group keeps its one validator, so that a lost disk needs a restore. */

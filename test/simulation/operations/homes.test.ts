@@ -17,10 +17,7 @@ test.each(seeds(costly(12)))('no agent has two homes, and no accepted call is lo
   holds({ scenario: 'homes', seed }),
 );
 
-// With seed 1, the home 'eu' gets no call.
-const busySeeds = seeds(costly(3)).map((seed) => seed + 1);
-
-test.each(busySeeds)('nor if a home is down when the root is back: seed %i', (seed) =>
+test.each(seeds(costly(3)))('nor if a home is down when the root is back: seed %i', (seed) =>
   holds({ scenario: hardest, seed }),
 );
 
@@ -30,6 +27,6 @@ test.each(['home-founded-anew', 'homes-before-the-upgrade'])('%s', { tags: ['lar
 
 test('the checker finds a root that does not rebuild its pins', { tags: ['large'] }, async () => {
   await using faulty = new Simulator();
-  const { violations } = await faulty.run({ scenario: hardest, seed: 2, skipsRebuild: true });
+  const { violations } = await faulty.run({ scenario: hardest, seed: 1, skipsRebuild: true });
   expect(violations).toContainEqual(expect.stringMatching(/^homes: .* has two homes/));
 });

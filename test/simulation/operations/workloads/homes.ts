@@ -33,6 +33,7 @@ export function homedAgents(record: Record, { names, rolledBack }: HomesSetup): 
     if (before !== home) record.violated('homes', `${id} has two homes: '${before}' and '${home}'`);
     if (home === '') inRoot.add(id);
     if (home === '' || seen.has(id)) return;
+    if (id.startsWith('chat/')) record.count(`keys pinned to ${home}`);
     seen.set(id, home);
     seenAt.set(id, record.now);
   }
