@@ -15,8 +15,7 @@ const reads = /\/(get|suggest|search|list|info|status|result|attach|show|steps|i
 export class Requests {
   readonly #connection: Connection;
   readonly #offlineMs: number;
-  /** `randomUUID` is missing in pages without TLS. */
-  /** A node knows a generated key by its form (`generatedKey`). */
+  /** A node knows a generated key by its form (`generatedKey`). `randomUUID` is missing in pages without TLS. */
   readonly #keyPrefix = Array.from(crypto.getRandomValues(new Uint8Array(11)), (byte) => hex(byte, 2)).join('');
   /** A lane keeps the writes to one resource in order. Its last write resolves with whether the next may follow. */
   readonly #lanes = new Map<string, Promise<unknown>>();
