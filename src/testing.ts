@@ -2,4 +2,4 @@
 export type { DeployCheckOptions, DeployProblem, DeployProgress, DeployReport } from './agents/deploys/report.ts';
 export { type BackupToCheck, checkDeploy, type DeployedCode } from './testing/check-deploy.ts';
 export type { Latency, SimulatedNodeOptions, SimulationOptions } from './testing/options.ts';
-export { type SimulatedMesh, simulateMesh } from './testing/simulated-mesh.ts';
+export { type SimulatedBackup, type SimulatedMesh, simulateMesh } from './testing/simulated-mesh.ts';

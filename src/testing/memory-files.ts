@@ -4,12 +4,20 @@ import type { StoreFiles, StoreName } from '../protocols/store/group/state/store
 import { type ChunkStore, MemoryChunkStore } from '../storage/chunk-store.ts';
 import type { LogFile, LogFiles } from '../storage/log-files.ts';
 
+/** Resolves when a write has reached the disk. Undefined while writes take no time. */
+export type DiskDelay = () => Promise<void> | undefined;
+
 export class MemoryFiles implements LogFiles {
   readonly #files = new Map<string, { bytes: Uint8Array }>();
+  readonly #delay: DiskDelay | undefined;
+
+  constructor(delay?: DiskDelay) {
+    this.#delay = delay;
+  }
 
   /** Returns an independent copy. */
   copy(): MemoryFiles {
-    const copy = new MemoryFiles();
+    const copy = new MemoryFiles(this.#delay);
     for (const [name, { bytes }] of this.#files) copy.#files.set(name, { bytes: bytes.slice() });
     return copy;
   }
@@ -23,6 +31,8 @@ export class MemoryFiles implements LogFiles {
     this.#files.set(name, file);
     return {
       write: async (bytes, offset) => {
+        const delay = this.#delay?.();
+        if (delay !== undefined) await delay;
         if (file.bytes.length < offset + bytes.length) file.bytes = extended(file.bytes, offset + bytes.length);
         file.bytes.set(bytes, offset);
         return bytes.length;
@@ -43,7 +53,7 @@ export class MemoryFiles implements LogFiles {
   }
 
   async sync(): Promise<void> {
-    return undefined;
+    return this.#delay?.();
   }
 }
 
@@ -55,12 +65,37 @@ function extended(bytes: Uint8Array<ArrayBuffer>, length: number): Uint8Array<Ar
   return longer;
 }
 
+export class MemoryChunks extends MemoryChunkStore {
+  readonly #delay: DiskDelay | undefined;
+
+  constructor(delay?: DiskDelay) {
+    super();
+    this.#delay = delay;
+  }
+
+  override async flush(): Promise<void> {
+    return this.#delay?.();
+  }
+
+  /** Returns an independent copy. */
+  copy(): MemoryChunks {
+    const copy = new MemoryChunks(this.#delay);
+    for (const name of this.names('', Number.POSITIVE_INFINITY)) copy.put(name, this.get(name) as Uint8Array);
+    return copy;
+  }
+}
+
 /** The stores of a simulated validator. They outlive its processes. */
 export class MemoryStores implements StoreFiles {
-  readonly #stores = new Map<StoreName, ChunkStore>();
+  readonly #stores = new Map<StoreName, MemoryChunks>();
+  readonly #delay: DiskDelay | undefined;
+
+  constructor(delay?: DiskDelay) {
+    this.#delay = delay;
+  }
 
   async openStore(_: GroupDefinition, name: StoreName): Promise<ChunkStore> {
-    const store = this.#stores.get(name) ?? new MemoryChunkStore();
+    const store = this.#stores.get(name) ?? new MemoryChunks(this.#delay);
     this.#stores.set(name, store);
     return store;
   }
@@ -71,12 +106,8 @@ export class MemoryStores implements StoreFiles {
 
   /** Returns an independent copy. */
   copy(): MemoryStores {
-    const copy = new MemoryStores();
-    for (const [name, store] of this.#stores) {
-      const twin = new MemoryChunkStore();
-      for (const chunk of store.names('', Number.POSITIVE_INFINITY)) twin.put(chunk, store.get(chunk) as Uint8Array);
-      copy.#stores.set(name, twin);
-    }
+    const copy = new MemoryStores(this.#delay);
+    for (const [name, store] of this.#stores) copy.#stores.set(name, store.copy());
     return copy;
   }
 }

@@ -47,8 +47,11 @@ export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOption
   /**
    * How many of the first nodes are validators, which decide locks and votes. Nodes without a `home` come first. Default
    * 4, or all of those if there are fewer. Each home chooses its own validators.
+   *
+   * With `'auto'`, the nodes choose and replace their validators, as real machines do that have the first three nodes
+   * without a `home` in their bootstrap list.
    */
-  readonly validators?: number;
+  readonly validators?: number | 'auto';
   /**
    * Keeps virtual time from running ahead of the real clock, so that the test can wait for real I/O, such as a Python
    * process. The seed then no longer decides the whole run. Default false.
@@ -63,7 +66,7 @@ export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOption
   readonly replay?: boolean;
 }
 
-const maxNodes = 100;
+export const maxNodes = 100;
 const delay = numberFrom(0, 60_000);
 
 const latency = v.union(
@@ -89,7 +92,7 @@ const schema = v.object({
   latency: v.optional(latency, { minMs: 0.2, maxMs: 2 }),
   zoneLatency: v.optional(latency),
   loss: v.optional(numberFrom(0, 0.9), 0),
-  validators: v.optional(wholeFrom(1, 64)),
+  validators: v.optional(v.union([wholeFrom(1, 64), v.literal('auto')], "must be a number from 1 to 64, or 'auto'")),
   realTime: v.optional(v.boolean('must be true or false'), false),
   replay: v.optional(v.boolean('must be true or false'), false),
 });
@@ -100,7 +103,7 @@ export interface ResolvedSimulation {
   readonly latency: Latency;
   readonly zoneLatency?: Latency | undefined;
   readonly loss: number;
-  readonly validators: number | undefined;
+  readonly validators: number | 'auto' | undefined;
   readonly realTime: boolean;
   readonly replay: boolean;
 }
@@ -121,7 +124,7 @@ export function resolveSimulation(options: SimulationOptions): ResolvedSimulatio
   if (!parsed.success) throw wrongOptions(problemsIn(parsed.issues));
   const { nodes, validators, ...rest } = parsed.output;
   const each = typeof nodes === 'number' ? Array.from({ length: nodes }, () => ({})) : nodes;
-  if (validators !== undefined && validators > each.length) {
+  if (typeof validators === 'number' && validators > each.length) {
     throw wrongOptions({ validators: `must be at most ${each.length}, the number of nodes` });
   }
   return { ...rest, validators, nodes: each.map(resolveNode) };
@@ -156,7 +159,7 @@ const coordinationNames: OptionNames<NonNullable<SimulatedNodeOptions['coordinat
 /** Suppresses warnings, which mostly report faults that the test itself injected, such as partitions. */
 const logger: Logger = { ...defaultLogger, warn: defaultLogger.debug };
 
-function resolveNode(options: SimulatedNodeOptions, index: number): ResolvedOptions {
+export function resolveNode(options: SimulatedNodeOptions, index: number): ResolvedOptions {
   refuseUnknown('a simulated node', options, nodeNames);
   refuseUnknown('coordination of a simulated node', options.coordination, coordinationNames);
   return resolveOptions({ name: `node-${index + 1}`, logger, mode: 'cluster', ...options });

@@ -7,33 +7,42 @@
 
 import { setTimeout as realPause } from 'node:timers/promises';
 import type { Deploys } from '../agents/deploys/deploys.ts';
+import { createReducers } from '../agents/reducers.ts';
+import { homesInWords } from '../base/absent-homes.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { deploysOf } from '../base/forwarding.ts';
-import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { backoffDelay } from '../base/runtime/backoff.ts';
-import { type Clock, pause, type Rng } from '../base/runtime/clock.ts';
+import { pause, type Rng } from '../base/runtime/clock.ts';
 import { version } from '../base/version.ts';
 import { loadMigrations } from '../migrate/reducers.ts';
-import type { AdmissionRecord } from '../node/admission/record.ts';
 import { assemble } from '../node/assemble.ts';
-import type { ValidatorFiles } from '../node/files/validator-files.ts';
 import type { Host } from '../node/host.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
 import { ClusterPlatform } from '../node/modes/cluster.ts';
 import type { ResolvedOptions } from '../node/options.ts';
+import { deciding } from '../node/site/on-site.ts';
+import { verifyWith } from '../node/wiring/store.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
 import { SimulatedWorld } from '../p2p/simulated/world.ts';
+import { asStateMachine } from '../protocols/coordination/primitives/state-machines/define.ts';
 import { loadProvider } from '../protocols/documents/mesh-documents.ts';
 import { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
-import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { FeedJournal } from '../protocols/replication/feed-journal.ts';
-import type { GroupDefinition } from '../protocols/store/group/definition.ts';
-import { MemoryChunkStore } from '../storage/chunk-store.ts';
+import { defineGroup, encodeDefinition } from '../protocols/store/group/definition.ts';
+import { rootName } from '../work/homes/names.ts';
 import { loadCron } from '../work/schedules/calendar.ts';
 import { auditWith } from './audit.ts';
-import { MemoryFiles, MemoryStores } from './memory-files.ts';
-import { type Latency, type ResolvedSimulation, resolveSimulation, type SimulationOptions } from './options.ts';
+import {
+  type Latency,
+  maxNodes,
+  type ResolvedSimulation,
+  resolveNode,
+  resolveSimulation,
+  type SimulatedNodeOptions,
+  type SimulationOptions,
+} from './options.ts';
+import { copyOf, type Disks, SimulatedMachine } from './simulated-machine.ts';
 
 /** A tuple with one mesh per node, if the number of nodes is known at compile time. */
 type MeshesOf<Nodes> = Nodes extends readonly unknown[]
@@ -46,6 +55,12 @@ type Times<Count extends number, Meshes extends readonly Mesh[] = readonly []> =
   : Meshes['length'] extends Count
     ? Meshes
     : Times<Count, readonly [...Meshes, Mesh]>;
+
+/** What `backUp` returns, for `restore`. */
+export interface SimulatedBackup {
+  /** The root is `''`. */
+  readonly home: string;
+}
 
 export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]> extends AsyncDisposable {
   /** The nodes. Each is an ordinary `Mesh`, as returned by `createMesh`. */
@@ -62,7 +77,9 @@ export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]>
    * mesh.partition([a, b], [c, d]);
    */
   partition(nodes: readonly Mesh[], others?: readonly Mesh[]): void;
-  /** Ends all partitions. */
+  /** Blocks what `from` send to `to` (default: all other nodes) until `heal`. Messages the other way still arrive. */
+  cut(from: readonly Mesh[], to?: readonly Mesh[]): void;
+  /** Ends all partitions and cuts. */
   heal(): void;
   /**
    * Suspends a node, as `SIGSTOP` or a long garbage collection would. Until `resume`, it sends and receives nothing,
@@ -78,6 +95,27 @@ export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]>
    * the program registered. Resolves with the new `Mesh`, which replaces the old one in `nodes`.
    */
   restart(node: Mesh): Promise<Mesh>;
+  /** Starts a further node, and appends it to `nodes`. To scale in, call a node's own `stop()`. */
+  add(options?: SimulatedNodeOptions): Promise<Mesh>;
+  /**
+   * Crashes a node, and starts a new machine with its options and an empty disk. Resolves with the new `Mesh`, which has
+   * a new id and replaces the old one in `nodes`. Only with `validators: 'auto'` does it get the old one's seat in the
+   * root by itself.
+   */
+  replace(node: Mesh): Promise<Mesh>;
+  /** Makes each write to a node's disk take `writeMs`, also after a restart. 0 ends that. */
+  slowDisk(node: Mesh, writeMs: number): void;
+  /** Sets a node's wall clock forward by `ms`, or back if negative. Its timers and `Date.now()` are not affected. */
+  stepClock(node: Mesh, ms: number): void;
+  /** Backs up the home of a node, or the root if it has none. Throws `INVALID_ARGUMENT` unless it is a validator there. */
+  backUp(node: Mesh): SimulatedBackup;
+  /**
+   * Replaces all nodes of the backup's home that run, and recovers that home from the backup. That takes up to half
+   * a minute of virtual time, while other homes go on.
+   *
+   * Resolves with the new meshes, the recovered one first. A restored root chooses its own validators, as with `'auto'`.
+   */
+  restore(backup: SimulatedBackup): Promise<readonly [Mesh, ...Mesh[]]>;
   /** Stops all nodes and the virtual clock, as `await using` does. */
   stop(): Promise<void>;
 }
@@ -114,18 +152,6 @@ export async function startSimulation(options: ResolvedSimulation, extend?: Exte
 /** Gives each start of a node further parts, such as an archive. */
 type ExtendHost = (host: Host) => Partial<Host>;
 
-/** The state of one node across restarts. */
-interface PersistentNode {
-  readonly identity: Identity;
-  readonly options: ResolvedOptions;
-  epoch: number;
-  /** The node's disk, and a second one for the group of its home. */
-  disks: readonly SimulatedDisk[];
-  /** The network of the current incarnation. */
-  network: SimulatedNetwork | undefined;
-  mesh: Mesh | undefined;
-}
-
 /** The virtual milliseconds per step. The event loop gets a turn between steps. */
 const stepMs = 1_000;
 /** The same with `realTime`, where a real pause of this length follows each step. */
@@ -134,11 +160,21 @@ const realStepMs = 5;
 const longestStartMs = 10 * 60_000;
 /** A node connects to every bootstrap address. Without this bound, a broadcast would cost O(n²) messages. */
 const maxBootstrap = 10;
+/** After this long, nodes have noticed that another has come or gone. */
+const noticeMs = 15_000;
 const defaultValidators = 4;
+/** The length of the bootstrap list that nodes share if they choose their validators. */
+const listedMachines = 3;
 
 class Simulation implements SimulatedMesh {
   readonly #world: SimulatedWorld;
-  readonly #persistentNodes: readonly PersistentNode[];
+  readonly #machines: SimulatedMachine[] = [];
+  readonly #zones = new Map<NodeId, string>();
+  readonly #backups = new WeakMap<SimulatedBackup, { readonly machine: SimulatedMachine; readonly disks: Disks }>();
+  /** The simulation began as a single process, so the root keeps the agents of all homes. */
+  readonly #isAlone: boolean;
+  /** The validators that each node's options name. Undefined if the nodes choose them. */
+  #named: readonly NodeId[] | undefined;
   /** Shared by all nodes, so that each signature is verified only once. */
   readonly #verifier = new SignatureVerifier({ pool: false });
   /** The meshes of all incarnations. */
@@ -154,49 +190,69 @@ class Simulation implements SimulatedMesh {
   ) {
     this.#extend = extend;
     this.#replays = replay;
-    const zones = new Map<NodeId, string>();
+    const zones = this.#zones;
     this.#world = new SimulatedWorld({
       seed,
       delay: (rng, { self: from }, { self: to }) =>
         delayOf(rng, zones.get(from) === zones.get(to) ? latency : zoneLatency, loss),
     });
-    const identities = nodes.map(() => createIdentity(this.#world.rng.bytes(32)));
-    const members = identities.filter((_, index) => nodes[index]?.mode !== 'hybrid');
-    const homeless = identities.filter((_, index) => nodes[index]?.home === undefined);
-    const count = validators ?? Math.min(defaultValidators, homeless.length || members.length);
-    const founders = [...new Set([...homeless, ...members])].slice(0, count).map(({ id }) => id);
-    this.#persistentNodes = identities.map((identity, index) => {
-      const options = nodes[index] as ResolvedOptions;
-      zones.set(identity.id, options.zone);
-      // `durable` would require a data directory. The simulated disk persists the validator's log instead.
-      const coordination = {
-        ...options.coordination,
-        ...(founders.length > 0 && { validators: founders }),
-        durable: false,
-      };
-      const disks = [new SimulatedDisk(this.#world.clock), new SimulatedDisk(this.#world.clock)];
-      return { identity, options: { ...options, coordination }, epoch: 0, disks, network: undefined, mesh: undefined };
-    });
+    for (const options of nodes) this.#addMachine(options);
+    this.#isAlone = nodes.length === 1 && nodes[0]?.home === undefined && validators !== 'auto';
+    if (validators !== 'auto') {
+      const members = this.#machines.filter(({ options }) => options.mode !== 'hybrid');
+      const count = validators ?? Math.min(defaultValidators, this.#core.length);
+      this.#named = [...new Set([...this.#core, ...members])].slice(0, count).map(({ identity }) => identity.id);
+    }
     this.#time = this.#letTimePass(realTime);
   }
 
   async start(): Promise<void> {
-    for (const persistent of this.#persistentNodes) await this.#boot(persistent);
-    const count = this.#persistentNodes.length;
-    while (!this.nodes.every((mesh) => mesh.status().members.alive === count)) {
-      if (this.now > longestStartMs) {
+    if (this.#named === undefined) await this.#found();
+    else for (const machine of this.#machines) await this.#boot(machine);
+    const count = this.#machines.length;
+    await this.#until(
+      () => this.nodes.every((mesh) => mesh.status().members.alive === count),
+      `The ${count} nodes have not found each other`,
+    );
+  }
+
+  /** Starts nodes that choose their validators, and waits until they can lose one if they are enough for that. */
+  async #found(): Promise<void> {
+    const [first] = this.#core;
+    await first?.disks.root.memory.save(encodeDefinition(defineGroup(first.options.mesh, [first.identity.id], 0)));
+    await Promise.all(this.#machines.map((machine) => this.#boot(machine)));
+    const offering = this.#core.filter(
+      ({ options }) => (options.coordination.promoteUpTo ?? listedMachines) >= listedMachines,
+    );
+    if (offering.length < listedMachines || offering[0] !== first) return;
+    await this.#until(
+      () => this.nodes.every((mesh) => mesh.coordination.status().present.length >= listedMachines),
+      'The nodes have not chosen their validators',
+    );
+  }
+
+  async #until(isDone: () => boolean, failure: string): Promise<void> {
+    const began = this.now;
+    while (!isDone()) {
+      if (this.now - began > longestStartMs) {
         throw new QuorateError(
           'TIMED_OUT',
-          `The ${count} nodes have not found each other within ${longestStartMs / 60_000} minutes of virtual time. Lower latency or loss, or raise registry.maxNodes.`,
-          { afterMs: this.now },
+          `${failure} within ${longestStartMs / 60_000} minutes of virtual time. Lower latency or loss, or raise registry.maxNodes.`,
+          { afterMs: this.now - began },
         );
       }
       await this.advance(10);
     }
   }
 
+  /** The machines that come first as validators of the root: those without a home, or else all cluster nodes. */
+  get #core(): SimulatedMachine[] {
+    const homeless = this.#machines.filter(({ options }) => options.home === undefined);
+    return homeless.length > 0 ? homeless : this.#machines.filter(({ options }) => options.mode !== 'hybrid');
+  }
+
   get nodes(): readonly Mesh[] {
-    return this.#persistentNodes.map(({ mesh }) => mesh as Mesh);
+    return this.#machines.flatMap(({ mesh }) => mesh ?? []);
   }
 
   get now(): number {
@@ -212,9 +268,11 @@ class Simulation implements SimulatedMesh {
   }
 
   partition(nodes: readonly Mesh[], others?: readonly Mesh[]): void {
-    const networksOf = (meshes: readonly Mesh[]): SimulatedNetwork[] =>
-      meshes.map((mesh) => this.#placeOf(mesh).network as SimulatedNetwork);
-    this.#world.partition(networksOf(nodes), others && networksOf(others));
+    this.#world.partition(this.#networksOf(nodes), others && this.#networksOf(others));
+  }
+
+  cut(from: readonly Mesh[], to?: readonly Mesh[]): void {
+    this.#world.partition(this.#networksOf(from), to && this.#networksOf(to), { direction: 'leftToRight' });
   }
 
   heal(): void {
@@ -222,29 +280,113 @@ class Simulation implements SimulatedMesh {
   }
 
   pause(node: Mesh): void {
-    this.#world.pause(this.#placeOf(node).network as SimulatedNetwork);
+    this.#world.pause(this.#machineOf(node).network as SimulatedNetwork);
   }
 
   resume(node: Mesh): void {
-    this.#world.resume(this.#placeOf(node).network as SimulatedNetwork);
+    this.#world.resume(this.#machineOf(node).network as SimulatedNetwork);
   }
 
   crash(node: Mesh): void {
-    this.resume(node);
-    const persistent = this.#placeOf(node);
-    const network = persistent.network as SimulatedNetwork;
-    // Application code cannot be killed. It keeps running without a network, and writes to a disk that is discarded.
-    persistent.disks = persistent.disks.map((disk) => disk.copy());
-    for (const peer of network.peers()) network.hangUp(peer);
-    void network.stop();
-    void node.stop();
+    this.#machineOf(node).crash();
   }
 
   async restart(node: Mesh): Promise<Mesh> {
-    const persistent = this.#placeOf(node);
+    const machine = this.#machineOf(node);
     this.resume(node);
-    if (persistent.network?.listening === true) await node.stop();
-    return this.#boot(persistent);
+    if (machine.isRunning) await node.stop();
+    return this.#boot(machine);
+  }
+
+  async add(given: SimulatedNodeOptions = {}): Promise<Mesh> {
+    const options = resolveNode(given, this.#machines.length);
+    if (this.#machines.length >= maxNodes) {
+      throw new QuorateError('INVALID_ARGUMENT', `A simulation has at most ${maxNodes} nodes. Restart a stopped one.`);
+    }
+    if (this.#isAlone && options.home !== undefined) {
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        `A simulation of one node keeps all homes itself, so '${options.home}' cannot join it. Start it with validators: 'auto'.`,
+      );
+    }
+    return this.#boot(this.#addMachine(options));
+  }
+
+  async replace(node: Mesh): Promise<Mesh> {
+    const machine = this.#machineOf(node);
+    machine.crash();
+    machine.renew();
+    return this.#boot(machine);
+  }
+
+  slowDisk(node: Mesh, writeMs: number): void {
+    if (!(Number.isFinite(writeMs) && writeMs >= 0)) {
+      throw new QuorateError('INVALID_ARGUMENT', `A write must take 0 or more milliseconds, not ${writeMs}.`);
+    }
+    this.#machineOf(node).writeMs = writeMs;
+  }
+
+  stepClock(node: Mesh, ms: number): void {
+    const machine = this.#machineOf(node);
+    if (!Number.isSafeInteger(ms) || machine.stepped(this.#world.clock).wallNow() + ms < 0) {
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        `A clock must step by whole milliseconds to a date after 1970, not by ${ms}.`,
+      );
+    }
+    machine.clockAheadMs += ms;
+  }
+
+  backUp(node: Mesh): SimulatedBackup {
+    const machine = this.#machineOf(node);
+    const { home = rootName, name } = machine.options;
+    const status = node.coordination.status();
+    if ((status.zone ?? status).replica === undefined) {
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        `${name} is not a running validator of ${homesInWords([home])}, so it lacks the data. Back up one that homes.list() has as present.`,
+      );
+    }
+    const backup = { home };
+    this.#backups.set(backup, { machine, disks: copyOf(machine.disks) });
+    return backup;
+  }
+
+  async restore(backup: SimulatedBackup): Promise<readonly [Mesh, ...Mesh[]]> {
+    const saved = this.#backups.get(backup);
+    if (saved === undefined) {
+      throw new QuorateError('INVALID_ARGUMENT', 'That is not a backup of this simulation. Take one with backUp.');
+    }
+    const { machine } = saved;
+    const { home, coordination } = machine.options;
+    const others = this.#machines.filter(
+      (other) => other !== machine && other.options.home === home && other.isRunning,
+    );
+    for (const lost of [machine, ...others]) {
+      lost.crash();
+      lost.renew();
+    }
+    // A recovered group would give way to the lost one while other nodes still take that for alive.
+    await this.advance(noticeMs);
+    const disks = copyOf(saved.disks);
+    machine.disks = disks;
+    if (home === undefined) this.#named = undefined;
+    else disks.root.dropSeats();
+    await disks[home === undefined ? 'root' : 'home'].recover(machine.identity, () =>
+      createReducers(verifyWith(this.#verifier), coordination.machines.map(asStateMachine)),
+    );
+    const recovered = await this.#boot(machine);
+    const started = await Promise.all(others.map((other) => this.#boot(other)));
+    if (home === undefined) await this.#follow(recovered.coordination.status().group as string);
+    return [recovered, ...started];
+  }
+
+  /** Leads the nodes to a recovered root. Those whose options name the former validators wait for the operator's word. */
+  async #follow(group: string): Promise<void> {
+    await this.advance(noticeMs);
+    const running = this.#machines.filter(({ isRunning }) => isRunning).map(({ mesh }) => mesh as Mesh);
+    const undecided = running.filter((mesh) => mesh.coordination.status().rival?.group === group);
+    await Promise.all(undecided.map((mesh) => mesh.coordination.validators.follow(group)));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -258,22 +400,44 @@ class Simulation implements SimulatedMesh {
     await this.#time;
   }
 
-  async #boot(persistent: PersistentNode): Promise<Mesh> {
+  #addMachine(options: ResolvedOptions): SimulatedMachine {
+    const machine = new SimulatedMachine(this.#world, `node${this.#machines.length + 1}`, options);
+    this.#machines.push(machine);
+    return machine;
+  }
+
+  /** Returns a node's own options, with those that lead it to the others and to the validators. */
+  #optionsOf(machine: SimulatedMachine): ResolvedOptions {
+    const { options } = machine;
+    // `durable` would require a data directory. The simulated disk persists the validator's log instead.
+    const coordination = { ...options.coordination, durable: false };
+    if (this.#named === undefined && this.#core.length > 0) {
+      const bootstrap = this.#core.slice(0, listedMachines).map(({ host }) => `/memory/${host}`);
+      const listed = { ...options, bootstrap, coordination };
+      return options.mode === 'hybrid' ? listed : { ...listed, ...deciding(listed) };
+    }
+    const running = this.#machines.filter((other) => other !== machine && other.isRunning);
+    const bootstrap = running.flatMap(({ network }) => network?.addresses() ?? []).slice(-maxBootstrap);
+    const validators = this.#named?.length ? this.#named : coordination.validators;
+    return { ...options, bootstrap, coordination: { ...coordination, validators } };
+  }
+
+  async #boot(machine: SimulatedMachine): Promise<Mesh> {
     this.#checkRunning();
-    const { identity, options } = persistent;
-    const [files, homeFiles] = persistent.disks as [SimulatedDisk, SimulatedDisk];
-    const epoch = ++persistent.epoch;
+    const options = this.#optionsOf(machine);
+    const { identity } = machine;
+    const { root: files, home: homeFiles } = machine.disks;
+    this.#zones.set(identity.id, options.zone);
+    const epoch = ++machine.epoch;
     const network = this.#world.network(identity, {
+      host: machine.host,
       meshName: options.mesh,
       epoch,
       version,
       onError: (error, where) => options.logger.error(`${where}: ${messageOf(error)}`),
     });
-    const bootstrap = this.#persistentNodes.flatMap((other) =>
-      other !== persistent && other.network?.listening === true ? other.network.addresses() : [],
-    );
-    persistent.network = network;
-    const { clock } = network;
+    machine.network = network;
+    const clock = machine.stepped(network.clock);
     const ignore = (): void => undefined; // The disk never fails.
     const journal = await FeedJournal.open({
       files: files.feeds,
@@ -288,7 +452,7 @@ class Simulation implements SimulatedMesh {
       network,
       files,
       homeFiles,
-      isAlone: this.#persistentNodes.length === 1 && options.home === undefined,
+      isAlone: this.#isAlone,
       journal,
       admission: files.admission,
       openStates: async () => files.states,
@@ -296,17 +460,14 @@ class Simulation implements SimulatedMesh {
       verifier: this.#verifier,
       defer: queueMicrotask,
     };
-    const mesh = await startNode(
-      { ...options, bootstrap: bootstrap.slice(-maxBootstrap) },
-      {
-        clock: network.clock,
-        rng: network.rng,
-        assemble: (assembly) => assemble(assembly, new ClusterPlatform(assembly, { ...host, ...this.#extend?.(host) })),
-      },
-    );
+    const mesh = await startNode(options, {
+      clock,
+      rng: network.rng,
+      assemble: (assembly) => assemble(assembly, new ClusterPlatform(assembly, { ...host, ...this.#extend?.(host) })),
+    });
     if (this.#replays && options.replicate !== 'zone') (deploysOf(mesh) as Deploys).audit(auditWith);
     this.#meshes.push(mesh);
-    persistent.mesh = mesh;
+    machine.mesh = mesh;
     return mesh;
   }
 
@@ -314,9 +475,13 @@ class Simulation implements SimulatedMesh {
     if (this.#isOver) throw new QuorateError('STOPPED', 'This simulation has ended; start another with simulateMesh.');
   }
 
-  #placeOf(mesh: Mesh): PersistentNode {
-    const persistent = this.#persistentNodes.find((each) => each.mesh === mesh);
-    if (persistent !== undefined) return persistent;
+  #networksOf(meshes: readonly Mesh[]): SimulatedNetwork[] {
+    return meshes.map((mesh) => this.#machineOf(mesh).network as SimulatedNetwork);
+  }
+
+  #machineOf(mesh: Mesh): SimulatedMachine {
+    const machine = this.#machines.find((each) => each.mesh === mesh);
+    if (machine !== undefined) return machine;
     throw new QuorateError(
       'INVALID_ARGUMENT',
       'That is not a node of this simulation. A restarted node has a new Mesh: take it from `nodes`.',
@@ -343,60 +508,4 @@ function delayOf(rng: Rng, { minMs, maxMs }: Latency, loss: number): number {
   let delayMs = minMs + rng.float() * (maxMs - minMs);
   for (let retries = 0; rng.float() < loss; retries++) delayMs += backoffDelay(retries, 200);
   return delayMs;
-}
-
-/** The storage of a simulated node: its validator's log and stores, its feed journal and its documents. @internal */
-export class SimulatedDisk implements ValidatorFiles {
-  readonly #clock: Pick<Clock, 'wallNow'>;
-  readonly #log: MemoryFiles;
-  #stores = new MemoryStores();
-  readonly feeds: MemoryFiles;
-  readonly states = new MemoryChunkStore();
-  readonly documents = new MemoryChunkStore();
-  readonly admission = {
-    stored: undefined as AdmissionRecord | undefined,
-    async save(record: AdmissionRecord): Promise<void> {
-      this.stored = record;
-    },
-  };
-  #group: Uint8Array | undefined;
-  #beganAt: number | undefined;
-  readonly memory: ValidatorFiles['memory'] = {
-    load: async () => this.#group,
-    save: async (group) => {
-      this.#group = group;
-    },
-  };
-
-  constructor(clock: Pick<Clock, 'wallNow'>, log = new MemoryFiles(), feeds = new MemoryFiles()) {
-    this.#clock = clock;
-    this.#log = log;
-    this.feeds = feeds;
-  }
-
-  async openLog({ id }: GroupDefinition): Promise<WriteAheadLog> {
-    this.#beganAt ??= Math.floor(this.#clock.wallNow());
-    return openLog(this.#log, 'in memory', id, { reserveBytes: 1 << 18 });
-  }
-
-  readonly openStore: ValidatorFiles['openStore'] = (group, name) => this.#stores.openStore(group, name);
-  readonly removeStore: ValidatorFiles['removeStore'] = (group, name) => this.#stores.removeStore(group, name);
-
-  async beganAt(): Promise<number | undefined> {
-    return this.#beganAt;
-  }
-
-  /** Returns an independent copy. */
-  copy(): SimulatedDisk {
-    const copy = new SimulatedDisk(this.#clock, this.#log.copy(), this.feeds.copy());
-    copy.#stores = this.#stores.copy();
-    for (const store of ['states', 'documents'] as const) {
-      for (const name of this[store].names('', Number.POSITIVE_INFINITY))
-        copy[store].put(name, this[store].get(name) as Uint8Array);
-    }
-    copy.admission.stored = this.admission.stored;
-    copy.#group = this.#group;
-    copy.#beganAt = this.#beganAt;
-    return copy;
-  }
 }

@@ -259,7 +259,7 @@ async function prepareFounding<Custom>(
 type DecidingOptions = Pick<ResolvedOptions, 'roles' | 'coordination'>;
 
 /** Returns the options that make a node this machine's validator: it offers to validate the group that it follows. */
-function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
+export function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
   const { changes = 'trust', promoteUpTo = defaultValidators } = coordination;
   return {
     roles: roles.includes(validatorRole) ? roles : [...roles, validatorRole],

@@ -19,7 +19,7 @@ import { defineGroup, encodeDefinition, idOf } from '../../../src/protocols/stor
 import { continueGroup } from '../../../src/protocols/store/group/recovery.ts';
 import { unavailable } from '../../../src/storage/objects/unavailable.ts';
 import { resolveSimulation } from '../../../src/testing/options.ts';
-import { SimulatedDisk } from '../../../src/testing/simulated-mesh.ts';
+import { SimulatedDisk } from '../../../src/testing/simulated-disk.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
 import { MemoryObjectStore } from '../../storage/objects/memory-store.ts';
 import { storesOf } from './archived-mesh.ts';

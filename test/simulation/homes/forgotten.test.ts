@@ -2,7 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { resolveSimulation } from '../../../src/testing/options.ts';
-import { SimulatedDisk, startSimulation } from '../../../src/testing/simulated-mesh.ts';
+import { SimulatedDisk } from '../../../src/testing/simulated-disk.ts';
+import { startSimulation } from '../../../src/testing/simulated-mesh.ts';
 
 const homes = {
   site: { rule: 'zone', node: { mode: 'hybrid', zone: 'b' }, size: 1 },

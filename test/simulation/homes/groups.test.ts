@@ -4,7 +4,8 @@ import { defineAgent, type Mesh } from '../../../src/index.ts';
 import type { Host } from '../../../src/node/host.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
 import { resolveSimulation, type SimulatedNodeOptions } from '../../../src/testing/options.ts';
-import { SimulatedDisk, startSimulation } from '../../../src/testing/simulated-mesh.ts';
+import { SimulatedDisk } from '../../../src/testing/simulated-disk.ts';
+import { startSimulation } from '../../../src/testing/simulated-mesh.ts';
 
 const eu = { home: 'eu' };
 const patiently = { timeoutMs: 120_000 };

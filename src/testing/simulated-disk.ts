@@ -1,0 +1,112 @@
+/** The storage of a simulated node for one home: its validator's logs and stores, its feed journal and its documents. */
+import type { Identity } from '../base/identity/identity.ts';
+import type { Clock } from '../base/runtime/clock.ts';
+import { withMachineForLog } from '../migrate/load.ts';
+import type { AdmissionRecord } from '../node/admission/record.ts';
+import type { ValidatorFiles } from '../node/files/validator-files.ts';
+import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
+import { decodeDefinition, encodeDefinition, type GroupDefinition, idOf } from '../protocols/store/group/definition.ts';
+import { recoverGroup } from '../protocols/store/group/recovery.ts';
+import type { Reducers } from '../protocols/store/machine/machine.ts';
+import { RowTree } from '../storage/tree/row-tree.ts';
+import { type DiskDelay, MemoryChunks, MemoryFiles, MemoryStores } from './memory-files.ts';
+
+/** What a validator keeps of one group. */
+interface GroupFiles {
+  readonly log: MemoryFiles;
+  readonly stores: MemoryStores;
+  beganAt: number | undefined;
+}
+
+export class SimulatedDisk implements ValidatorFiles {
+  feeds: MemoryFiles;
+  states: MemoryChunks;
+  documents: MemoryChunks;
+  readonly admission = {
+    stored: undefined as AdmissionRecord | undefined,
+    async save(record: AdmissionRecord): Promise<void> {
+      this.stored = record;
+    },
+  };
+  readonly memory: ValidatorFiles['memory'] = {
+    load: async () => this.#followed,
+    save: async (group) => {
+      this.#followed = group;
+    },
+  };
+  readonly #clock: Pick<Clock, 'wallNow'>;
+  readonly #delay: DiskDelay | undefined;
+  readonly #groups = new Map<string, GroupFiles>();
+  #followed: Uint8Array | undefined;
+
+  constructor(clock: Pick<Clock, 'wallNow'>, delay?: DiskDelay) {
+    this.#clock = clock;
+    this.#delay = delay;
+    this.feeds = new MemoryFiles(delay);
+    this.states = new MemoryChunks(delay);
+    this.documents = new MemoryChunks(delay);
+  }
+
+  async openLog(group: GroupDefinition): Promise<WriteAheadLog> {
+    const files = this.#filesOf(group);
+    files.beganAt ??= Math.floor(this.#clock.wallNow());
+    return openLog(files.log, 'in memory', group.id, { reserveBytes: 1 << 18 });
+  }
+
+  readonly openStore: ValidatorFiles['openStore'] = (group, name) => this.#filesOf(group).stores.openStore(group, name);
+  readonly removeStore: ValidatorFiles['removeStore'] = (group, name) =>
+    this.#filesOf(group).stores.removeStore(group, name);
+
+  async beganAt(group: GroupDefinition): Promise<number | undefined> {
+    return this.#filesOf(group).beganAt;
+  }
+
+  /** Returns an independent copy. */
+  copy(): SimulatedDisk {
+    const copy = new SimulatedDisk(this.#clock, this.#delay);
+    for (const [id, { log, stores, beganAt }] of this.#groups) {
+      copy.#groups.set(id, { log: log.copy(), stores: stores.copy(), beganAt });
+    }
+    copy.feeds = this.feeds.copy();
+    copy.states = this.states.copy();
+    copy.documents = this.documents.copy();
+    copy.admission.stored = this.admission.stored;
+    copy.#followed = this.#followed;
+    return copy;
+  }
+
+  /** Makes `founder` the only validator of a new group that continues the one on this disk, as `quorate recover` does. */
+  async recover(founder: Identity, reducers: () => Reducers): Promise<void> {
+    const former = decodeDefinition(this.#followed as Uint8Array) as GroupDefinition;
+    const { stores } = this.#filesOf(former);
+    const formerLog = await this.openLog(former);
+    const wallMs = this.#clock.wallNow();
+    const { definition, checkpoint } = await withMachineForLog(
+      reducers,
+      (machine) => recoverGroup({ former, records: formerLog.recovered, machine, founder, wallMs }),
+      { tree: new RowTree(await stores.openStore(former, 'rows')) },
+    );
+    await formerLog.close();
+    this.dropSeats();
+    this.#groups.set(idOf(definition), { log: new MemoryFiles(this.#delay), stores, beganAt: undefined });
+    const log = await this.openLog(definition);
+    log.append(checkpoint);
+    await log.close();
+    this.#followed = encodeDefinition(definition);
+  }
+
+  /** Deletes the validator's logs and stores, which a node with another identity must not use. */
+  dropSeats(): void {
+    this.#groups.clear();
+  }
+
+  #filesOf(group: GroupDefinition): GroupFiles {
+    const files = this.#groups.get(idOf(group)) ?? {
+      log: new MemoryFiles(this.#delay),
+      stores: new MemoryStores(this.#delay),
+      beganAt: undefined,
+    };
+    this.#groups.set(idOf(group), files);
+    return files;
+  }
+}
