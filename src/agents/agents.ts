@@ -43,6 +43,8 @@ export interface KeyedMessaging extends Pick<Messaging, 'call' | 'stream'> {
   readonly mayBeDurable: boolean;
   /** Whether a caller's mistake is an error, as for the kinds of `defineAgent`. */
   readonly isStrict?: boolean;
+  /** Whether the method is among the `retryQueries` of its kind. */
+  isRepeatable?(method: string): boolean;
 }
 
 /**

@@ -23,6 +23,7 @@ import type { Listing } from '../protocols/registry/writes.ts';
 import type { Agents } from './agents.ts';
 import type { PlainContext } from './context.ts';
 import type { AgentRunner, DurableHost } from './durable/durable-host.ts';
+import { HandOver } from './hand-over.ts';
 import type { HostedKind } from './kind-options.ts';
 import { Memory } from './memory.ts';
 import type { StateStore } from './states/state-store.ts';
@@ -30,7 +31,7 @@ import type { StateStore } from './states/state-store.ts';
 export interface InstanceParts {
   readonly clock: Clock;
   readonly registry: Pick<LocalRegistry, 'host'>;
-  readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher'>;
+  readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher' | 'sendQueues'>;
   readonly durable: DurableHost;
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onError: (error: unknown, where: string) => void;
@@ -96,6 +97,7 @@ export class AgentInstance {
   #handler: AgentHandler | undefined;
   #memory: Memory | undefined;
   #runner: AgentRunner | undefined;
+  #handOver: HandOver | undefined;
   #registration: Registration | undefined;
   #starting: Promise<void> | undefined;
   /** When the factory was called, and when the agent was registered (`clock.now`). */
@@ -123,7 +125,8 @@ export class AgentInstance {
 
   /** Whether the agent takes new messages. A paused process may have lost its lease before any timer says so. */
   get isOpen(): boolean {
-    return this.hasOpened && !this.#isStopping && this.#store?.isHeld === true;
+    const isClosed = this.#isStopping && this.#handOver?.isOpen !== true;
+    return this.hasOpened && !isClosed && this.#store?.isHeld === true;
   }
 
   get isRegistered(): boolean {
@@ -293,6 +296,7 @@ export class AgentInstance {
       this.#isStopping = true;
       this.#stopped.resolve(this.#stop(options));
     } else if (options.drain === 'none') void this.#holdMessages();
+    if (!this.#isHandOver || options.drain !== 'mailbox') this.#handOver?.close();
     return this.stopped;
   }
 
@@ -300,6 +304,11 @@ export class AgentInstance {
     const { clock, messaging } = this.#parts;
     const { stopTimeoutMs, answerMs } = this.kind.config;
     const answerBy = clock.now() + answerMs;
+    if (this.#isHandOver && drain === 'mailbox' && this.#staysOpen) {
+      this.#handOver = new HandOver(this.id, this.#parts);
+      await this.#handOver.finishWork(this.#runner, this.kind.config);
+      messaging.dispatcher.waiting?.release(this.id);
+    }
     if (drain === 'mailbox' && this.isRegistered && messaging.progressOf(this.id).isBusy) await this.#finishMailbox();
     const calls = this.#holdMessages();
     while (calls !== undefined && clock.now() < answerBy && this.#owesAnswer) await within(clock, lookMs, calls);
@@ -327,17 +336,25 @@ export class AgentInstance {
     if (!this.#owner.staysRegistered) await released;
   }
 
+  /** Whether the agent has work to finish, which new messages cannot prolong or change. */
+  get #staysOpen(): boolean {
+    const onlyReads = this.#runner !== undefined || this.kind.config.isDefined;
+    const isBusy = this.#runner?.isBusy === true || this.#parts.messaging.progressOf(this.id).isBusy;
+    return this.isRegistered && onlyReads && isBusy;
+  }
+
   /** Without its registration or its store, another instance may be running already. */
   get #owesAnswer(): boolean {
     const isTheOne = this.isRegistered && this.#store?.isHeld === true;
-    return this.#isHandOver && isTheOne && this.#parts.messaging.dispatcher.queues.isAwaited(this.id);
+    const isAwaited = this.#handOver?.isAwaited ?? this.#parts.messaging.dispatcher.queues.isAwaited(this.id);
+    return this.#isHandOver && isTheOne && isAwaited;
   }
 
   /** Lets the agent handle what is in its mailbox, for as long as it makes progress. */
   async #finishMailbox(): Promise<void> {
     const { clock, messaging } = this.#parts;
     const { stopTimeoutMs, startTimeoutMs } = this.kind.config;
-    const rested = messaging.whenIdle(this.id);
+    const rested = this.#handOver?.finishQueries() ?? messaging.whenIdle(this.id);
     const lastAt = clock.now() + startTimeoutMs;
     for (let before = -1; clock.now() < lastAt; await within(clock, stopTimeoutMs, rested)) {
       const { ended, isBusy } = messaging.progressOf(this.id);

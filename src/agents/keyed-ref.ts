@@ -20,6 +20,7 @@ import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messa
 import type { AnsweredBy } from '../protocols/messaging/call-policy.ts';
 import { maxKeyBytes } from '../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
+import { isHostLost } from '../protocols/messaging/outcome.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
 import { type AgentRef, createRef, type RefTarget, type SendCheck } from '../protocols/messaging/ref.ts';
 import { newId, orderingArguments, orderingOptions } from '../protocols/store/store.ts';
@@ -90,6 +91,7 @@ export function keyedTarget(
     checkSend,
     mayBeDurable: kinds.mayBeDurable(kind),
     isStrict: kinds.hosts.definitionOf(kind)?.isStrict === true,
+    isRepeatable: (method) => messaging.sendQueues.isRepeatable(id, method),
     membersOf: (method) => durableCalls(callee, method),
     call: <Reply>(_: unknown, message: unknown, options: CallOptions = {}) =>
       // A kind without a known host may turn out to be durable while the call waits for one.
@@ -121,9 +123,6 @@ const startArguments = v.object({
 });
 
 const newKey = ({ parts }: Callee): string => newId(parts.workflows.root.worker.store);
-
-const isHostLost = (error: unknown): boolean =>
-  isQuorateError(error, 'UNKNOWN_OUTCOME') && !['deadline', 'cancelled'].includes(error.data['reason'] as string);
 
 function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unknown> {
   const runAt = (agent: AgentId, idempotencyKey: string): WorkflowRun<never> => {

@@ -92,6 +92,7 @@ interface DefinitionOptions {
     readonly serverOnly: readonly string[];
     readonly sharedCalls: readonly string[];
     readonly actions: readonly string[];
+    readonly retryQueries: readonly string[];
     readonly isStrict: boolean;
   };
 }

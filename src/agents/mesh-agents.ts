@@ -213,6 +213,11 @@ export class MeshAgents implements Agents {
     };
   }
 
+  /** Unlike the workflows of the mesh, these work until the agents of a stopping node have left. */
+  get runs(): HomeWorkflows {
+    return this.#runs;
+  }
+
   host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View> {
     return this.define(...kindOf(definition, this, options)) as AgentKind<unknown> as AgentKind<Api, View>;
   }

@@ -9,6 +9,7 @@ interface Entry {
 export const chatList = defineAgent({
   name: 'chats',
   patches: [],
+  retryQueries: true,
   state: { entries: [] as Entry[] },
   publish: ({ entries }) => entries,
   actions: {

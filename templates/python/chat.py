@@ -33,7 +33,7 @@ def assistant() -> pydantic_ai.Agent[None, str]:
 
 
 # List each name that you give to flow.patched. A rollback to this release is then safe.
-@quorate.agent("chat", patches=[])
+@quorate.agent("chat", patches=[], retry_queries=True)
 class Chat(quorate.Agent[Usage]):
     @quorate.action
     async def ask(self, question: Question) -> str:

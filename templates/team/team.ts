@@ -18,6 +18,7 @@ const reviewerWith = (model: Model) =>
     capabilities: ['review'],
     // List each name that you give to flow.patched. A rollback to this release is then safe.
     patches: [],
+    retryQueries: true, // If a process dies, another one answers its queries.
     state: { question: '', credits: 100 },
     // The winner pays, so the work goes round.
     bid: ({ state }) => Math.floor(state.credits / 2),

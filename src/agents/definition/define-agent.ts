@@ -28,6 +28,10 @@ const schema = v.strictObject({
   clients: namesOfMethods,
   serverOnly: namesOfMethods,
   sharedCalls: namesOfMethods,
+  retryQueries: v.optional(
+    v.union([v.boolean(), v.array(v.string())], 'must be true, false or a list of queries'),
+    false,
+  ),
   order: ofKind,
   patches: ofKind,
   ...{ methods: ofKind, description: ofKind, publish: ofKind, metadata: ofKind, stateVersion: ofKind, migrate: ofKind },
@@ -117,6 +121,7 @@ function problemOfState(state: unknown): string | undefined {
 interface Named
   extends Partial<Pick<Defined, 'actions' | 'queries' | 'clients' | 'serverOnly' | 'sharedCalls' | 'vote' | 'bid'>> {
   readonly methods?: unknown;
+  readonly retryQueries?: Defined['retryQueries'];
 }
 
 function problemsOfMethods(given: Named): Problems {
@@ -136,6 +141,9 @@ function problemsOfMethods(given: Named): Problems {
   if (names.length === 0 && !vote && !bid) problems['actions'] = 'or queries must have a method';
   for (const name of clients.filter((name) => serverOnly.includes(name)))
     problems[`clients.${name}`] = 'is also in serverOnly. Leave it out of one of them';
+  const retried = typeof given.retryQueries === 'object' ? given.retryQueries : [];
+  for (const name of retried.filter((name) => !Object.hasOwn(queries, name)))
+    problems[`retryQueries.${name}`] = `is not a query${didYouMean(name, Object.keys(queries))}`;
   const lists = { clients, serverOnly, sharedCalls, methods: Object.keys(methods ?? {}) };
   for (const [option, named] of Object.entries(lists)) {
     for (const name of named.filter((name) => !names.includes(name)))

@@ -127,6 +127,16 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
   /** Methods that only read. They answer at once, even while an action waits. An async generator streams its reply. */
   readonly queries?: Queries & Record<Query, Method<QueryContext<State, Local>>>;
   /**
+   * Lets all queries, or those in the list, be tried again elsewhere when their host or a client's connection is lost.
+   * Such a query may run more than once. Default false: the caller gets `UNKNOWN_OUTCOME`.
+   *
+   * @remarks
+   * - It applies once every host of the kind has it, and within the timeout of the call.
+   * - A query that has lost three hosts fails, because it may be the cause. A streamed reply is not repeated.
+   * - An agent that moves does not wait for a slow query of this sort: its `signal` aborts, and the next host runs it.
+   */
+  readonly retryQueries?: boolean | readonly NoInfer<Query>[];
+  /**
    * Answers an invitation to a vote, which wakes the agent. If it throws, the agent rejects, with the error as its reason.
    *
    * @remarks

@@ -35,6 +35,7 @@ export interface Defined {
   readonly clients: readonly string[];
   readonly serverOnly: readonly string[];
   readonly sharedCalls: readonly string[];
+  readonly retryQueries?: boolean | readonly string[];
   readonly isStrict: boolean;
 }
 
@@ -63,7 +64,8 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
     vote: _vote,
     bid: _bid,
     actions,
-    queries: _queries,
+    queries,
+    retryQueries,
     state,
     clients,
     serverOnly,
@@ -80,7 +82,14 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
   return {
     ...chosen,
     initialState: state,
-    [ofDefinition]: { clients, serverOnly, sharedCalls, isStrict, actions: Object.keys(actions) },
+    [ofDefinition]: {
+      clients,
+      serverOnly,
+      sharedCalls,
+      isStrict,
+      actions: Object.keys(actions),
+      retryQueries: retryQueries === true ? Object.keys(queries) : retryQueries || [],
+    },
   } as AgentKindOptions;
 }
 

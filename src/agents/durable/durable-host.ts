@@ -35,6 +35,8 @@ import { Pacing } from './pacing.ts';
 const maxEarly = 1_000;
 
 export class DurableHost implements DurableRuns {
+  /** Called when the end of a call is on its way to the validators, and so before the next call begins. */
+  onCallEnding: ((agent: AgentId) => void) | undefined;
   readonly #homes: Homes;
   readonly #workflows: HomeWorkflows;
   readonly #context = new OwnContext();
@@ -79,6 +81,7 @@ export class DurableHost implements DurableRuns {
       handler,
       memory,
       record,
+      onCallEnding: () => this.onCallEnding?.(id),
     });
     this.#runners.set(id, runner);
     record.signal.addEventListener('abort', () => this.#runners.delete(id), { once: true });
@@ -150,6 +153,7 @@ interface RunnerParts {
   readonly handler: AgentHandler;
   readonly memory: Memory;
   readonly record: FencedStore;
+  readonly onCallEnding: () => void;
 }
 
 /** The most steps of one call that run at once: the default of a workflow. */
@@ -165,6 +169,13 @@ export class AgentRunner {
   readonly #slots = new Semaphore(maxSteps);
   /** At most one call, and any invitations. */
   readonly #executions = new Set<Execution>();
+  readonly #invitations = new WeakSet<Execution>();
+  /** The executions whose code has returned. */
+  readonly #ending = new WeakSet<Execution>();
+  /** Which runs begin here. The others are stored, and wait for the agent's next instance. */
+  #begins: 'all' | 'invitations' | 'none' = 'all';
+  /** Set while the agent is handed over. Resolves when it takes no more messages. */
+  #closing: PromiseWithResolvers<void> | undefined;
   /** Resolves when the last call that has arrived is stored or refused. */
   #accepting: Promise<void> | undefined;
   /** The same for each subject, since the last call that takes no turns. That one is under undefined. */
@@ -185,6 +196,10 @@ export class AgentRunner {
     for (const execution of this.#executions) execution.stop(notOwner());
   }
 
+  get isBetweenCalls(): boolean {
+    return this.#executions.values().every((execution) => this.#ending.has(execution));
+  }
+
   get isBusy(): boolean {
     return (
       this.#accepting !== undefined ||
@@ -197,12 +212,24 @@ export class AgentRunner {
   accept(id: string, call: DurableCall): Promise<void> {
     const input = encodeInput('The message of a durable call', call.message);
     const { config, worker } = this.#parts;
+    // The result would come when this node may be gone, and only a call with a key can then ask for it again.
+    if (this.#closing !== undefined && call.isAwaited && call.key === undefined)
+      return this.#sendBack(this.#closing.promise);
     const lane = config.order === 'turns' ? call.subject : undefined;
     const mayPause = call.isAwaited && this.#lanes.has(lane);
     const start = (): Promise<void> => this.#startRun(id, input, call);
     const paced = (): Promise<void> =>
       (worker.store.load?.unstored.backlog && this.#pacing?.pause().then(start)) ?? start();
     return this.#enqueue(mayPause ? paced : start, lane);
+  }
+
+  /** Refuses a call and all later ones once the agent has closed, so that their senders repeat them in order. */
+  #sendBack(closed: Promise<void>): Promise<void> {
+    return this.#enqueue(async () => {
+      await closed;
+      this.#end ??= 'agent-gone';
+      throw rejected(this.#parts.record.id, this.#end);
+    });
   }
 
   async isQueued(id: string): Promise<boolean> {
@@ -314,6 +341,8 @@ export class AgentRunner {
     if (this.#end !== undefined || assignment.agent?.token !== record.token || !record.isHeld) return undefined;
     const { clock } = worker.store;
     const method = assignment.workflow.slice(config.name.length + 1);
+    const isInvitation = method.startsWith('$');
+    if (this.#begins === 'none' || (this.#begins === 'invitations' && !isInvitation)) return undefined;
     const found = findMethod(handler, method);
     const code = durableCodeOf(found);
     const draft = newDraft(memory, () => execution);
@@ -341,9 +370,14 @@ export class AgentRunner {
         if (commit?.isLarge) execution.tenure.lookahead?.disable();
       },
       changes: () => changesIn(draft),
-      sendEnd: (command) => commit && this.#commit(commit, command),
+      sendEnd: (command) => {
+        this.#ending.add(execution);
+        context.run(this.#parts.onCallEnding, undefined);
+        return commit && this.#commit(commit, command);
+      },
     });
     this.#executions.add(execution);
+    if (isInvitation) this.#invitations.add(execution);
     this.#pacing?.onBegun(assignment.id);
     execution.tenure.over.listen(() => {
       this.#executions.delete(execution);
@@ -363,8 +397,26 @@ export class AgentRunner {
     return answer.ok && answer.value !== undefined ? answer : undefined;
   }
 
+  /** Gives running steps `withinMs` to end, and begins no more. New calls are still stored. */
+  async finishSteps(withinMs: number): Promise<void> {
+    this.#pacing = undefined;
+    this.#closing = Promise.withResolvers();
+    const finish = async (): Promise<void> => {
+      // A vote need not wait for the step of a call, which may itself wait for that vote.
+      this.#begins = 'invitations';
+      const calls = [...this.#executions].filter((execution) => !this.#invitations.has(execution));
+      await Promise.all(calls.map((execution) => execution.drain()));
+      this.#begins = 'none';
+      await Promise.all([...this.#executions].map((execution) => execution.drain()));
+    };
+    await within(this.#parts.worker.store.clock, withinMs, finish());
+    this.#begins = 'none';
+    this.#stopExecutions();
+  }
+
   /** Gives running steps `withinMs` to end. Unless the run is parked, it goes on with the agent's next instance. */
   async stop(withinMs: number, mayPark: boolean): Promise<void> {
+    this.#closing?.resolve();
     this.#pacing = undefined;
     const finish = async (): Promise<void> => {
       while (this.#accepting !== undefined) await this.#accepting;

@@ -122,6 +122,10 @@ export class Host {
     this.#parts = parts;
   }
 
+  get count(): number {
+    return this.#activations.size;
+  }
+
   ids(): AgentId[] {
     return [...this.#activations.keys()];
   }
@@ -177,7 +181,7 @@ export class Host {
     for (const id of this.#backoffs.keys()) if (kindOfId(id) === kind) this.#backoffs.delete(id);
   }
 
-  /** Begins to stop an agent. New messages go back to their senders from now on. */
+  /** Begins to stop an agent. New messages go back to their senders once it has closed. */
   #stop(activation: Activation, ending: Ending): void {
     const { instance } = activation;
     if (instance === undefined) return;

@@ -20,7 +20,7 @@ export function kindOfId(id: AgentId): string {
 const maxRemembered = 1_000;
 
 /** What a sender must know of a kind. */
-export type KindFacts = Pick<KindHost, 'timeoutMs' | 'home' | 'mayBeDurable' | 'actions'>;
+export type KindFacts = Pick<KindHost, 'timeoutMs' | 'home' | 'mayBeDurable' | 'actions' | 'retryQueries'>;
 
 /** Only a definition names its durable methods beforehand. */
 export const mayBeDurableMethod = ({ actions, mayBeDurable }: KindFacts, method: string): boolean =>

@@ -59,6 +59,10 @@ export class RelayedWaker implements Waker {
     return mayBeDurableMethod(this.#kinds.get(kindOfId(id)) ?? {}, method);
   }
 
+  isRepeatable(id: AgentId, method: string): boolean {
+    return this.#kinds.get(kindOfId(id))?.retryQueries?.includes(method) === true;
+  }
+
   learn(id: AgentId): Promise<void> | undefined {
     const kind = kindOfId(id);
     const spot = this.addressOf(id);

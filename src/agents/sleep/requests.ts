@@ -75,6 +75,7 @@ export const kindAnswer = v.object({
   timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
   mayBeDurable: v.optional(v.boolean()),
   actions: v.optional(v.array(v.string())),
+  retryQueries: v.optional(v.array(v.string())),
 });
 export const findRequest = v.object({ id, refused: v.optional(spot), keepsEntry: v.optional(v.boolean()) });
 export const findAnswer = v.object({

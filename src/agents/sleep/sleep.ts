@@ -5,7 +5,7 @@
  */
 
 import * as v from 'valibot';
-import { ignoring } from '../../base/catching.ts';
+import { ignoring, reportUnless } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
@@ -51,6 +51,7 @@ import {
   type WakeRequest,
   wakeRequest,
 } from './requests.ts';
+import { Spreading } from './spreading.ts';
 import { WakeFailures } from './wake-failures.ts';
 import { isCrowded, WakePlacer } from './wake-placer.ts';
 import { MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
@@ -98,6 +99,7 @@ export class Sleep {
   readonly #placer: WakePlacer;
   readonly #host: Host;
   readonly #waker: MeshWaker;
+  readonly #spreading: Spreading;
   readonly #failures: WakeFailures;
   readonly #storedIds: StoredIds;
   readonly #stopFollowingHomes: () => void;
@@ -126,6 +128,24 @@ export class Sleep {
     this.#host = new Host({ ...parts, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
     this.#waker = new MeshWaker({ ...parts, kinds, reach, placer, failures, admits: this.admits });
     parts.messaging.sendQueues.waker = this.#waker;
+    // If this wake fails, the agent's next message or its open calls wake it.
+    const report = reportUnless(
+      parts.onError,
+      'moving an agent',
+      'STOPPED',
+      'TIMED_OUT',
+      'NOT_DELIVERED',
+      'AGENT_FAILED',
+    );
+    this.#spreading = new Spreading({
+      ...parts,
+      self,
+      placer,
+      host: this.#host,
+      workingHomeOf: (id) => (reach.lacksQuorum(this.#homeOf(id)) ? undefined : reach.homeOf(id)),
+      wakeAt: (id, node) => this.wake(id, { node }, {}).catch(report),
+    });
+    parts.durable.onCallEnding = (id) => this.#spreading.consider(id);
     this.#storedIds = new StoredIds({
       ...parts,
       sleeps: (id) => kinds.mayWake(id),
@@ -165,8 +185,17 @@ export class Sleep {
         return (await Promise.all([ending, dropping]))[0];
       },
       kind: (request: unknown) => {
-        const facts = this.kinds.factsOf(v.parse(kindRequest, request).kind);
-        return facts && { timeoutMs: facts.timeoutMs, mayBeDurable: facts.mayBeDurable, actions: facts.actions };
+        const { kind } = v.parse(kindRequest, request);
+        const facts = this.kinds.factsOf(kind);
+        const retryQueries = this.kinds.hosts.definitionOf(kind)?.retryQueries;
+        return (
+          facts && {
+            timeoutMs: facts.timeoutMs,
+            mayBeDurable: facts.mayBeDurable,
+            actions: facts.actions,
+            retryQueries,
+          }
+        );
       },
       find: (request: unknown) => this.#waker.findForOther(v.parse(findRequest, request)),
       awake: (request: unknown) => {
@@ -343,12 +372,14 @@ export class Sleep {
   #check(): void {
     if (this.#hosted.size === 0) return;
     const awake = new Set([...this.#hosted.keys()].filter((kind) => !this.kinds.sleeps(kind)));
+    this.#spreading.noteHosts(this.#hosted.keys());
     for (const id of this.#host.ids()) {
       if (!this.#parts.rules.allows(this.#self, kindOfId(id)) || this.#parts.homes.closureOf(id) !== undefined)
         void this.#host.end(id, { why: 'lost' });
       else if (this.#parts.homes.strandingOf(id) !== undefined) void this.#host.end(id, { why: 'leaving' });
       else if ((awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) && this.#needsSpec(id))
         void this.#host.end(id, { why: 'leaving' });
+      else this.#spreading.consider(id);
     }
   }
 

@@ -80,6 +80,16 @@ export class WakePlacer {
     return { why: ['it fits on no node', ...reasons].join('. ') };
   }
 
+  /**
+   * Returns a host with room on which an awake agent would wake now. Its host cannot tell that if the kind's preference
+   * counts unlisted agents.
+   */
+  chooseAgain(id: AgentId, kind: string, home: string): NodeId | undefined {
+    if (this.#parts.homes.ruleOf(kind) !== undefined && this.#hasPreference(kind)) return undefined;
+    const node = this.choose(id, kind, home, []);
+    return typeof node === 'string' && this.refusalAt(node, id, kind) === undefined ? node : undefined;
+  }
+
   /** Whether an agent of the root may as well wake on another host than the chosen one. */
   hasChoice(kind: string): boolean {
     return this.#parts.hosts.of(kind).length > 1 && !this.#hasPreference(kind);

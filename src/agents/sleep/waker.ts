@@ -124,12 +124,23 @@ export class MeshWaker implements Waker {
     return record && kinds.hosts.stays(record.node, kindOfId(id)) ? record : undefined;
   }
 
+  /** Returns the host that may still be finishing the work of an unlisted agent. Any other would need a commit to say so. */
+  #leavingHostOf(id: AgentId): NodeId | undefined {
+    const { registry, kinds } = this.#parts;
+    const node = registry.unlisted?.told.get(id)?.node;
+    return node === undefined || kinds.hosts.stays(node, kindOfId(id)) ? undefined : node;
+  }
+
   forget(id: AgentId): void {
     this.#parts.registry.unlisted?.told.delete(id);
   }
 
   waitsForHome(id: AgentId, method: string): boolean {
     return mayBeDurableMethod(this.#parts.kinds.factsOf(kindOfId(id)) ?? {}, method);
+  }
+
+  isRepeatable(id: AgentId, method: string): boolean {
+    return this.#parts.kinds.hosts.definitionOf(kindOfId(id))?.retryQueries.includes(method) === true;
   }
 
   refusalOf({ agent, subject, deadlineAt }: Outgoing): QuorateError | undefined {
@@ -185,7 +196,7 @@ export class MeshWaker implements Waker {
         retries === 0 && first === undefined && !isUnlisted && this.#parts.placer.hasChoice(kindOfId(id));
       const request = { id, ...(isUnlisted && { keepsEntry: true }), ...(hasChoice && { hasChoice }), ...options };
       // An unlisted agent wakes where its key leads, because other senders look there.
-      const node = first ?? (isUnlisted ? undefined : refused?.node);
+      const node = first ?? (isUnlisted ? this.#leavingHostOf(id) : refused?.node);
       const guessing = retries === 0 && node === undefined ? this.#guess(request, search) : undefined;
       const found = (guessing && (await guessing)) ?? (await this.#try(request, node, search));
       if (found !== undefined) failures.onAwake(id);

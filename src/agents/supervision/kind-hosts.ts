@@ -45,11 +45,13 @@ export interface KindHost {
   readonly mayBeDurable?: boolean;
   /** The durable methods, if the kind comes from `defineAgent`. */
   readonly actions?: readonly string[];
+  /** The queries that may run again after an unknown outcome. */
+  readonly retryQueries?: readonly string[];
   /** A mistake of a caller is an error. */
   readonly isStrict?: boolean;
 }
 
-type Definition = Required<Pick<KindHost, 'clients' | 'serverOnly' | 'sharedCalls' | 'isStrict'>>;
+type Definition = Required<Pick<KindHost, 'clients' | 'serverOnly' | 'sharedCalls' | 'retryQueries' | 'isStrict'>>;
 
 /** The most definitions that are remembered without a host. */
 const maxRemembered = 1_000;
@@ -93,12 +95,13 @@ export class KindHosts {
   #readDefinition(kind: string): void {
     const hosts = this.of(kind);
     const defining = hosts.filter(({ clients }) => clients !== undefined);
-    const inAll = (list: 'clients' | 'sharedCalls'): readonly string[] =>
+    const inAll = (list: 'clients' | 'sharedCalls' | 'retryQueries'): readonly string[] =>
       defining.map((host) => host[list] ?? []).reduce((open, one) => open.filter((method) => one.includes(method)));
     if (defining.length > 0) {
       this.#definitions.set(kind, {
         clients: inAll('clients'),
         sharedCalls: inAll('sharedCalls'),
+        retryQueries: inAll('retryQueries'),
         serverOnly: [...new Set(defining.flatMap(({ serverOnly = [] }) => serverOnly))],
         isStrict: hosts.some(({ isStrict }) => isStrict),
       });
@@ -192,6 +195,7 @@ const kindSchema = v.object({
   actions: v.optional(v.array(v.string())),
   serverOnly: v.optional(v.array(v.string())),
   sharedCalls: v.optional(v.array(v.string())),
+  retryQueries: v.optional(v.array(v.string())),
   isStrict: v.optional(v.boolean()),
   timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
 });

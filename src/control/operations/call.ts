@@ -141,7 +141,11 @@ export const calls: readonly Operation[] = [
         'idempotency key: a durable method runs once for each user and key; other methods ignore it',
         text,
       ),
-      again: option('--again', 'marks a retry, which is accepted only if the method is durable', flag),
+      again: option(
+        '--again',
+        'marks a retry, which is accepted only if the method is durable or in retryQueries',
+        flag,
+      ),
     },
     check(asked) {
       checkTarget(asked);
@@ -266,6 +270,7 @@ async function callAgain(
   ...[agent, message, options]: ReturnType<typeof callOf>
 ): Promise<Value> {
   const { method = '' } = options;
+  if (ofKind?.isRepeatable?.(method)) return ofKind.call(agent, message, options);
   if (ofKind?.mayBeDurable !== true) throw notRepeated();
   try {
     if (!method.endsWith(startSuffix)) await ofKind.call(agent, message, { ...options, method: method + startSuffix });

@@ -40,6 +40,7 @@ export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): 
     name,
     methods,
     access,
+    retryQueries = [],
     publish,
     metadata,
     initialState = {},
@@ -52,7 +53,7 @@ export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): 
     ...migrationOf(offer),
     initialState,
     methods: describedMethods(methods),
-    ...(access && { order: 'turns', [ofDefinition]: { ...access, actions, isStrict: true } }),
+    ...(access && { order: 'turns', [ofDefinition]: { ...access, actions, retryQueries, isStrict: true } }),
     ...(publish && { publish: fieldsIn(publish) }),
     ...(metadata && { metadata: fieldsIn(metadata) }),
   });
@@ -110,7 +111,9 @@ class Instance {
   #place(): object {
     const { id: agent, state } = this.#context;
     const moves = this.#mustMove;
-    if (moves) this.#worker = this.#workers.pick(agent);
+    // The last worker answers queries while it drains, because the agent stays here until its steps have ended.
+    const draining = this.#isDurable && this.#worker?.isLost === false ? this.#worker : undefined;
+    if (moves) this.#worker = this.#workers.pick(agent) ?? draining;
     return {
       agent,
       instance: this.#number,

@@ -53,6 +53,7 @@ export const offerSchema = v.variant('type', [
     metadata: v.exactOptional(fields),
     /** With this, the kind has the rules of `defineAgent`, whose options these are. */
     access: v.exactOptional(v.strictObject(v.entriesFromList(['clients', 'serverOnly', 'sharedCalls'], v.array(name)))),
+    retryQueries: v.exactOptional(v.array(name)),
     votes: flag,
     bids: flag,
   }),

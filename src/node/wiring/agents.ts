@@ -63,7 +63,7 @@ export function agentsOver<Custom>(
   messaging.managed.manager = agents.manager;
   parts.registry.replicasOf = (kind) => agents.manager.replicasOf(kind);
   const around: Surroundings<HomeWorkflows, HomeStreams> = {
-    workflows: parts.workflows,
+    workflows: agents.runs,
     streams: parts.streams,
     clock,
     load,

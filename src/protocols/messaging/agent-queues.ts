@@ -87,6 +87,16 @@ export class AgentQueues {
     return { isBusy: queue?.mailbox.idle === false, ended: queue?.ended ?? 0 };
   }
 
+  runningIn(agent: AgentId): readonly Invocation[] {
+    return this.byAgent.get(agent)?.running ?? [];
+  }
+
+  /** Whether messages wait in a mailbox that is not held. */
+  hasQueued(agent: AgentId): boolean {
+    const mailbox = this.byAgent.get(agent)?.mailbox;
+    return mailbox !== undefined && mailbox.queued > 0 && !mailbox.isHeld;
+  }
+
   /** Whether a caller still waits for the reply of a running handler. */
   isAwaited(agent: AgentId): boolean {
     return this.byAgent.get(agent)?.running.some(({ expectsReply, answered }) => expectsReply && !answered) === true;

@@ -107,6 +107,8 @@ export abstract class Invocation implements CallContext, MailboxItem {
   withdrawn = false;
   /** Whether its sender waits for one reply, and would not send it again if it were cut short. */
   expectsReply = false;
+  /** Whether the handler has made a durable call to its own agent, which an agent that leaves does not run. */
+  needsOwnAgent = false;
   /** True if a local handler sent the message. Such messages are accepted while draining. */
   nested = false;
   /** The handler at the time the message was accepted. A later registration of the same id does not receive it. */

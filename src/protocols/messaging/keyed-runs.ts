@@ -185,7 +185,11 @@ export class KeyedRun extends Invocation {
 
   protected override sendFailure(error: QuorateError): void {
     // The run never started, so there is no outcome to store. The next message with this key is a first attempt.
-    if (this.phase !== 'running' && this.#entry !== undefined) this.#window?.abandon(this.#entry);
+    // So it is after a query was cut short in order to run again.
+    if ((this.phase !== 'running' || error.data['reason'] === 'moved') && this.#entry !== undefined) {
+      this.#window?.abandon(this.#entry);
+      this.#entry = undefined;
+    }
     for (const waiter of this.#waiters) waiter.fail(error);
     this.#waiters.clear();
   }

@@ -60,6 +60,10 @@ export function isUndelivered({ code, data }: QuorateError): boolean {
   return code === 'REJECTED' && (reason === 'agent-gone' || reason === 'no-such-agent' || reason === 'draining');
 }
 
+/** Reports whether a call has an unknown outcome because of its host, and not because its caller has given up. */
+export const isHostLost = (error: unknown): boolean =>
+  isQuorateError(error, 'UNKNOWN_OUTCOME') && !['deadline', 'cancelled'].includes(error.data['reason'] as string);
+
 /** Creates the error for a deadline that passed while the agent was down. `late` explains why it was down. */
 export function notBack(agent: AgentId, late: QuorateError): QuorateError {
   const message = `${late.message} Its handler never saw the message, so sending again is safe.`;

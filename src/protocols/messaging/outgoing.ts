@@ -23,6 +23,8 @@ export class Outgoing implements TimedHeader {
   /** The `claimedAt` of the only registration that may take the message. `SendQueues` sets it, and `seq`. */
   claim: number | undefined = undefined;
   seq = 0;
+  /** How many hosts were lost while they had this message. */
+  hostsLost = 0;
   readonly callerAgent: AgentId | undefined;
   readonly subject: string | undefined;
   readonly hasBegun: boolean;

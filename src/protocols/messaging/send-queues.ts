@@ -14,9 +14,11 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
+import { currentCall } from './invocation.ts';
 import { resendMs } from './managed-agents.ts';
-import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
+import { givenUp, isHostLost, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
+import { readTicket } from './receipts.ts';
 
 /** Where an agent is registered. */
 export interface AgentAddress {
@@ -51,6 +53,8 @@ export interface Waker {
   forget(agent: AgentId): void;
   /** Whether a message to this method waits while the agent's home cannot be reached. */
   waitsForHome(agent: AgentId, method: string): boolean;
+  /** Whether a call of this method may be sent again although it may have run. */
+  isRepeatable(agent: AgentId, method: string): boolean;
   /** Returns an error if too many searches are waiting already for that of a new call to be in time. */
   refusalOf?(outgoing: Outgoing): QuorateError | undefined;
   /** Wakes the agent if necessary. Resolves with undefined once it is not wanted. Rejects with `AGENT_FAILED`. */
@@ -103,6 +107,9 @@ interface SendQueue {
   readonly watchers: Set<() => void>;
 }
 
+/** A query may be what ends its hosts, so it fails when it has lost this many. */
+const maxHostsLost = 3;
+
 const isNewWork = ({ hasBegun, callerAgent }: Outgoing): boolean => !hasBegun && callerAgent === undefined;
 
 export class SendQueues {
@@ -120,9 +127,15 @@ export class SendQueues {
     return this.waker?.mayWake(agent) === true || (this.#queues.size > 0 && this.#queues.has(agent));
   }
 
+  isRepeatable(agent: AgentId, method: string): boolean {
+    return this.waker?.isRepeatable(agent, method) === true;
+  }
+
   send(queued: QueuedMessage): void {
     const { outgoing } = queued;
     const { agent } = outgoing;
+    const caller = currentCall();
+    if (caller?.agent === agent && this.waker?.waitsForHome(agent, outgoing.method)) caller.needsOwnAgent = true;
     const mayBeRefused = outgoing.seq === 0 && queued.kind !== 'cast' && isNewWork(outgoing);
     outgoing.seq ||= ++this.#lastSeq;
     const queue = this.#queues.get(agent);
@@ -227,7 +240,8 @@ export class SendQueues {
         if (queue?.address === address && error.code === 'REJECTED')
           queue.refusedSeq = Math.min(queue.refusedSeq, outgoing.seq);
         this.#wait(queued, address);
-      } else queued.reject(error);
+      } else if (kind === 'call' && isHostLost(error)) this.#onHostLost(queued, address, error);
+      else queued.reject(error);
       if (queue !== undefined) this.#onChange(agent, queue);
     };
     try {
@@ -235,6 +249,22 @@ export class SendQueues {
     } catch (error) {
       reject(error as QuorateError);
     }
+  }
+
+  /** Sends a call again if its kind allows that. */
+  #onHostLost(queued: QueuedMessage, address: AgentAddress, unknown: QuorateError): void {
+    const { outgoing } = queued;
+    if (unknown.data['reason'] !== 'moved') outgoing.hostsLost += 1;
+    // An outbox repeats its messages itself.
+    const isOfOutbox = readTicket(outgoing.idempotencyKey) !== undefined;
+    if (isOfOutbox || outgoing.hostsLost >= maxHostsLost || !this.isRepeatable(outgoing.agent, outgoing.method)) {
+      queued.reject(unknown);
+      return;
+    }
+    // A later attempt that was not delivered says nothing about this one.
+    const reject = (error: QuorateError): void => queued.reject(error.code === 'HANDLER_FAILED' ? error : unknown);
+    outgoing.seq = ++this.#lastSeq;
+    this.#wait({ ...queued, reject }, address);
   }
 
   #wait(queued: QueuedMessage, refused: AgentAddress | undefined): void {

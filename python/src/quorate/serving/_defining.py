@@ -48,6 +48,7 @@ def agent(
     clients: Sequence[str] = (),
     server_only: Sequence[str] = (),
     shared_calls: Sequence[str] = (),
+    retry_queries: bool | Sequence[str] = False,
     **options: Unpack[AgentOptions],
 ) -> Callable[[Code], Code]:
     """Define an agent, for `mesh.host` and `mesh.agents.get`.
@@ -70,6 +71,8 @@ def agent(
             `methods` allows exactly those instead, and a connection without a grant may call all.
         server_only: The methods that no grant opens.
         shared_calls: The actions whose calls every client of the agent may see. Default: each sees only its own.
+        retry_queries: Lets all queries, or those in the list, be tried again elsewhere when their host or a client's
+            connection is lost. Such a query may run more than once. Default: the caller gets `UnknownOutcomeError`.
         timeout: How long callers wait, unless they say otherwise. Default: a minute.
         concurrency: How many calls run at once in each process, or how many queries for each key. Default 64.
         idle: When an agent for a key falls asleep. Default: 30 seconds.
@@ -88,7 +91,7 @@ def agent(
     """
     access = {"clients": clients, "serverOnly": server_only, "sharedCalls": shared_calls}
     check_agent(name, options, *access.values())
-    return lambda code: marked(code, define_agent(name, code, options, access))
+    return lambda code: marked(code, _with_retries(define_agent(name, code, options, access), retry_queries))
 
 
 def workflow(name: str, **options: Unpack[WorkflowOptions]) -> Callable[[Coroutines], Coroutines]:
@@ -202,6 +205,22 @@ def define_agent(
             f"need an agent for each key. Make '{name}' a subclass of quorate.Agent."
         )
     return Definition(offer, methods, plain_class=kind)
+
+
+def _with_retries(definition: Definition, wanted: bool | Sequence[str]) -> Definition:
+    offer = definition.offer
+    if isinstance(wanted, str) or not isinstance(wanted, bool | Sequence):
+        raise TypeError(f"retry_queries cannot be {wanted!r}. Pass True, or a list of the names of queries.")
+    if not wanted:
+        return definition
+    if offer["type"] != "kind":
+        raise TypeError(f"retry_queries needs an agent for each key. Derive '{offer['name']}' from quorate.Agent.")
+    queries = {name for name, method in offer["methods"].items() if not method["durable"]}
+    names = queries if wanted is True else set(wanted)
+    if unknown := names - queries:
+        raise TypeError(f"'{offer['name']}' has no query '{min(unknown)}'. Leave it out of retry_queries.")
+    offer["retryQueries"] = sorted(names)
+    return definition
 
 
 def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any]:

@@ -94,6 +94,8 @@ const queries = Object.fromEntries(
  * out only this turn, or the outputs of its last tools. So they do with a file or a long text whose first model call
  * fails otherwise, but for status 401 and those above 500. `regenerate` sends it again.
  *
+ * **A reload, a message and Stop** are tried again if their host is lost. `retryQueries` adds your own queries.
+ *
  * **A tool** has no time limit but Stop, unless `toolSteps` gives it one.
  *
  * **Files** are stored once for each chat, and stay until it is deleted.
@@ -144,8 +146,15 @@ export function defineChat<
     // All who share a chat follow its turns, which are shown and stopped in the order of their arrival.
     sharedCalls: [...(options.sharedCalls ?? []), ...Object.keys(actions)],
     order: 'arrival',
+    retryQueries: withOwnQueries(options.retryQueries),
   } as never);
   return Object.freeze({ ...definition, [configMark]: config }) as never;
+}
+
+/** The queries of every chat can be repeated. `defineAgent` checks the option. */
+function withOwnQueries(given: unknown = false): unknown {
+  if (given === false) return Object.keys(queries);
+  return Array.isArray(given) ? [...given, ...Object.keys(queries)] : given;
 }
 
 function takenNamesIn(options: object): Problems {
