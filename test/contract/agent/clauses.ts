@@ -1,0 +1,19 @@
+/** All that the guide promises of an agent, by the sentence that says it. */
+import { actions } from './clauses/actions.ts';
+import { alarms } from './clauses/alarms.ts';
+import { children } from './clauses/children.ts';
+import { deletion } from './clauses/deletion.ts';
+import { invitations } from './clauses/invitations.ts';
+import { search } from './clauses/search.ts';
+import { turns } from './clauses/turns.ts';
+import type { Clauses } from './scene.ts';
+
+export const clauses: Clauses = {
+  ...actions,
+  ...alarms,
+  ...children,
+  ...turns,
+  ...invitations,
+  ...search,
+  ...deletion,
+};

@@ -1,0 +1,77 @@
+/** Actions, queries and cancellation. */
+import assert from 'node:assert/strict';
+import type { Clauses } from '../scene.ts';
+
+export const actions: Clauses = {
+  async 'An action commits its state and lists when it returns, and not if it throws'({ ada, interlude }) {
+    await ada.act(['add', 1]);
+    const failing = await ada.start(['add', 2], ['fail', 'declined']);
+    await failing.ends('failed');
+    await interlude(ada);
+    assert.deepEqual(await ada.read(), { total: 1, added: [1], alarms: [] });
+  },
+
+  async 'Actions run one at a time and in order, while a query answers from the last commit'({ ada, interlude }) {
+    const first = await ada.start(['add', 1], ['approve']);
+    await ada.start(['add', 2]);
+    const last = await ada.start(['add', 3], ['total']);
+    await first.waitsFor('approval');
+    await last.waitsFor('queued');
+    await interlude(ada);
+    assert.equal(await ada.total(), 0);
+    await first.approve();
+    assert.deepEqual(await last.result(), [6]);
+    assert.deepEqual((await ada.read()).added, [1, 2, 3]);
+  },
+
+  async 'A finished step keeps its result'({ ada, interlude }) {
+    const run = await ada.start(['draw'], ['sleep', 100], ['wait']);
+    await run.waitsFor('event');
+    const [drawn] = await run.ask((handle) => handle.steps());
+    await interlude(ada);
+    await run.go();
+    assert.deepEqual(await run.result(), [drawn?.result]);
+  },
+
+  async 'The same idempotency key returns the same call'({ stage, ada, interlude }) {
+    const pay = (): Promise<unknown> =>
+      stage.ask((mesh) => ada.on(mesh).act([['add', 5], ['total']], { idempotencyKey: 'order' }));
+    assert.deepEqual(await pay(), [5]);
+    await interlude(ada);
+    assert.deepEqual(await pay(), [5]);
+    assert.equal(await ada.total(), 5);
+  },
+
+  async 'A call of another agent in a step takes effect once'({ ada, bo, interlude }) {
+    const busy = await bo.start(['wait']);
+    const run = await ada.start(['call', bo.id, [['add', 1], ['total']]]);
+    await busy.waitsFor('event');
+    await interlude();
+    await busy.go();
+    assert.deepEqual(await run.result(), [[1]]);
+    assert.equal(await bo.total(), 1);
+  },
+
+  async 'A watcher sees what the agent publishes'({ stage, ada, interlude }) {
+    await ada.act(['add', 4], ['join', 'private']);
+    await interlude(ada);
+    const first = await stage.ask(async (mesh) => {
+      for await (const view of mesh.agents.watch(ada.id)) return view;
+      return undefined;
+    });
+    assert.deepEqual(first, { total: 4 });
+  },
+
+  async 'A cancelled action undoes its steps, commits nothing, and lets the next one run'({ ada, interlude }) {
+    const run = await ada.start(['add', 1], ['draw'], ['wait']);
+    const queued = await ada.start(['add', 2]);
+    const next = await ada.start(['add', 4], ['total']);
+    await run.waitsFor('event');
+    await interlude(ada);
+    await queued.cancel();
+    await run.cancel();
+    assert.deepEqual(await next.result(), [4]);
+    const [drawn] = await run.ask((handle) => handle.steps());
+    assert.equal(drawn?.state, 'undone');
+  },
+};

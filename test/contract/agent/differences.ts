@@ -1,0 +1,48 @@
+/** Where a clause does not hold. `docs/guide/guarantees.md` shows this table, and a test holds the two equal. */
+import type { HostOptions } from '../../../src/index.ts';
+
+export type KindOptions = Pick<HostOptions, 'home' | 'hosts'>;
+
+const kinds = {
+  'with `hosts`': ({ hosts }) => hosts !== undefined,
+  'with a `home`': ({ home }) => home !== undefined,
+  "without `home: 'zone'`": ({ home }) => home !== 'zone',
+} satisfies Record<string, (options: KindOptions) => boolean>;
+
+export interface Difference {
+  readonly clause: string;
+  readonly kind: keyof typeof kinds;
+  readonly instead: string;
+  /** The clause must fail with this, so a row cannot outlive its difference. */
+  readonly failure: RegExp;
+}
+
+export const differences: readonly Difference[] = [
+  {
+    clause: 'Any member can delete an agent',
+    kind: 'with `hosts`',
+    instead: 'Only those nodes can',
+    failure: /Only the nodes in the hosts/,
+  },
+  {
+    clause: 'A child runs on any node that defines its workflow',
+    kind: 'with `hosts`',
+    instead: 'It waits until one of those nodes defines it',
+    failure: /is waiting: .*errand/,
+  },
+  {
+    clause: 'A child can have any id',
+    kind: 'with a `home`',
+    instead: "Its id must begin like the agent's",
+    failure: /must begin with/,
+  },
+  {
+    clause: "A call can use `scope: 'zone'`",
+    kind: "without `home: 'zone'`",
+    instead: 'The agent has no zone, so the call fails',
+    failure: /only in the calls of a kind with home: 'zone'/,
+  },
+];
+
+export const differenceOf = (clause: string, options: KindOptions): Difference | undefined =>
+  differences.find((row) => row.clause === clause && kinds[row.kind](options));

@@ -1,0 +1,188 @@
+/**
+ * The code under contract. Its action, vote, bid and workflows all play a script that they are sent, so a new clause
+ * seldom needs new code here. `python/tests/contract_host.py` is the same in Python.
+ */
+import assert from 'node:assert/strict';
+import {
+  type ActionContext,
+  type Agents,
+  defineAgent,
+  type HostOptions,
+  type Mesh,
+  type MeshFlow,
+} from '../../../src/index.ts';
+
+/** A script results in the values of those moves that have one. */
+export type Script = readonly Move[];
+
+/** By agent: the script whose last value is its vote or bid. */
+export type Answers = Readonly<Record<string, Script>>;
+
+export type Mechanism = 'sealedBidFirstPrice' | 'sealedBidSecondPrice' | 'english';
+
+type Terms = { readonly id?: string; readonly scope?: 'zone' };
+type Patience = Terms & { readonly timeoutMs?: number };
+
+export type Move =
+  | readonly ['say', value: number | boolean]
+  | readonly ['fail', message: string]
+  /** Results in the code of the script's error. */
+  | readonly ['try', script: Script]
+  /** A step that can be undone, and has another result each time it runs. */
+  | readonly ['draw']
+  | readonly ['sleep', ms: number]
+  /** Waits for the event `go`. */
+  | readonly ['wait']
+  | readonly ['approve']
+  | readonly ['child', workflow: 'chore' | 'errand', script: Script, terms?: Terms]
+  | readonly ['call', agent: string, script: Script]
+  /** Holds the lock during the script, and results in its token. */
+  | readonly ['lock', name: string, script: Script, terms?: Patience]
+  | readonly ['semaphore', name: string, permits: number, script: Script]
+  | readonly ['arrive', barrier: string, agents: readonly string[], terms?: Patience]
+  | readonly ['propose', rule: 'majority' | 'unanimous', answers: Answers, terms?: Terms]
+  | readonly ['auction', mechanism: Mechanism, answers: Answers, terms?: Terms]
+  | readonly ['find', team: string, terms?: Terms]
+  | readonly ['total']
+  | Change;
+
+/** The moves that only an action can make. */
+type Change =
+  /** Changes the state and a list. */
+  | readonly ['add', amount: number]
+  | readonly ['join', team: string]
+  | readonly ['announce', item: string]
+  | readonly ['alarm', name: string, timing: { delayMs: number } | { everyMs: number }, script: Script]
+  | readonly ['disarm', name: string];
+
+interface State {
+  total: number;
+  team: string;
+}
+
+interface Player extends Partial<Pick<ActionContext<State>, 'state' | 'lists' | 'alarms' | 'streams'>> {
+  readonly flow: MeshFlow;
+  readonly agents: Agents;
+}
+
+export const dayMs = 86_400_000;
+
+async function play(player: Player, script: Script): Promise<unknown[]> {
+  const values: unknown[] = [];
+  for (const move of script) values.push(await make(player, move));
+  return values.filter((value) => value !== undefined);
+}
+
+async function make(player: Player, move: Move): Promise<unknown> {
+  const { flow, agents } = player;
+  switch (move[0]) {
+    case 'say':
+      return move[1];
+    case 'fail':
+      throw new Error(move[1]);
+    case 'try':
+      return play(player, move[1]).catch((error: { code: string }) => error.code);
+    case 'draw':
+      return flow.step('draw', () => flow.token, { undo: () => undefined });
+    case 'sleep':
+      return flow.sleep(move[1]);
+    case 'wait':
+      return flow.event('go');
+    case 'approve':
+      return (await flow.approve('go', 'Go on?')).approved;
+    case 'child': {
+      const [, workflow, script, terms] = move;
+      return flow.child(workflow, script, terms);
+    }
+    case 'call': {
+      const [, id, script] = move;
+      const callee = agents.get(member(id.slice(0, id.indexOf('/'))), { id });
+      return flow.step('call', ({ key }) => callee.act(script, { idempotencyKey: key }), { retries: 100 });
+    }
+    case 'lock': {
+      const [, name, script, terms] = move;
+      await using lock = await flow.lock(name, terms);
+      await play(player, script);
+      return lock.token;
+    }
+    case 'semaphore': {
+      const [, name, permits, script] = move;
+      await using permit = await flow.semaphore(name, { permits });
+      await play(player, script);
+      return permit.token;
+    }
+    case 'arrive': {
+      const [, barrier, participants, terms] = move;
+      return (await flow.arrive(barrier, { participants, ...terms })).arrived;
+    }
+    case 'propose': {
+      const [, rule, proposal, terms] = move;
+      return (await flow.propose('plan', { participants: Object.keys(proposal), proposal, rule, ...terms })).outcome;
+    }
+    case 'auction': {
+      const [, mechanism, resource, terms] = move;
+      const options = { bidders: Object.keys(resource), resource, mechanism, bidMs: dayMs, ...terms };
+      const { winner, price } = await flow.auction('lot', options as Parameters<MeshFlow['auction']>[1]);
+      return { winner: winner?.agent, price };
+    }
+    case 'find':
+      return (await flow.find({ custom: { team: move[1] } }, move[2])).map(({ id }) => id);
+    case 'total':
+      return player.state?.total;
+    default:
+      return change(player, move);
+  }
+}
+
+async function change({ flow, state, lists, alarms, streams }: Player, move: Change): Promise<unknown> {
+  assert(state && lists && alarms && streams, `Only an action can ${move[0]}.`);
+  switch (move[0]) {
+    case 'add':
+      state.total += move[1];
+      lists.get('added').push(move[1]);
+      return undefined;
+    case 'join':
+      state.team = move[1];
+      return undefined;
+    case 'announce':
+      await flow.step('announce', () => streams.get('news').append(move[1]));
+      return undefined;
+    case 'alarm': {
+      const [, name, timing, input] = move;
+      return alarms.set(name, { ...timing, method: 'act', input });
+    }
+    case 'disarm':
+      await alarms.delete(move[1]);
+      return undefined;
+  }
+}
+
+async function answer<T>(player: Player & { readonly id: string }, answers: Answers): Promise<T> {
+  return (await play(player, answers[player.id] ?? [])).at(-1) as T;
+}
+
+/** Returns the definition of a kind. */
+export const member = (name: string, options: Omit<HostOptions, 'replace'> = {}) =>
+  defineAgent({
+    name,
+    ...options,
+    state: { total: 0, team: '' },
+    metadata: ({ team }) => ({ team }),
+    publish: ({ total }) => ({ total }),
+    actions: { act: (context, script: Script): Promise<unknown[]> => play(context, script) },
+    queries: {
+      read: async ({ state, lists, alarms }) => ({
+        total: state.total,
+        added: await lists.get<number>('added').slice(),
+        alarms: (await alarms.list()).map((alarm) => alarm.name),
+      }),
+    },
+    vote: (context, answers: Answers) => answer<boolean>(context, answers),
+    bid: (context, answers: Answers) => answer<number | undefined>(context, answers),
+  });
+
+export type Member = ReturnType<typeof member>;
+
+/** The hosts of the kind define `chore`. Another node defines `errand`. */
+export const defineWorkflow = ({ workflows, agents }: Mesh, name: 'chore' | 'errand'): AsyncDisposable =>
+  workflows.define(name, (flow, script: Script) => play({ flow, agents }, script));

@@ -1,0 +1,109 @@
+/** The meshes on which the contract runs. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { createMesh, type Logger, type Mesh } from '../../../src/index.ts';
+import { type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
+import type { KindOptions } from './differences.ts';
+import { defineWorkflow, type Member, member } from './member.ts';
+import type { Stage } from './scene.ts';
+
+/** A running mesh in which the kind has its hosts. */
+export interface Venue extends Omit<Stage, 'interlude'>, AsyncDisposable {
+  readonly options: KindOptions;
+  /** What can happen here, by name, besides nothing and a sleep. */
+  readonly faults: Readonly<Record<string, () => Promise<void>>>;
+}
+
+export type Placement = (logger: Logger, seed: number) => Promise<Venue>;
+
+export const idleMs = 200;
+
+function host(mesh: Mesh, kind: Member): readonly AsyncDisposable[] {
+  return [mesh.agents.host(kind), defineWorkflow(mesh, 'chore')];
+}
+
+/** The agents of one scene live in both zones. */
+const keysOf =
+  ({ home }: KindOptions): Stage['keyOf'] =>
+  (name) =>
+    home === 'zone' ? `${name.endsWith('bo') ? 'west' : 'east'}/${name}` : name;
+
+const oneProcess =
+  (options: KindOptions): Placement =>
+  async (logger) => {
+    const mesh = await createMesh({ logger });
+    const kind = member('member', { ...options, idleMs });
+    let hosted = host(mesh, kind);
+    defineWorkflow(mesh, 'errand');
+    return {
+      kind,
+      options,
+      keyOf: keysOf(options),
+      ask: (operation) => operation(mesh),
+      pause,
+      patienceMs: 60_000,
+      faults: {
+        async restart() {
+          await Promise.all(hosted.map((code) => code[Symbol.asyncDispose]()));
+          hosted = host(mesh, kind);
+        },
+      },
+      [Symbol.asyncDispose]: () => mesh.stop(),
+    };
+  };
+
+/** The first node calls, and is the root's validator. The second defines `errand`, and the others host the kind. */
+const simulated =
+  (hosts: readonly SimulatedNodeOptions[], optionsFor: (trusted: string[]) => KindOptions): Placement =>
+  async (logger, seed) => {
+    const nodes = [{}, {}, ...hosts].map((node) => ({ ...node, logger }));
+    const sim = await simulateMesh({ nodes, validators: 1, seed });
+    const options = optionsFor(sim.nodes.toSpliced(1, 1).map(({ id }) => id));
+    const kind = member('member', { ...options, idleMs });
+    const deploy = (mesh: Mesh): void => {
+      const index = sim.nodes.indexOf(mesh);
+      if (index === 1) defineWorkflow(mesh, 'errand');
+      if (index > 1) host(mesh, kind);
+    };
+    const restart = async (meshes: readonly Mesh[]): Promise<void> => {
+      for (const mesh of meshes) deploy(await sim.restart(mesh));
+    };
+    sim.nodes.forEach(deploy);
+    await sim.advance(8_000);
+    return {
+      kind,
+      options,
+      keyOf: keysOf(options),
+      ask: (operation) => operation(sim.nodes[0] as Mesh),
+      askStranger: (operation) => operation(sim.nodes[1] as Mesh),
+      pause: (ms) => sim.advance(ms),
+      patienceMs: 60_000,
+      faults: {
+        restart: () => restart(sim.nodes.slice(1)),
+        async crash() {
+          for (const mesh of sim.nodes.slice(1)) sim.crash(mesh);
+          await restart(sim.nodes.slice(1));
+        },
+        /** The hosts lose power first, and come back last. */
+        async blackout() {
+          for (const mesh of sim.nodes.slice(2)) sim.crash(mesh);
+          await sim.advance(2_000);
+          for (const mesh of sim.nodes.slice(0, 2)) sim.crash(mesh);
+          await sim.advance(30_000);
+          await restart(sim.nodes.slice(0, 2));
+          await sim.advance(20_000);
+          await restart(sim.nodes.slice(2));
+        },
+      },
+      [Symbol.asyncDispose]: () => sim.stop(),
+    };
+  };
+
+export const placements = {
+  process: oneProcess({}),
+  'process-zone': oneProcess({ home: 'zone' }),
+  'process-spread': oneProcess({ home: 'spread' }),
+  cluster: simulated([{}, {}], () => ({})),
+  zone: simulated([{ mode: 'hybrid', zone: 'east' }, { home: 'west' }], () => ({ home: 'zone' })),
+  spread: simulated([{ home: 'east' }, { home: 'west' }], () => ({ home: 'spread' })),
+  hosts: simulated([{}, {}], (hosts) => ({ hosts })),
+} satisfies Record<string, Placement>;
