@@ -13,7 +13,9 @@ type RunLock = Awaited<ReturnType<Flow['lock']>>;
 type Withdrawable = <T>(call: number, wait: Promise<T>) => Promise<T | undefined>;
 
 /** A vote or auction without an id gets one that belongs to its run, and so needs no grant. */
-function needsOf(made: MeshCall): readonly Need[] {
+function needsOf(made: MeshCall, run: string): readonly Need[] {
+  // The flow refuses the scope unless the run's id names a zone.
+  const prefix = 'options' in made && made.options.scope === 'zone' ? `zone/${run.split('/')[1]}/` : '';
   switch (made.type) {
     case 'find':
       return [{ verb: 'read', resource: 'agents', name: undefined }];
@@ -21,14 +23,14 @@ function needsOf(made: MeshCall): readonly Need[] {
     case 'auction': {
       const { id, participants, bidders } = { participants: [], bidders: [], ...made.options };
       const resource = made.type === 'propose' ? 'votes' : 'auctions';
-      const named: Need[] = id === undefined ? [] : [{ verb: 'manage', resource, name: id }];
+      const named: Need[] = id === undefined ? [] : [{ verb: 'manage', resource, name: prefix + id }];
       return [...named, ...invitationsOf([...participants, ...bidders])];
     }
     case 'arrive':
-      return [{ verb: 'arrive', resource: 'barriers', name: made.name }];
+      return [{ verb: 'arrive', resource: 'barriers', name: prefix + made.name }];
     case 'lock':
     case 'semaphore':
-      return [{ verb: 'hold', resource: 'locks', name: made.name }];
+      return [{ verb: 'hold', resource: 'locks', name: prefix + made.name }];
     case 'release':
       return [];
     default:
@@ -53,7 +55,7 @@ export class MeshCalls {
 
   /** The flow checks the options. */
   async perform(made: MeshCall, client: Principal | undefined): Promise<unknown> {
-    const needs = needsOf(made);
+    const needs = needsOf(made, this.#flow.id);
     refuseInternal({ name: needs.map(({ name }) => name) });
     if (client !== undefined) for (const need of needs) demand(client, need);
     const [flow, { call }] = [this.#flow, made];

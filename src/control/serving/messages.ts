@@ -11,7 +11,12 @@ const call = v.number();
 const unchecked = <const Name extends string>(...names: Name[]) => v.entriesFromList(names, v.exactOptional(v.any()));
 /** Options that are not listed are dropped. So a run arrives only as itself, and binds no vote to a node. */
 const meshCall = v.variant('type', [
-  v.object({ type: v.literal('find'), call, criteria: v.any(), options: v.object(unchecked('first')) }),
+  v.object({
+    type: v.literal('find'),
+    call,
+    criteria: v.any(),
+    options: v.object(unchecked('first', 'partial', 'scope')),
+  }),
   v.object({
     type: v.literal('propose'),
     call,
@@ -20,7 +25,7 @@ const meshCall = v.variant('type', [
       id: v.exactOptional(v.string()),
       participants: v.array(voter),
       proposal: v.any(),
-      ...unchecked('rule', 'zones', 'deadlineMs'),
+      ...unchecked('rule', 'zones', 'deadlineMs', 'scope'),
     }),
   }),
   v.object({
@@ -31,20 +36,20 @@ const meshCall = v.variant('type', [
       id: v.exactOptional(v.string()),
       bidders: v.exactOptional(v.array(invited)),
       ...unchecked('resource', 'mechanism', 'reserve', 'bidMs', 'revealMs', 'quietMs', 'hardEndMs'),
-      ...unchecked('startPrice', 'increment', 'stepBy', 'stepMs'),
+      ...unchecked('startPrice', 'increment', 'stepBy', 'stepMs', 'scope'),
     }),
   }),
   v.object({
     type: v.literal('arrive'),
     call,
     name: v.string(),
-    options: v.object(unchecked('participants', 'onLost', 'minimum', 'deadlineMs', 'timeoutMs')),
+    options: v.object(unchecked('participants', 'onLost', 'minimum', 'deadlineMs', 'timeoutMs', 'scope')),
   }),
   v.object({
     type: v.picklist(['lock', 'semaphore']),
     call,
     name: v.string(),
-    options: v.object(unchecked('permits', 'count', 'wait', 'timeoutMs')),
+    options: v.object(unchecked('permits', 'count', 'wait', 'timeoutMs', 'scope')),
   }),
   v.object({ type: v.literal('release'), call, lock: call }),
   v.object({ type: v.picklist(['get', 'suggest']), call, name: v.string() }),
@@ -73,7 +78,14 @@ const flowCall = v.variant('type', [
     value,
     options: v.object({ timeoutMs: number, checkQuestion: flag }),
   }),
-  v.object({ type: v.literal('child'), call, marks, name: v.string(), value, options: v.object({ undo: flag }) }),
+  v.object({
+    type: v.literal('child'),
+    call,
+    marks,
+    name: v.string(),
+    value,
+    options: v.object({ undo: flag, id: v.exactOptional(v.string()) }),
+  }),
   v.object({ type: v.literal('withdraw'), call }),
   v.object({
     type: v.literal('patch'),

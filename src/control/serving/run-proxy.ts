@@ -195,7 +195,11 @@ class RunProxy {
         return flow.continueAsNew(made.value);
       case 'child': {
         const [{ client }, { name }] = [this.#worker, made];
-        refuseInternal({ name });
+        const { id } = made.options;
+        refuseInternal({ name, id });
+        // A run that has this id already gives the parent its result.
+        if (client !== undefined && id !== undefined)
+          for (const verb of ['start', 'read'] as const) demand(client, { verb, resource: 'runs', name: id });
         if (client?.may(needOf('workflow', name)) === false)
           demand(client, { verb: 'start', resource: 'workflows', name });
         return flow.child(name, made.value, made.options);

@@ -7,7 +7,7 @@ from contextlib import AbstractAsyncContextManager
 from contextvars import Context, copy_context
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Any, NoReturn, TypedDict, Unpack, overload
+from typing import Any, Literal, NoReturn, TypedDict, Unpack, overload
 
 from .._definition import name_of
 from .._fields import Duration, T, given, milliseconds, typed
@@ -28,6 +28,8 @@ from ._signature import result_type
 from ._work import Work, invoke
 
 _MISFIT = "quorate.misfit"
+
+Scope = Literal["cluster", "zone"]
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -52,6 +54,9 @@ class Flow:
 
     Awaiting the network outside a step fails the run. So does waiting for a lock, semaphore, queue or event that other
     runs or steps share. Cancelling a wait withdraws it, but a step or child continues.
+
+    Locks, barriers, votes, auctions and searches are those of the whole mesh. In a kind with `home="zone"`,
+    `scope="zone"` takes those of its home, which work while that is cut off. A grant names them `zone/HOME/NAME`.
 
     Sort a set before you make steps of it, because its order differs between processes. To catch that mistake, the
     journal has short hashes of what each step works on: its arguments, its closure, and the variables of the loops
@@ -172,25 +177,37 @@ class Flow:
         workflow: str | Callable[..., Awaitable[T]],
         input: object = None,
         *,
+        id: str | None = None,
         undo: bool = False,
         returns: type[T] | None = None,
     ) -> T:
-        """Run another workflow, in any language. With `undo`, a failure of this run also undoes the child's steps."""
+        """Run another workflow, in any language. With `undo`, a failure of this run also undoes the child's steps.
+
+        The grant needs `start` and `read` on an `id` that you choose.
+        """
         name = name_of(workflow)
         marks = marks_of(("child", name), None, (input,))
-        _, outcome = self._run.call("child", marks, name=name, value=input, options={"undo": undo})
+        _, outcome = self._run.call("child", marks, name=name, value=input, options=given(undo=undo, id=id))
         return typed(await with_own_classes(outcome, self._revives_standard), returns)
 
     async def find(
-        self, /, capability: str | None = None, *, first: int | None = None, **criteria: object
+        self,
+        /,
+        capability: str | None = None,
+        *,
+        first: int | None = None,
+        partial: bool = False,
+        scope: Scope | None = None,
+        **criteria: object,
     ) -> list[FoundAgent]:
         """Return the agents that match, awake or asleep, and that the grant may `read`. It wakes none.
 
         Criteria name metadata as in `custom={"language": "py"}`. More than 1,000 matches raise `LimitExceededError`,
-        unless you ask for only the `first` so many.
+        unless you ask for only the `first` so many. It waits for a home that does not answer, unless `partial` is set.
         """
         where = given(capabilities=capability, **criteria)
-        return [found_of(one) for one in await self._run.call("find", criteria=where, options=given(first=first))[1]]
+        options = given(first=first, partial=partial or None, scope=scope)
+        return [found_of(one) for one in await self._run.call("find", criteria=where, options=options)[1]]
 
     async def propose(
         self,
@@ -198,6 +215,7 @@ class Flow:
         proposal: object,
         *,
         id: str | None = None,
+        scope: Scope | None = None,
         returns: type[T] | None = None,
         **terms: Unpack[VoteTerms],
     ) -> Decision[T]:
@@ -206,37 +224,52 @@ class Flow:
         `name` is for people, as that of a step is. `deadline` defaults to a day. The proposal is withdrawn if this wait
         or the run ends first. The grant needs `invite` on each agent, and `manage` on an `id` that you choose.
         """
-        options = vote_fields(proposal, terms) | given(id=id)
+        options = vote_fields(proposal, terms) | given(id=id, scope=scope)
         return decision_of(await self._run.wait("propose", name=name, options=options), returns)
 
     async def auction(
-        self, name: str, resource: object, *, id: str | None = None, **terms: Unpack[AuctionTerms]
+        self,
+        name: str,
+        resource: object,
+        *,
+        id: str | None = None,
+        scope: Scope | None = None,
+        **terms: Unpack[AuctionTerms],
     ) -> AuctionResult:
         """Like `propose`, for an auction. It ends early once each bidder is an agent that has had its last word."""
-        options = auction_fields(resource, terms) | given(id=id)
+        options = auction_fields(resource, terms) | given(id=id, scope=scope)
         return result_of(await self._run.wait("auction", name=name, options=options))
 
-    async def arrive(self, barrier: str, *, timeout: Duration | None = None, **terms: Unpack[BarrierTerms]) -> Passage:
+    async def arrive(
+        self,
+        barrier: str,
+        *,
+        timeout: Duration | None = None,
+        scope: Scope | None = None,
+        **terms: Unpack[BarrierTerms],
+    ) -> Passage:
         """Arrive at a barrier as this agent or run, and wait until it opens. The barrier is created if necessary.
 
         Raises `BarrierBrokenError` and `TimedOutError`. The grant needs `arrive` on the barrier.
         """
-        options = barrier_fields(terms) | given(timeoutMs=milliseconds(timeout))
+        options = barrier_fields(terms) | given(timeoutMs=milliseconds(timeout), scope=scope)
         return passage_of(await self._run.wait("arrive", name=barrier, options=options))
 
-    def lock(self, name: str, *, timeout: Duration | None = None) -> AbstractAsyncContextManager[RunLock]:
+    def lock(
+        self, name: str, *, timeout: Duration | None = None, scope: Scope | None = None
+    ) -> AbstractAsyncContextManager[RunLock]:
         """Hold the lock of `mesh.lock` during an `async with` block. The run keeps it through sleep and crashes.
 
         A step of a lost process may still be running when the lock has passed on, so send its token with each write.
         Raises `TimedOutError` if it stays taken for `timeout`. The grant needs `hold` on the lock.
         """
-        return holding(self._run, "lock", name, timeout)
+        return holding(self._run, "lock", name, timeout, scope=scope)
 
     def semaphore(
-        self, name: str, *, permits: int, count: int = 1, timeout: Duration | None = None
+        self, name: str, *, permits: int, count: int = 1, timeout: Duration | None = None, scope: Scope | None = None
     ) -> AbstractAsyncContextManager[RunLock]:
         """Like `lock`, for `count` of `permits`."""
-        return holding(self._run, "semaphore", name, timeout, permits=permits, count=count)
+        return holding(self._run, "semaphore", name, timeout, permits=permits, count=count, scope=scope)
 
     def variable(self, name: str, of: type[T] | None = None) -> FlowVariable[T]:
         """Return a variable that a member defines. Inside of a step, use `mesh.variable`."""

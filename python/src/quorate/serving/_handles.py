@@ -18,7 +18,7 @@ class RunLock:
 
 
 @asynccontextmanager
-async def holding(run: Run, kind: str, name: str, timeout: Duration | None, **terms: int) -> AsyncIterator[RunLock]:
+async def holding(run: Run, kind: str, name: str, timeout: Duration | None, **terms: object) -> AsyncIterator[RunLock]:
     wait = milliseconds(timeout)
     number, token = run.begin_wait(kind, name=name, options=given(timeoutMs=wait or None, wait=wait != 0, **terms))
     lock = RunLock(name, await token)

@@ -1,0 +1,136 @@
+"""The code under contract: test/contract/agent/member.ts in Python. The argument is the kind's options, as JSON."""
+
+import asyncio
+import json
+import secrets
+import sys
+from dataclasses import dataclass
+from datetime import timedelta
+
+import quorate
+
+mesh = quorate.connect()
+
+
+def in_python(terms):
+    """Turn `timeoutMs` into `timeout`, and so on."""
+    return {key.removesuffix("Ms"): value / 1000 if key.endswith("Ms") else value for key, value in terms.items()}
+
+
+async def play(flow, agent, script):
+    values = [await make(flow, agent, move) for move in script]
+    return [value for value in values if value is not None]
+
+
+async def call(callee, script):
+    return await mesh.agents.get(callee).act(script, idempotency_key=quorate.current().key)
+
+
+async def make(flow, agent, move):
+    match move:
+        case ["say", value]:
+            return value
+        case ["fail", message]:
+            raise RuntimeError(message)
+        case ["try", script]:
+            try:
+                return await play(flow, agent, script)
+            except quorate.QuorateError as error:
+                return error.code
+        case ["draw"]:
+            return await flow.step("draw", secrets.token_hex, undo=lambda _: None)
+        case ["sleep", ms]:
+            await flow.sleep(ms / 1000)
+        case ["wait"]:
+            await flow.event("go")
+        case ["approve"]:
+            await flow.approve("go", "Go on?")
+            return True
+        case ["child", workflow, script, *terms]:
+            return await flow.child(workflow, script, **dict(*terms))
+        case ["call", callee, script]:
+            return await flow.step("call", call, callee, script, retries=100)
+        case ["lock", name, script, *terms]:
+            async with flow.lock(name, **in_python(dict(*terms))) as lock:
+                await play(flow, agent, script)
+                return lock.token
+        case ["semaphore", name, permits, script]:
+            async with flow.semaphore(name, permits=permits) as permit:
+                await play(flow, agent, script)
+                return permit.token
+        case ["arrive", barrier, agents, *terms]:
+            return (await flow.arrive(barrier, participants=agents, **in_python(dict(*terms)))).arrived
+        case ["propose", rule, answers, *terms]:
+            return (await flow.propose("plan", answers, participants=[*answers], rule=rule, **dict(*terms))).outcome
+        case ["auction", mechanism, answers, *terms]:
+            options = dict(*terms, bidders=[*answers], mechanism=mechanism, bid_time=timedelta(days=1))
+            sale = await flow.auction("lot", answers, **options)
+            return {"winner": sale.winner, "price": sale.price}
+        case ["find", team, *terms]:
+            return [found.id for found in await flow.find(custom={"team": team}, **dict(*terms))]
+        case ["total"]:
+            return agent.state.total
+        case _:
+            await change(agent, move)
+
+
+async def change(agent, move):
+    match move:
+        case ["add", amount]:
+            agent.state.total += amount
+            await agent.lists.get("added").append(amount)
+        case ["join", team]:
+            agent.state.team = team
+        case ["announce", item]:
+            await agent.flow.step("announce", agent.streams.get("news").append, item)
+        case ["alarm", name, timing, script]:
+            await agent.alarms.set(name, script, method="act", **in_python(timing))
+        case ["disarm", name]:
+            await agent.alarms.delete(name)
+        case _:
+            raise NotImplementedError(f"Python lacks the move {move}. Add it here.")
+
+
+@dataclass
+class State:
+    total: int = 0
+    team: str = ""
+
+
+@quorate.agent("member", clients=["act"], metadata=["team"], publish=["total"], **in_python(json.loads(sys.argv[1])))
+class Member(quorate.Agent[State]):
+    @quorate.action
+    async def act(self, script: list):
+        return await play(self.flow, self, script)
+
+    @quorate.query
+    async def read(self):
+        added = await self.lists.get("added").slice()
+        return {"total": self.state.total, "added": added, "alarms": [*await self.alarms.list()]}
+
+    @quorate.voter
+    async def vote(self, flow, answers: dict):
+        return await self.answer(flow, answers)
+
+    @quorate.bidder
+    async def bid(self, flow, answers: dict):
+        return await self.answer(flow, answers)
+
+    async def answer(self, flow, answers):
+        values = await play(flow, self, answers[self.id])
+        return values[-1] if values else None
+
+
+@quorate.workflow("chore")
+async def chore(flow, script: list):
+    return await play(flow, None, script)
+
+
+async def main():
+    mesh.host(Member, chore)
+    async with mesh, mesh.serving(drain_timeout=1):
+        print("serving", flush=True)
+        await asyncio.to_thread(sys.stdin.read)
+
+
+asyncio.run(main())

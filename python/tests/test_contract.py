@@ -1,0 +1,20 @@
+"""The contract of agents (test/contract/agent), with this interpreter as their host."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+from conftest import NODE, ROOT
+
+SLOW = [("python", "nothing"), ("python", "restart"), ("python-zone", "crash"), ("python-spread", "sleep")]
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(
+    ("placement", "interlude"),
+    [("python", "crash"), ("python-zone", "sleep"), *(pytest.param(*one, marks=pytest.mark.slow) for one in SLOW)],
+)
+def test_python_keeps_the_contract(placement, interlude):
+    command = [NODE, ROOT / "scripts/contract.ts", f"{placement}:{interlude}"]
+    subprocess.run(command, env={**os.environ, "QUORATE_TEST_PYTHON": sys.executable}, check=True)
