@@ -116,10 +116,14 @@ export async function mediansOfThree(measure: () => Promise<Figures>): Promise<F
   return Object.fromEntries(Object.keys(rounds[0]).map((name) => [name, quantile(samplesOf(name), 0.5)]));
 }
 
+/** Keeps four digits. Close to 100 percent, those would round an outage away. */
+const round = (key: string, value: number): number =>
+  Number(value.toPrecision(key.endsWith('Percent') && value > 99 && value < 100 ? 8 : 4));
+
 /** Prints the figures as a table, and with `--json` as the last line. */
 export function report(name: string, figures: Figures, json: boolean): void {
   const rounded = Object.fromEntries(
-    Object.entries(figures).map(([key, value]) => [key, value === null ? null : Number(value.toPrecision(4))]),
+    Object.entries(figures).map(([key, value]) => [key, value === null ? null : round(key, value)]),
   );
   const width = Math.max(...Object.keys(rounded).map((key) => key.length));
   console.log(`\n${name}`);

@@ -11,8 +11,10 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { homeScenarios } from '../test/simulation/operations/homes-plan.ts';
+import { restoreScenarios } from '../test/simulation/operations/restores-plan.ts';
 import { scenarios } from '../test/simulation/operations/scenarios.ts';
 import { type Job, report, Simulator, sourcesOf } from '../test/simulation/operations/simulator.ts';
+import { yearScenarios } from '../test/simulation/operations/year/plan.ts';
 
 const root = join(import.meta.dirname, '..');
 const { values } = parseArgs({
@@ -38,7 +40,7 @@ for (const option of ['seeds', 'first', 'threads'] as const) {
 }
 if (!existsSync(join(values.source, 'src/index.ts')))
   refuse(`--source must be a checkout of Quorate, not '${values.source}'.`);
-const known = Object.keys({ ...scenarios, ...homeScenarios });
+const known = Object.keys({ ...scenarios, ...homeScenarios, ...restoreScenarios, ...yearScenarios });
 // Earlier releases have no homes.
 const all = values.commit === undefined ? known : Object.keys(scenarios);
 const chosen = values.scenario === 'all' ? all : values.scenario?.split(',');

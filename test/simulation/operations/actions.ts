@@ -1,8 +1,9 @@
 /** What operators do and what befalls them. Each action leaves all hosts started, and every fault repaired. */
 import * as admin from '../../../src/admin.ts';
-import { Stuck, untilRedundant, untilWhole, validatingHosts } from './calm.ts';
-import { type Deployment, type Ending, type Host, namesOf } from './deployment.ts';
+import { Stuck, untilReady, untilRedundant, untilWhole, validatingHosts } from './calm.ts';
+import { type Deployment, type Ending, type Host, homeOf, namesOf } from './deployment.ts';
 import type { File } from './machine/disk.ts';
+import type { Direction } from './machine/world.ts';
 import type { Program } from './program.ts';
 
 /** docs/operations/storage.md: of hosts that start further apart, the first may use its older state of an agent. */
@@ -58,10 +59,40 @@ export async function rollingRestart(deployment: Deployment, hosts: readonly Hos
   }
 }
 
-export async function partition(deployment: Deployment, hosts: readonly Host[], forMs: number): Promise<void> {
-  deployment.cutOff(hosts);
+export async function partition(
+  deployment: Deployment,
+  hosts: readonly Host[],
+  forMs: number,
+  dropped?: Direction,
+): Promise<void> {
+  deployment.cutOff(hosts, dropped);
   await deployment.sleep(forMs);
   deployment.cutOff([]);
+}
+
+export async function hang(deployment: Deployment, host: Host, forMs: number): Promise<void> {
+  deployment.does(`pause ${host.name}`);
+  deployment.record.beginRisk('split');
+  for (const { process } of host.programs) process.signal('pause');
+  await deployment.sleep(forMs);
+  deployment.does(`resume ${host.name}`);
+  for (const { process } of host.programs) process.signal('resume');
+}
+
+export async function slowDisk(deployment: Deployment, host: Host, writeMs: number, forMs: number): Promise<void> {
+  deployment.does(`each write of ${host.name} takes ${writeMs} ms`);
+  host.machine.disk.slowerMs = writeMs;
+  await deployment.sleep(forMs);
+  deployment.does(`the disk of ${host.name} is quick again`);
+  host.machine.disk.slowerMs = 0;
+}
+
+export async function stepClock(deployment: Deployment, host: Host, byMs: number, forMs: number): Promise<void> {
+  deployment.does(`step the clock of ${host.name} by ${byMs} ms`);
+  host.machine.clockAheadMs = byMs;
+  await deployment.sleep(forMs);
+  deployment.does(`correct the clock of ${host.name}`);
+  host.machine.clockAheadMs = 0;
 }
 
 /** Takes effect on each host at its next start. */
@@ -217,6 +248,27 @@ export async function recoverAlone(deployment: Deployment, backup: Backup, while
     recoverDataDir(dataDir, fetchBackup(backup)),
   );
   deployment.start(host);
+}
+
+/** All hosts of a home lose their disks. The steps are those of docs/operations/backups.md. */
+export async function restoreHome(deployment: Deployment, backup: Backup, downMs: number): Promise<void> {
+  const { host, dataDir, at } = backup;
+  const home = homeOf(host);
+  const hosts = deployment.hostsOf(home);
+  deployment.record.beginRisk('rollback', at - 1_000);
+  deployment.load.homes.restored.add(home);
+  await endAll(deployment, hosts, 'power');
+  deployment.record.endRisks('rollback');
+  for (const lost of hosts) deployment.wipe(lost);
+  await deployment.sleep(downMs);
+  const work = () => admin.recoverDataDir(dataDir, { backup: fetchBackup(backup), homes: [home] });
+  await command(deployment, host, `recover the home '${home}' from the backup`, work);
+  deployment.start(host);
+  await untilReady(deployment, [host]);
+  await startAll(
+    deployment,
+    hosts.filter((other) => other !== host),
+  );
 }
 
 /** A surviving validator that knows more than the recovered one waits for the operator's word. */

@@ -3,7 +3,7 @@ import type { Mesh } from '../../../src/index.ts';
 import type { Deployment, Host } from './deployment.ts';
 
 /** Longer than any wait of the product, of which the longest is three minutes for a lost validator. */
-const patienceMs = 240_000;
+export const patienceMs = 240_000;
 const lookMs = 250;
 /** Time for the latest changes to reach every disk. */
 const spreadMs = 1_500;
@@ -54,6 +54,28 @@ async function until(deployment: Deployment, problem: () => string | undefined):
 
 /** Waits until all nodes are ready, see each other and follow the same validators. */
 export const untilWhole = (deployment: Deployment): Promise<void> => until(deployment, () => trouble(deployment));
+
+/** Waits until there is no problem, and no longer. Returns the one that outlasts `withinMs`. */
+export async function lasting(
+  deployment: Deployment,
+  problem: () => string | undefined,
+  withinMs = patienceMs,
+): Promise<string | undefined> {
+  const deadline = deployment.world.now + withinMs;
+  while (problem() !== undefined && deployment.world.now < deadline) await deployment.sleep(lookMs);
+  return problem();
+}
+
+/** Waits for the health checks of these hosts, which is all that the guide asks of an operator between two steps. */
+export async function untilReady(deployment: Deployment, hosts: readonly Host[]): Promise<void> {
+  const found = await lasting(deployment, () => {
+    const late = hosts.flatMap(({ programs }) => programs).find(({ health }) => health?.ready !== true);
+    return late && `${late.name} is not ready: ${late.health?.findings.map(({ found }) => found).join('; ')}`;
+  });
+  if (found === undefined) return;
+  deployment.record.violated('liveness', `after four minutes, ${found}`);
+  throw new Stuck();
+}
 
 /** Also waits for all validators that the hosts can provide, which is when the mesh can afford to lose a host. */
 export function untilRedundant(deployment: Deployment): Promise<void> {

@@ -4,7 +4,7 @@ import type { Mesh, MeshOptions } from '../../../src/index.ts';
 import { type Layout, layouts, port } from './layouts.ts';
 import type { Load } from './load.ts';
 import type { Rng } from './machine/product.ts';
-import { Machine, type World } from './machine/world.ts';
+import { type Direction, Machine, type World } from './machine/world.ts';
 import type { CheckedHost } from './node-checks.ts';
 import { Program } from './program.ts';
 import type { Record } from './record.ts';
@@ -138,10 +138,22 @@ export class Deployment {
     host.identities.clear();
   }
 
-  cutOff(hosts: readonly Host[]): void {
-    this.does(hosts.length === 0 ? 'open the firewall' : `close the firewall around ${namesOf(hosts)}`);
+  cutOff(hosts: readonly Host[], dropped: Direction = 'all'): void {
+    this.does(hosts.length === 0 ? 'open the firewall' : `drop ${dropped} packets of ${namesOf(hosts)}`);
     this.record.beginRisk('split');
-    this.world.cutOff(hosts.map(({ machine }) => machine));
+    this.world.cutOff(
+      hosts.map(({ machine }) => machine),
+      dropped,
+    );
+  }
+
+  /** The root is `''`. */
+  get homes(): string[] {
+    return [...new Set(this.hosts.map(homeOf))];
+  }
+
+  hostsOf(home: string): Host[] {
+    return this.hosts.filter((host) => homeOf(host) === home);
   }
 
   get programs(): Program[] {
@@ -155,3 +167,5 @@ export class Deployment {
 }
 
 export const namesOf = (hosts: readonly Host[]): string => hosts.map(({ name }) => name).join(', ');
+
+export const homeOf = ({ belongs }: Host): string => belongs?.home ?? belongs?.zone ?? '';

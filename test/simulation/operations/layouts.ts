@@ -4,6 +4,8 @@ import type { Machine } from './machine/world.ts';
 interface Host {
   readonly name: string;
   readonly machine: Machine;
+  /** Undefined for a host of the root. */
+  readonly belongs: object | undefined;
 }
 
 export const port = 4700;
@@ -30,6 +32,15 @@ export const layouts = {
   announce: { list: (hosts) => hosts.map(byAddress), isForwarded: true },
   /** deploy/kubernetes.yaml: the first three pods. Further ones are in no list. */
   kubernetes: { list: (hosts) => hosts.slice(0, 3).map(byName), hasNames: true },
+  /** The first three hosts that have no home. */
+  root: {
+    list: (hosts) =>
+      hosts
+        .filter(({ belongs }) => !belongs)
+        .slice(0, 3)
+        .map(byName),
+    hasNames: true,
+  },
   /** The first pod, and a headless service, whose name resolves to all pods. */
   service: { list: ([first]) => [byName(first!), `/dns4/quorate/tcp/${port}`], hasNames: true, needsFirst: true },
   star: { list: ([first], host) => (host === first ? [] : [byAddress(first!)]), needsFirst: true, firstFounds: true },

@@ -43,7 +43,7 @@ type Program = Pick<Client, 'name' | 'process' | 'signal'>;
 
 export interface Pace {
   /** `homes` runs with the counter and `holdings` alone, each only if it is the busy one. */
-  readonly busy: WorkloadName | 'homes' | 'holdings';
+  readonly busy: WorkloadName | 'homes' | 'holdings' | 'none';
   /** Below 1, it slows all workloads. Above 1, it quickens the busy one. */
   readonly speed?: number;
   /** Tasks, steps, entries of maps and saved states have up to this size. Without it, they have a few bytes. */
@@ -56,7 +56,7 @@ const slower = { idle: 20, others: 10 };
 
 export class Load {
   readonly payloads: Payloads;
-  readonly homes: HomesSetup = { names: new Set(), rolledBack: new Set() };
+  readonly homes: HomesSetup = { names: new Set(), rolledBack: new Set(), restored: new Set() };
   readonly takers: Takers = new Map();
   readonly #record: Record;
   readonly #rng: Rng;
@@ -73,11 +73,22 @@ export class Load {
     this.payloads = new Payloads(record, rng, pace.largestBytes ?? 0);
     const apart = {
       homes: { counter, homes: () => homedAgents(record, this.homes) },
+      none: {},
       holdings: { holdings: () => holdings(record, this.takers) },
     };
-    const chosen = pace.busy === 'homes' || pace.busy === 'holdings' ? apart[pace.busy] : workloads;
+    const chosen: { [name: string]: (record: Record, payloads: Payloads) => Workload } =
+      pace.busy in apart ? apart[pace.busy as keyof typeof apart] : workloads;
     this.#workloads = Object.entries(chosen).map(([name, create]) => [name, create(record, this.payloads)]);
     record.say(`The busiest workload is '${pace.busy}'`);
+  }
+
+  /** Adds a workload of a scenario's own. Call it before the hosts start. */
+  add(name: string, workload: Workload): void {
+    this.#workloads.push([name, workload]);
+  }
+
+  get hasLongCalls(): boolean {
+    return this.#workloads.some(([, { hasLongCalls }]) => hasLongCalls);
   }
 
   stir(): void {
@@ -99,7 +110,7 @@ export class Load {
   /** Lets each workload read back what it was promised. Call it in the program's process. */
   async verify(program: Program, mesh: Mesh): Promise<void> {
     const verifyOne = async ([name, workload]: [string, Workload]): Promise<void> => {
-      await workload.verify(this.#client(name, program, mesh)).catch((error: unknown) => {
+      await workload.verify?.(this.#client(name, program, mesh)).catch((error: unknown) => {
         this.#record.violated(name, `${program.name} cannot read back at the end: ${error}`);
       });
     };

@@ -55,12 +55,12 @@ export function checkHealth(record: Record, { name }: Subject, mesh: Mesh, { rea
   }
 }
 
-export function checkStop(record: Record, { name }: Subject, askedAt: number): void {
+export function checkStop(record: Record, { name }: Subject, askedAt: number, hasLongCalls: boolean): void {
   const tookMs = record.now - askedAt;
   record.say(`  ${name} has stopped`);
   const isContested = record.validatorChanges.filter((at) => at >= askedAt).length > 1;
   const allowedMs = promptStopMs + (isContested ? contestMs : 0);
-  if (tookMs >= (record.wasAtRisk(askedAt, 'split') ? longestStopMs : allowedMs)) {
+  if (tookMs >= (hasLongCalls || record.wasAtRisk(askedAt, 'split') ? longestStopMs : allowedMs)) {
     record.violated('stop', `${name} took ${seconds(tookMs)} to stop`);
   }
 }

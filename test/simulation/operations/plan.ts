@@ -3,17 +3,11 @@
 import * as act from './actions.ts';
 import { untilRedundant, untilWhole } from './calm.ts';
 import type { Deployment, Ending, Host } from './deployment.ts';
+import { pick, shuffled } from './draws.ts';
 import { type WorkloadName, workloads } from './load.ts';
 import type { Rng } from './machine/product.ts';
 import type { Scenario } from './scenarios.ts';
 import * as store from './store-faults.ts';
-
-const pick = <T>(rng: Rng, choices: readonly T[]): T => choices[rng.below(choices.length)]!;
-
-function shuffled<T>(rng: Rng, items: readonly T[]): T[] {
-  const left = [...items];
-  return items.map(() => left.splice(rng.below(left.length), 1)[0]!);
-}
 
 const ending = ({ rng }: Deployment): Ending => pick(rng, ['stop', 'stop', 'kill', 'power']);
 const anyHost = ({ rng, hosts }: Deployment): Host => pick(rng, hosts);

@@ -38,6 +38,11 @@ export class Program {
     return this.#stopping.signal;
   }
 
+  /** Resolves when the process has ended. */
+  get ended(): Promise<void> {
+    return this.#ended.promise;
+  }
+
   async #main(options: MeshOptions, onRefused: () => void): Promise<void> {
     const { record, load } = this.#run;
     const detail = (message: string, data?: object) =>
@@ -62,7 +67,14 @@ export class Program {
   }
 
   #probe(mesh: Mesh): void {
-    this.health = mesh.health();
+    const { hiddenCheck } = this.#run.record;
+    const health = mesh.health();
+    const findings = health.findings.filter(({ check }) => hiddenCheck === undefined || !check.endsWith(hiddenCheck));
+    for (const { check, found } of findings) {
+      const isNew = !this.health?.findings.some((former) => former.check === check);
+      if (isNew) this.#run.record.detail(`${this.name} finds, as '${check}': ${found}`);
+    }
+    this.health = { ...health, findings };
     checkHealth(this.#run.record, this, mesh, this.health);
     this.process.after(1_000, () => this.#probe(mesh));
   }
@@ -82,7 +94,7 @@ export class Program {
     const patience = world.clock.after(longestStopMs, () => this.kill());
     await this.#ended.promise;
     patience.cancel();
-    checkStop(record, this, askedAt);
+    checkStop(record, this, askedAt, this.#run.load.hasLongCalls);
   }
 
   kill(): void {

@@ -1,5 +1,6 @@
 /** What a run writes down: its transcript, the violations, and the periods in which the guarantees allow a loss. */
 import type { World } from './machine/world.ts';
+import type { Job } from './simulator.ts';
 
 /**
  * - `split`: two hosts may run one agent, or start it from an older state. An agent without `merge` may lose saves.
@@ -22,12 +23,14 @@ export class Record {
   readonly hosts = new Map<string, string>();
   /** When each change of validators took effect. */
   readonly validatorChanges: number[] = [];
+  readonly hiddenCheck: Job['hiddenCheck'];
   readonly #told = new Set<string>();
   readonly #periods: Period[] = [];
   readonly #world: World;
   readonly #verbose: boolean;
 
-  constructor(world: World, verbose: boolean) {
+  constructor(world: World, { verbose = false, hiddenCheck }: Job) {
+    this.hiddenCheck = hiddenCheck;
     this.#world = world;
     this.#verbose = verbose;
   }

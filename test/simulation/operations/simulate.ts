@@ -1,5 +1,6 @@
 /** One run: a scenario under load, then the wait until the mesh is whole, then the last checks. */
 
+import * as quorate from '../../../src/index.ts';
 import { Stuck, untilWhole } from './calm.ts';
 import { Deployment } from './deployment.ts';
 import { homeScenarios } from './homes-plan.ts';
@@ -14,7 +15,9 @@ import { type Scenario, scenarios } from './scenarios.ts';
 import type { Job, Outcome } from './simulator.ts';
 import { checkSpace } from './space.ts';
 
-const longestRunMs = 3_600_000;
+/** The year needs `defineAgent`, and would not load with a release that lacks it. */
+const { yearScenarios = {} } = 'defineAgent' in quorate ? await import('./year/plan.ts') : {};
+const longestRunMs = 4 * 3_600_000;
 const usualInterval = coordinationParameters.checkpointInterval;
 
 async function operate(deployment: Deployment, scenario: Scenario): Promise<void> {
@@ -28,17 +31,20 @@ async function operate(deployment: Deployment, scenario: Scenario): Promise<void
   if (load.payloads.largestBytes > 0) await checkSpace(deployment, reader);
 }
 
-export async function simulate({ seed, scenario: name, verbose = false }: Job): Promise<Outcome> {
+export async function simulate(job: Job): Promise<Outcome> {
+  const { seed, scenario: name } = job;
   // The operator has a generator of its own, so a seed draws much the same actions on every commit.
   const rng = seededRng(seed);
   const scenario =
-    name === undefined ? drawScenario(rng) : { ...scenarios, ...homeScenarios, ...restoreScenarios }[name];
+    name === undefined
+      ? drawScenario(rng)
+      : { ...scenarios, ...homeScenarios, ...restoreScenarios, ...yearScenarios }[name];
   if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);
   const { checkpointInterval = usualInterval } = scenario;
   Object.assign(coordinationParameters, { checkpointInterval, window: 2 * checkpointInterval });
   const world = new World({ seed: ~seed, delay: { minMs: 0.2, maxMs: [1, 4, 15][rng.below(3)]! } });
   present.world = world;
-  const record = new Record(world, verbose);
+  const record = new Record(world, job);
   const load = new Load(record, world.rng, scenario);
   const crashed = (error: unknown): void => {
     if (!(error instanceof Stuck)) record.violated('crash', (error as Error).stack ?? String(error));

@@ -19,6 +19,8 @@ export interface Job {
   readonly verbose?: boolean;
   /** Plants a fault for the checker to find: a restored root grants pins without asking the homes. */
   readonly skipsRebuild?: boolean;
+  /** Plants another: health leaves out the findings of this check. */
+  readonly hiddenCheck?: string | undefined;
 }
 
 export interface Outcome {

@@ -57,6 +57,8 @@ export class Disk {
   intercept: ((write: Write) => boolean) | undefined;
   /** While true, nothing that needs a new block succeeds. */
   isFull = false;
+  /** How much longer than usual each write takes that waits for the disk. */
+  slowerMs = 0;
   readonly #root = new Directory();
   readonly #now: () => number;
   #unsyncedNames: { readonly at: number; undo(): void }[] = [];

@@ -20,7 +20,8 @@ export function call<T>(work: (disk: Disk) => T, longestMs = callMs): Promise<T>
   const attempt = async (): Promise<T> => work(disk);
   const early = world.rng.below(2) === 0 ? attempt() : undefined;
   early?.catch(() => undefined); // The caller gets the error below.
-  return new Promise((resolve) => process.after(world.rng.float() * longestMs, () => resolve(early ?? attempt())));
+  const takesMs = world.rng.float() * longestMs + (longestMs === syncMs ? disk.slowerMs : 0);
+  return new Promise((resolve) => process.after(takesMs, () => resolve(early ?? attempt())));
 }
 
 /** Runs a write that is synced, unless the operator's crash comes just then. */

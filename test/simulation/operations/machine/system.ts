@@ -84,7 +84,10 @@ export function replaceGlobals(): void {
     clearInterval: cancel,
   });
   performance.now = () => present.world!.now;
-  Date.now = () => Math.floor(present.world!.clock.wallNow());
+  Date.now = () => {
+    const { clock, running } = present.world!;
+    return Math.floor(clock.wallNow() + (running.getStore()?.machine.clockAheadMs ?? 0));
+  };
   Math.random = () => current().machine.world.rng.float();
   Object.defineProperty(process, 'pid', { get: () => current().pid });
 }

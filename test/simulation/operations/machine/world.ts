@@ -8,6 +8,9 @@ import { SimulatedWorld } from './product.ts';
 /** The network of one node. Its `host` is `IP:PORT`. */
 export type Socket = SimulatedNetwork & { readonly machine: Machine };
 
+/** Which packets of a machine a firewall drops. */
+export type Direction = 'all' | 'outgoing' | 'incoming';
+
 export class World extends SimulatedWorld {
   readonly machines: Machine[] = [];
   /** The names that resolve, each to the present addresses of some machines. */
@@ -16,6 +19,7 @@ export class World extends SimulatedWorld {
   readonly owners = new WeakMap<SimulatedProcess, OsProcess>();
   readonly running = new AsyncLocalStorage<OsProcess | undefined>();
   #cutOff: ReadonlySet<Machine> = new Set();
+  #dropped: Direction = 'all';
 
   resolve(name: string): string[] {
     if (isIP(name) !== 0) return [name];
@@ -24,14 +28,20 @@ export class World extends SimulatedWorld {
     return [...found.slice(first), ...found.slice(0, first)];
   }
 
-  /** Drops all packets between these machines and the others, in place of any earlier partition. */
-  cutOff(machines: readonly Machine[]): void {
+  /** Drops packets between these machines and the others, in place of any earlier partition. */
+  cutOff(machines: readonly Machine[], dropped: Direction = 'all'): void {
+    this.#dropped = dropped;
     this.#cutOff = new Set(machines);
     for (const socket of this.machines.flatMap(({ sockets }) => sockets)) socket.releaseStalled();
   }
 
+  isCutOff(machine: Machine): boolean {
+    return this.#cutOff.has(machine);
+  }
+
   override blocked(from: Socket, to: Socket): boolean {
-    return this.#cutOff.has(from.machine) !== this.#cutOff.has(to.machine);
+    if (this.isCutOff(from.machine) === this.isCutOff(to.machine)) return false;
+    return this.#dropped === 'all' || this.#dropped === (this.isCutOff(from.machine) ? 'outgoing' : 'incoming');
   }
 
   override listenerAt(host: string): Socket | undefined {
@@ -58,6 +68,7 @@ export class Machine {
   privateIp: string | undefined;
   disk: Disk;
   isOn = true;
+  clockAheadMs = 0;
   /** Its processes serve wrong chunks. */
   lies = false;
   /** Its processes do not declare the new format of the agreed state, as those of the last release do not. */
@@ -123,6 +134,15 @@ export class OsProcess {
 
   get isAlive(): boolean {
     return this.#loop.state !== 'crashed';
+  }
+
+  get isPaused(): boolean {
+    return this.#loop.state === 'paused';
+  }
+
+  /** SIGSTOP or SIGCONT. */
+  signal(what: 'pause' | 'resume'): void {
+    for (const process of this.#loops) this.machine.world[what]({ process } as SimulatedNetwork);
   }
 
   own(loop: SimulatedProcess): void {

@@ -1,6 +1,6 @@
 /**
- * Agents with homes: no agent lives in two groups, and each keeps its accepted calls. Only an agent of the root may lose
- * some, when the root goes back to a backup.
+ * Agents with homes: no agent lives in two groups, and each keeps its accepted calls. An agent may lose some only
+ * when its group goes back to a backup.
  */
 import type { Mesh } from '../../../../src/index.ts';
 import type { Record } from '../record.ts';
@@ -16,15 +16,21 @@ export interface HomesSetup {
   readonly names: Set<string>;
   /** The processes whose definitions lack `home`. */
   readonly rolledBack: Set<string>;
+  /** The homes that have gone back to a backup. */
+  readonly restored: Set<string>;
 }
 
-export function homedAgents(record: Record, { names, rolledBack }: HomesSetup): Workload {
+export function homedAgents(record: Record, { names, rolledBack, restored }: HomesSetup): Workload {
   /** The home other than the root in which each agent was seen. The root forgets its own agents with a restore. */
   const seen = new Map<string, string>();
   /** The calls that were accepted before their agent was seen there may have gone to the root. */
   const seenAt = new Map<string, number>();
   const inRoot = new Set<string>();
-  const books = bookKeeper(record, 'homes', (id, at) => !seen.has(id) || (inRoot.has(id) && at < seenAt.get(id)!));
+  const books = bookKeeper(
+    record,
+    'homes',
+    (id, at) => !seen.has(id) || restored.has(seen.get(id)!) || (inRoot.has(id) && at < seenAt.get(id)!),
+  );
   const hosted = new WeakMap<Mesh, { [kind in Kind]: Ledgers }>();
   let keys = 0;
 

@@ -21,10 +21,12 @@ export interface Workload {
   readonly isRecent?: boolean;
   /** The release under test lacks what it needs. */
   readonly isMissing?: boolean;
+  /** Its calls take so long that a stopping node uses its time to drain them. */
+  readonly hasLongCalls?: boolean;
   /** Runs in each process once its node has started. */
   run(client: Client): void;
   /** Runs in one process at the end, when the mesh is whole again. */
-  verify(client: Client): Promise<void>;
+  verify?(client: Client): Promise<void>;
   /** Then deletes all that may be large. */
   clear?(client: Client): Promise<void>;
 }
