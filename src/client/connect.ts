@@ -35,6 +35,8 @@ function listen(listeners: Set<() => void>, prepare: () => () => void): () => vo
  * without a path gets `/v1/ws`. Throws `INVALID_ARGUMENT`.
  *
  * @remarks
+ * The client leaves a node that hangs within five seconds, if another one answers. That may be behind the same address.
+ *
  * The pauses between attempts grow from 0.1 s to about 5 s. Before the first connection, all requests fail once each
  * address was tried five times, so that a wrong address shows early. The client keeps trying.
  *

@@ -6,6 +6,7 @@ import type { Rng } from '../base/runtime/clock.ts';
 import type { Thrown } from '../base/thrown.ts';
 import type { ClientOptions, ClientPhase, ClientStatus } from './client.ts';
 import { read, revived } from './json.ts';
+import { Lookout, type Scout } from './lookout.ts';
 import { claimedBy, isJwt, noToken, otherSubject, Tokens } from './tokens.ts';
 import { Uplink } from './uplink.ts';
 
@@ -22,6 +23,9 @@ export interface Ready {
   readonly subject?: string;
   readonly expiresInMs?: number;
   readonly heartbeatMs: number;
+  /** A node of 0.3.0 has neither of these. */
+  readonly pulseMs?: number;
+  readonly gateway?: string;
   readonly keepKeysMs: number;
   readonly maxBytes: number;
 }
@@ -39,6 +43,8 @@ type Timer = ReturnType<typeof setTimeout> | undefined;
 
 /** The token function gets this long to answer, and the node as long again for its first frame. */
 const attemptMs = 10_000;
+/** The pulse that a node is taken to have until it has answered. */
+const firstPulseMs = 2_000;
 /** Addresses that have never worked count as wrong after so many tries of each. */
 const doubtfulRounds = 5;
 /** A connection that ends sooner does not shorten the pauses. */
@@ -53,6 +59,11 @@ export const backoff = (maxMs: number): Backoff => new Backoff({ float: Math.ran
 
 export const errorOf = ({ code, detail, data, cause }: Problem): QuorateError =>
   new QuorateError(code === 'INTERNAL' ? 'HANDLER_FAILED' : code, detail, data, { cause: cause && revived(cause) });
+
+function socketTo(url: string, token: string): WebSocket {
+  const escaped = token.replace(/[^\w.-]/g, (letter) => `%${letter.charCodeAt(0).toString(16)}`);
+  return new WebSocket(url, ['quorate.v1', `bearer.${escaped}`]);
+}
 
 export class Connection {
   phase: ClientPhase = 'connecting';
@@ -79,6 +90,7 @@ export class Connection {
   #isOpaque = false;
   #socket: WebSocket | undefined;
   #uplink: Uplink | undefined;
+  #lookout: Lookout | undefined;
   /** Counts the connection attempts that have ended, so that their late events can be ignored. */
   #attempt = 0;
   #failures = 0;
@@ -163,13 +175,17 @@ export class Connection {
     if (this.#socket?.readyState === 1) this.#socket.send(message);
   };
 
-  #offer(token: string): void {
+  #offer(token: string, sentAt = Date.now()): void {
     this.#token = token;
-    this.#answered = new Promise((resolve) => this.#unanswered.push({ sentAt: Date.now(), resolve }));
+    this.#answered = new Promise((resolve) => this.#unanswered.push({ sentAt, resolve }));
   }
 
   get #url(): string {
-    return this.#urls[this.#failures % this.#urls.length] as string;
+    return this.#urlAhead(0);
+  }
+
+  #urlAhead(ahead: number): string {
+    return this.#urls[(this.#failures + ahead) % this.#urls.length] as string;
   }
 
   async #dial(): Promise<void> {
@@ -191,18 +207,57 @@ export class Connection {
       this.#shutOut(otherSubject());
       return;
     }
-    const attempt = this.#attempt;
     if (this.phase === 'signed-out') this.#tell('connecting', undefined);
     this.#next(attemptMs, () => this.#lose('got no answer'));
-    const escaped = token.replace(/[^\w.-]/g, (letter) => `%${letter.charCodeAt(0).toString(16)}`);
     try {
-      this.#socket = new WebSocket(this.#url, ['quorate.v1', `bearer.${escaped}`]);
+      this.#use(socketTo(this.#url, token));
     } catch (cause) {
       const text = `No WebSocket can be opened to ${this.#url}: ${messageOf(cause)}. A page on https needs wss.`;
       this.#shutOut(new QuorateError('INVALID_ARGUMENT', text, {}, { cause }));
       return;
     }
     this.#offer(token);
+    this.#watch(firstPulseMs);
+  }
+
+  #watch(pulseMs: number, gateway?: string): void {
+    const tokens = new WeakMap<WebSocket, string>();
+    this.#lookout = new Lookout({
+      addresses: this.#urls.length,
+      gateway,
+      pulseMs,
+      dial: (ahead) => {
+        const token = this.#token as string;
+        const socket = readable(() => socketTo(this.#urlAhead(ahead), token));
+        if (socket !== undefined) tokens.set(socket, token);
+        return socket;
+      },
+      onFound: (scout) => this.#moveTo(scout, tokens.get(scout.socket) as string),
+    });
+  }
+
+  #moveTo({ socket, ready, ahead, openedAt }: Scout, token: string): void {
+    const newest = this.#token as string;
+    const failures = this.#failures;
+    this.#lose('has gone silent');
+    this.#failures = failures + ahead;
+    // Requests learn of the loss before the new connection begins.
+    this.#socket = socket;
+    this.#next(0, () => {
+      if (token !== newest || socket.readyState !== 1) {
+        this.#hangUp();
+        this.#open(newest);
+        return;
+      }
+      this.#use(socket);
+      this.#offer(token, openedAt);
+      this.#begin(ready as Ready);
+    });
+  }
+
+  #use(socket: WebSocket): void {
+    const attempt = this.#attempt;
+    this.#socket = socket;
     const onEnd = (): void => {
       if (attempt === this.#attempt) this.#lose(this.status === 'connected' ? 'was lost' : 'has failed');
     };
@@ -212,6 +267,7 @@ export class Connection {
     this.#socket.addEventListener('message', ({ data }) => {
       if (attempt !== this.#attempt) return;
       this.#silentBeats = 0;
+      this.#lookout?.onHeard();
       parts += /^[+=]/.test(data) ? data.slice(1) : data;
       if (data[0] === '+') return;
       const frame = readable(() => read(parts) as Frame);
@@ -256,6 +312,13 @@ export class Connection {
     if (this.phase === 'connected') return;
     this.#uplink = new Uplink(this.#sendNow);
     this.#steadyAt = Date.now() + steadyMs;
+    this.#silentBeats = 0;
+    this.#restsSince = undefined;
+    this.#lookout?.stop();
+    if (terms.pulseMs !== undefined) {
+      this.#sendNow('{"type":"pulse"}');
+      this.#watch(terms.pulseMs, terms.gateway);
+    }
     this.#listen(terms.heartbeatMs / 2);
     this.#tell('connected', undefined);
   }
@@ -322,6 +385,7 @@ export class Connection {
     this.#attempt += 1;
     this.#restsSince = undefined;
     this.#uplink = undefined;
+    this.#lookout?.stop();
     for (const offer of this.#unanswered.splice(0)) offer.resolve();
     clearTimeout(this.#timer);
     clearTimeout(this.#renewal);

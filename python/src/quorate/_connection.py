@@ -3,7 +3,6 @@
 import asyncio
 import copy
 import inspect
-import json
 import logging
 import os
 import random
@@ -21,6 +20,7 @@ from ._background import spawn
 from ._dialing import Dialer
 from ._forking import kept_from_children
 from ._line import Line
+from ._lookout import ATTEMPT_SECONDS, Greeting, Lookout, greeted
 from ._secrets import JWT, Secret, redacted
 from .errors import InvalidArgumentError, NotDeliveredError, NotPermittedError, QuorateError, StoppedError, from_problem
 
@@ -28,7 +28,6 @@ Token: TypeAlias = str | Callable[[], str | Awaitable[str]]
 
 log = logging.getLogger("quorate")
 
-_ATTEMPT_SECONDS = 10
 _STEADY_SECONDS = 5  # A line that ends sooner does not shorten the pauses.
 _TOKEN = re.compile(r"\s*[!-~]+\s*")
 _RETURN_SECONDS = 10  # Services reconnect and offer again within this time.
@@ -213,11 +212,21 @@ class Connection:
     async def _attempt(self) -> dict[str, Any]:
         """Connect, and return the problem with which the node refuses or ends the line."""
         self._token = self._token or await self._fetch_token()
-        async with asyncio.timeout(_ATTEMPT_SECONDS):
-            socket = await self._dialer.dial(self._token)
+        end = await self._accept(await self._lookout({}).during(self._dial()))
+        while isinstance(end, Greeting):
+            log.warning("The node has gone silent. Going on with another at %s.", self._dialer.place)
+            end = await self._accept(end)
+        return end
+
+    async def _dial(self) -> Greeting:
+        return await greeted(self._dialer.dial(self._token), self._token)
+
+    def _lookout(self, terms: dict[str, Any]) -> Lookout:
+        return Lookout(self._dialer, lambda: self._token, terms)
+
+    async def _accept(self, greeting: Greeting) -> dict[str, Any] | Greeting:
+        socket, first = greeting.socket, greeting.first
         try:
-            async with asyncio.timeout(_ATTEMPT_SECONDS):
-                first = json.loads(await socket.recv())
             if first["type"] != "ready":
                 return dict(first["error"])
             # Each subject has its own keys, so what is sent again would happen twice.
@@ -226,12 +235,15 @@ class Connection:
                 self._refuse(NotPermittedError(text, {"reason": "subject"}))
                 raise self.error
             self._is_opaque = not JWT.match(self._token or "")
+            line = Line(greeting, self._lookout(first))
+            if self._token and self._token != greeting.token:
+                line.offer(self._token)
             with kept_from_children(socket.transport.get_extra_info("socket")):
-                return await self._use(Line(socket, first))
+                return await self._use(line)
         finally:
             socket.transport.abort()
 
-    async def _use(self, line: Line) -> dict[str, Any]:
+    async def _use(self, line: Line) -> dict[str, Any] | Greeting:
         if self.line:
             self._hosts_due = monotonic() + _RETURN_SECONDS
         for greet in self.greeters:
@@ -271,7 +283,7 @@ class Connection:
         if self._source is None:
             return self._token
         try:
-            async with asyncio.timeout(_ATTEMPT_SECONDS):
+            async with asyncio.timeout(ATTEMPT_SECONDS):
                 token = await asyncio.to_thread(self._source)
                 if inspect.isawaitable(token):
                     # It may use things that belong to the application's loop, such as an HTTP session.

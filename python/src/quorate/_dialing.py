@@ -3,7 +3,6 @@
 import ipaddress
 import logging
 from collections.abc import Sequence
-from itertools import cycle
 from ssl import SSLContext
 from typing import Any, Protocol
 from urllib.parse import urlsplit
@@ -22,8 +21,16 @@ class Dialer(Protocol):
     """Where the last attempt went."""
     first_attempts: int
     """After so many failures, nodes that have never answered count as absent."""
+    size: int
+    """The number of addresses."""
 
     async def dial(self, token: str | None) -> ClientConnection: ...
+
+    async def scout(self, token: str | None, ahead: int) -> ClientConnection:
+        """Dial the address that is so far behind that of the last attempt."""
+
+    def skip(self, ahead: int) -> None:
+        """Take that address for the one of the last attempt."""
 
 
 async def open_socket(url: str, token: str | None, **options: Any) -> ClientConnection:
@@ -46,12 +53,22 @@ class Addresses:
             raise InvalidArgumentError("The list of addresses is empty. Give one, such as 'ws://127.0.0.1:8080'.")
         self.place = redacted(addresses[0])
         self.first_attempts = 5 * len(addresses)
-        self._urls = cycle([_url_of(address) for address in addresses])
+        self._urls = [_url_of(address) for address in addresses]
+        self.size = len(addresses)
+        self._at = -1
         self._ssl = ssl
 
     async def dial(self, token: str | None) -> ClientConnection:
-        url = next(self._urls)
-        self.place, uri = redacted(url), parse_uri(url)
+        self.skip(1)
+        return await self.scout(token, 0)
+
+    def skip(self, ahead: int) -> None:
+        self._at = (self._at + ahead) % self.size
+        self.place = redacted(self._urls[self._at])
+
+    async def scout(self, token: str | None, ahead: int) -> ClientConnection:
+        url = self._urls[(self._at + ahead) % self.size]
+        uri = parse_uri(url)
         tls = {"ssl": self._ssl} if uri.secure and self._ssl else {}
         return await open_socket(url, token, proxy=None if _is_loopback(uri.host) else True, **tls)
 

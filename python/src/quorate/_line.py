@@ -10,10 +10,10 @@ from math import inf
 from time import monotonic
 from typing import Any
 
-from websockets.asyncio.client import ClientConnection
 from websockets.exceptions import ConnectionClosed
 
 from ._background import post
+from ._lookout import Greeting, Lookout
 from ._uplink import Uplink
 
 Receiver = Callable[[str | None], None]
@@ -23,18 +23,19 @@ _REPLY = re.compile(r'\{"type":"(?:item|end|error)","id":(\d+)')
 
 
 class Line:
-    def __init__(self, socket: ClientConnection, terms: dict[str, Any]) -> None:
-        self.terms = terms
+    def __init__(self, greeting: Greeting, lookout: Lookout) -> None:
+        self.terms = greeting.first
         self.receivers: dict[int, Receiver] = {}
         self.is_lost = False
-        self._socket = socket
+        self._socket = greeting.socket
+        self._lookout = lookout
         self._loop = asyncio.get_running_loop()
         self._outbox: deque[bytes] = deque()
         self._has_frames = asyncio.Event()
         self._uplink = Uplink(self._outbox)
         self._urgent: deque[bytes] = deque()
         self._renewals: deque[tuple[float, asyncio.Event]] = deque()
-        self._accepted_at = monotonic()
+        self._accepted_at = greeting.at
         self._silent_beats = 0
 
     def open(self, id: int, frame: bytes, receiver: Receiver) -> bool:
@@ -68,11 +69,18 @@ class Line:
         life: float = self.terms.get("expiresInMs", inf) / 1000
         return life / 8 if self._renewals else self._accepted_at + life - monotonic()
 
-    async def run(self) -> dict[str, Any]:
-        """Carry frames, and return the problem with which the node ends the line. Raises if it just breaks."""
+    async def run(self) -> dict[str, Any] | Greeting:
+        """Carry frames, and return the problem with which the node ends the line. Raises if it just breaks.
+
+        If the node hangs, return the greeting of another.
+        """
         helpers = [asyncio.create_task(self._write()), asyncio.create_task(self._listen())]
         try:
-            return await self._read()
+            if "pulseMs" not in self.terms:  # A node of 0.3.0 may be silent for a whole heartbeat.
+                return await self._read()
+            self._urgent.append(b'{"type":"pulse"}')
+            self._has_frames.set()
+            return await self._lookout.during(self._read())
         finally:
             for helper in helpers:
                 helper.cancel()
@@ -87,6 +95,7 @@ class Line:
         while True:
             text = await self._socket.recv(decode=True)
             self._silent_beats = 0
+            self._lookout.on_heard()
             if text.startswith(("+", "=")):
                 parts.append(text[1:])
                 if text[0] == "+":

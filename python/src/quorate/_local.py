@@ -19,11 +19,13 @@ from ._starting import Starter
 from .errors import InvalidArgumentError, NotDeliveredError
 
 _GREETING_SECONDS = 5
+_STRAGGLER_SECONDS = 0.25  # Once a node of the wanted mesh has greeted, one that hangs gets only this long.
 _START_SECONDS = 8  # Within the time of one attempt to connect. The next attempt waits for the same node.
 
 
 class LocalNodes:
     place = "the node on this machine"
+    size = 1
 
     def __init__(self, mesh: str | None, *, start: bool = False) -> None:
         if sys.platform == "win32":
@@ -48,10 +50,16 @@ class LocalNodes:
         text = f"The node on this machine was started, but does not answer yet. See {starter.log}."
         raise NotDeliveredError(text, {"reason": "offline"})
 
+    async def scout(self, token: str | None, ahead: int) -> ClientConnection:
+        return await self._join(token)
+
+    def skip(self, ahead: int) -> None:
+        """Each attempt tries all nodes."""
+
     async def _join(self, token: str | None) -> ClientConnection:
         with ExitStack() as stack:
             sockets = {path: stack.enter_context(socket.socket(socket.AF_UNIX)) for path in _socket_paths()}
-            meshes = await asyncio.gather(*(_mesh_at(path, one) for path, one in sockets.items()))
+            meshes = await _meshes_at(sockets, self._mesh or "default")
             names = sorted({name for name in meshes if name})
             if self._mesh is None and len(names) > 1 and "default" not in names:
                 raise InvalidArgumentError(f"This machine runs the meshes {names}. Choose one with connect(mesh=...).")
@@ -113,6 +121,19 @@ def _is_own(path: Path) -> bool:
     except OSError:
         return False
     return found.st_uid == os.getuid() and not stat.S_ISLNK(found.st_mode)
+
+
+async def _meshes_at(sockets: dict[Path, socket.socket], wanted: str) -> list[str | None]:
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(_mesh_at(path, one)) for path, one in sockets.items()]
+        pending = set(tasks)
+        while pending and not any(task.done() and task.result() == wanted for task in tasks):
+            _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
+        if pending:
+            await asyncio.wait(pending, timeout=_STRAGGLER_SECONDS)
+        for task in pending:
+            task.cancel()
+    return [None if task.cancelled() else task.result() for task in tasks]
 
 
 async def _mesh_at(path: Path, through: socket.socket) -> str | None:

@@ -2,6 +2,7 @@
 import type { IncomingMessage, Server } from 'node:http';
 import type { Duplex } from 'node:stream';
 import * as v from 'valibot';
+import { wholeFrom } from '../../base/checks/arguments.ts';
 import { aServer, checkOptions, count, entries, type HttpOptions, type Settings } from '../http/options.ts';
 
 export interface GatewayOptions extends Pick<HttpOptions, 'token' | 'admin' | 'onError'> {
@@ -16,6 +17,11 @@ export interface GatewayOptions extends Pick<HttpOptions, 'token' | 'admin' | 'o
   readonly maxConnections?: number | undefined;
   /** Each side gives up a connection that is silent for two of these. Default 15,000. */
   readonly heartbeatMs?: number | undefined;
+  /**
+   * How often a client hears that this node lives. After two of these without a sign, it moves to another node, if one
+   * answers. Default 2,000. Raise it to save a frame for each client, or if your code blocks the process for seconds.
+   */
+  readonly pulseMs?: number | undefined;
   /** How long the answer to a write is kept, for a client that has lost it. Default: an hour. */
   readonly keepKeysMs?: number | undefined;
 }
@@ -36,6 +42,7 @@ export interface GatewaySettings extends Pick<Settings, 'token' | 'admin' | 'onE
   readonly server?: Server | undefined;
   readonly path: string;
   readonly maxConnections: number;
+  readonly pulseMs: number;
 }
 
 const aPath = 'must be a path such as /v1/ws, without a slash at its end';
@@ -47,6 +54,7 @@ const known = {
   server: v.optional(aServer),
   path: v.optional(v.pipe(v.string(aPath), v.regex(/^(\/[^/?#\s]+)+$/, aPath)), '/v1/ws'),
   maxConnections: count(20_000),
+  pulseMs: v.optional(wholeFrom(10, 3_600_000), 2_000),
   keepKeysMs: count(3_600_000),
 } satisfies Record<keyof GatewayOptions, unknown>;
 

@@ -1,7 +1,7 @@
 /** Serves `quorate/client` (docs/protocol/clients.md): the requests of one line, each with its own flow control. */
 
 import { isAscii } from 'node:buffer';
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
 import { partsOf } from '../../base/encoding/frame-parts.ts';
@@ -23,6 +23,8 @@ interface Shared {
   readonly mesh: Mesh;
   readonly settings: GatewaySettings;
   readonly runner: Runner;
+  /** Tells a client whether two connections lead here. Unlike the node's id, it reveals nothing. */
+  readonly gateway: string;
 }
 
 interface OpenRequest {
@@ -41,6 +43,8 @@ interface OpenRequest {
 
 const batch = { items: 64, characters: 256 * 1024, most: 4 } as const;
 const partLength = 128 * 1024;
+/** For a client that listens for pulses: even a link of 32 kbit/s carries a part in the time of one. */
+const shortPartLength = 8 * 1024;
 /** Smaller parts of a client would cost more memory than they count. */
 const minPartBytes = 16 * 1024;
 const maxRenewals = 16;
@@ -61,6 +65,7 @@ const requestBytes = 4_096;
 const signalFrame = v.variant('type', [
   v.object({ type: v.picklist(['cancel', 'credit']), id: v.number() }),
   v.object({ type: v.literal('mark') }),
+  v.object({ type: v.literal('pulse') }),
   v.object({ type: v.literal('renew'), token: v.string() }),
 ]);
 const requestFrame = v.object({
@@ -88,11 +93,13 @@ function readRequest(data: Buffer, share: HeapShare): v.InferOutput<typeof reque
 function readSignal(data: Buffer): v.InferOutput<typeof signalFrame> {
   const frame: unknown = data.length <= maxSignalBytes && attempt(() => JSON.parse(data.toString()), SyntaxError);
   if (v.is(signalFrame, frame)) return frame;
-  throw malformed('it must be a cancel, a credit, a mark, a renew, or a request that begins with "type" and "id"');
+  throw malformed(
+    'it must be a cancel, a credit, a mark, a pulse, a renew, or a request that begins with "type" and "id"',
+  );
 }
 
 export function requestProtocol(mesh: Mesh, settings: GatewaySettings): Protocol {
-  const shared = { mesh, settings, runner: new Runner(mesh, settings) };
+  const shared = { mesh, settings, runner: new Runner(mesh, settings), gateway: randomUUID() };
   return {
     name: 'quorate.v1',
     farewell: (error) => writeValue({ type: 'error', error }),
@@ -110,6 +117,7 @@ class Requests implements Speaker {
   #partBytes = 0;
   /** The tokens that are not answered yet. The first is being checked. */
   readonly #renewals: string[] = [];
+  #pulse: NodeJS.Timeout | undefined;
   #renewedAt = Number.NEGATIVE_INFINITY;
 
   constructor(shared: Shared, line: Line) {
@@ -144,6 +152,10 @@ class Requests implements Speaker {
       this.#line.send('{"type":"mark"}');
       return;
     }
+    if (frame.type === 'pulse') {
+      this.#pulse ??= setInterval(() => this.#onPulse(), this.#shared.settings.pulseMs).unref();
+      return;
+    }
     const open = this.#open.get(frame.id);
     if (open === undefined) return;
     if (frame.type === 'cancel') open.over.abort(cancelled());
@@ -157,7 +169,12 @@ class Requests implements Speaker {
     this.#line.send('{"type":"heartbeat"}');
   }
 
+  #onPulse(): void {
+    if (!this.#line.isFull) this.onHeartbeat();
+  }
+
   onClose(): void {
+    clearInterval(this.#pulse);
     for (const open of this.#open.values()) {
       if (open.outlivesLine) open.deadline = setTimeout(() => open.over.abort(cancelled()), outliveMs).unref();
       else open.over.abort(cancelled());
@@ -183,11 +200,22 @@ class Requests implements Speaker {
 
   #sayReady(): void {
     const { client } = this.#line;
-    const { heartbeatMs, keepKeysMs } = this.#shared.settings;
+    const { gateway, settings } = this.#shared;
+    const { heartbeatMs, pulseMs, keepKeysMs } = settings;
     const maxBytes = Math.min(this.#maxBytes, accountOf(client).limits.maxBytes);
     const token = client && { subject: client.subject, expiresInMs: client.expiresAt - Date.now() };
     this.#line.send(
-      JSON.stringify({ type: 'ready', ...token, heartbeatMs, keepKeysMs, maxBytes, marks: true, hints: true }),
+      JSON.stringify({
+        type: 'ready',
+        ...token,
+        gateway,
+        heartbeatMs,
+        pulseMs,
+        keepKeysMs,
+        maxBytes,
+        marks: true,
+        hints: true,
+      }),
     );
   }
 
@@ -282,9 +310,12 @@ class Requests implements Speaker {
         : refusal(504, 'UNKNOWN_OUTCOME', detail, { reason: 'unread' });
     }
     // A page sees only whole messages, and on a slow link would take a long one for silence.
-    for (const part of partsOf(frame, partLength)) {
+    const length = this.#pulse === undefined ? partLength : shortPartLength;
+    let sent = 0;
+    for (const part of partsOf(frame, length)) {
       this.#line.send(part);
-      if (part[0] === '+') this.#line.ping();
+      sent += length;
+      if (part[0] === '+' && sent % partLength === 0) this.#line.ping();
     }
   }
 }

@@ -1,0 +1,116 @@
+"""What callers notice of a node that hangs, and of a process that drains or is lost."""
+
+import asyncio
+import json
+from itertools import count
+
+import pytest
+from websockets.asyncio.server import serve
+
+import quorate
+
+READY = json.dumps(
+    {"type": "ready", "gateway": "a", "pulseMs": 40, "heartbeatMs": 1e6, "keepKeysMs": 1e6, "maxBytes": 1e6}
+)
+
+
+def url_of(server):
+    return f"ws://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+
+
+async def test_leaves_a_hung_node(node):
+    connections = count()
+
+    async def hang(socket):
+        if next(connections) == 0:
+            await socket.send(READY)
+        await socket.wait_closed()
+
+    async with serve(hang, "127.0.0.1", 0) as hung, quorate.connect([url_of(hung), node.url], token=node.token) as mesh:
+        assert len(await mesh.agents.find("echo")) == 1
+
+
+@pytest.mark.parametrize("greets", [False, True], ids=["busy node", "slow link"])
+async def test_waits_for_its_only_node(greets):
+    connections, scouted = count(), asyncio.Event()
+
+    async def answer_late(socket):
+        number = next(connections)
+        if number == 0 or greets:
+            await socket.send(READY)
+        if number == 5:
+            scouted.set()
+        if number == 0:
+            assert json.loads(await socket.recv()) == {"type": "pulse"}
+            request = json.loads(await socket.recv())
+            await scouted.wait()
+            await socket.send(json.dumps({"type": "end", "id": request["id"], "value": {"result": 1}}))
+        await socket.wait_closed()
+
+    async with serve(answer_late, "127.0.0.1", 0) as late, quorate.connect(url_of(late), token="token") as mesh:
+        assert await mesh.call("echo", 1) == 1
+
+
+async def test_a_draining_process_answers_queries(node, mesh, name):
+    begun, answered = asyncio.Event(), asyncio.Event()
+
+    @quorate.agent(name)
+    class Job(quorate.Agent):
+        @quorate.action
+        async def work(self):
+            async def think():
+                begun.set()
+                await answered.wait()
+
+            await self.flow.step("think", think)
+
+        @quorate.query
+        async def read(self):
+            return 1
+
+    async def ask():
+        try:
+            return [await mesh.call(f"{name}/a", method="read", timeout=10) for _ in range(20)]
+        finally:
+            answered.set()
+
+    async with node.connect() as host:
+        host.host(Job)
+        async with host.serving():
+            await mesh.call(f"{name}/a", method="work.start")
+            await begun.wait()
+            asking = asyncio.create_task(ask())
+    assert await asking == [1] * 20
+
+
+async def test_a_query_outlives_its_process(node, mesh, name):
+    first, tries, begun = await node.connect(), count(1), asyncio.Event()
+
+    @quorate.agent(name, retry_queries=True)
+    class Job(quorate.Agent):
+        @quorate.query
+        async def read(self):
+            if (number := next(tries)) == 1:
+                begun.set()
+                await asyncio.Event().wait()
+            return number
+
+    first.host(Job)
+    mesh.host(Job)
+    async with first.serving():
+        asking = asyncio.ensure_future(mesh.call(f"{name}/a", method="read"))
+        await begun.wait()
+        await first.close()
+    async with mesh.serving():
+        assert await asking == 2
+
+
+@pytest.mark.parametrize("wanted", ["read", ["work"], 1])
+def test_retry_queries_takes_only_queries(wanted):
+    class Job(quorate.Agent):
+        @quorate.action
+        async def work(self):
+            pass
+
+    with pytest.raises(TypeError, match="retry_queries"):
+        quorate.agent("job", retry_queries=wanted)(Job)
