@@ -13,6 +13,7 @@
  * - `darkness --rounds 10` repeatedly kills all processes of a mesh at once (soak-darkness.ts).
  * - `redeploy` upgrades, restarts and wipes three installed hosts under load (soak-redeploy.ts).
  * - `endurance --minutes 60` looks for leaks under load and faults (soak-endurance.ts).
+ * - `names --minutes 60` looks for what stays of names whose data is gone (soak-names.ts).
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -31,6 +32,7 @@ const scripts: Readonly<Record<string, readonly string[]>> = {
   network: ['soak-linearizability.ts', '--hosts'],
   terminals: ['soak-terminals.ts'],
   endurance: ['soak-endurance.ts'],
+  names: ['soak-names.ts'],
   redeploy: ['soak-redeploy.ts'],
   darkness: ['soak-darkness.ts'],
 };

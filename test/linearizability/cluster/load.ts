@@ -6,13 +6,13 @@ import { type AgentContext, isQuorateError, type Mesh } from '../../../src/index
 import type { Results } from './protocol.ts';
 
 /** Short, so that a run forgets many times as much as it keeps. */
-const keepMs = 60_000;
-const kilobyte = (): string => randomBytes(512).toString('hex');
+export const keepMs = 60_000;
+export const kilobyte = (): string => randomBytes(512).toString('hex');
 
 const outcomes: Record<string, Record<string, number>> = {};
 
 /** Repeats an operation until the process ends. An error that is not a `QuorateError` ends the process. */
-async function repeat(name: string, pauseMs: number, operation: (round: number) => unknown): Promise<never> {
+export async function repeat(name: string, pauseMs: number, operation: (round: number) => unknown): Promise<never> {
   const counts: Record<string, number> = {};
   outcomes[name] = counts;
   for (let round = 0; ; round++) {
