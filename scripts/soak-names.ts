@@ -1,5 +1,5 @@
 /**
- * `npm run soak -- names --minutes 60 [--pauseMs 15000]`: three validators use all parts of a mesh under ever-new
+ * `npm run soak -- names --minutes 60 [--pauseMs 40000]`: three validators use all parts of a mesh under ever-new
  * names, and keep no data for long. So whatever grows is something that a name has left behind.
  *
  * The run fails if heap, handles or the rows of a table grow in its second half, or if a use stops working.
@@ -23,7 +23,7 @@ import { nextMessage } from '../test/next-message.ts';
 /** Figures by names such as `heapMB a`, `rows journal.runs` and `ok lock`. */
 type Sample = Map<string, number>;
 
-const { minutes, pauseMs, samples: count } = benchArguments({ minutes: 60, pauseMs: 15_000, samples: 12 });
+const { minutes, pauseMs, samples: count } = benchArguments({ minutes: 60, pauseMs: 40_000, samples: 12 });
 const directory = mkdtempSync(join(tmpdir(), 'quorate-names-'));
 const nodes = new Map<string, ChildProcess>();
 

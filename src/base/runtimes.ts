@@ -68,3 +68,9 @@ export function sqliteResultOf(error: unknown): number | undefined {
   if (errcode !== undefined) return errcode & 0xff;
   return code === 'ERR_SQLITE_ERROR' ? sqliteMessages.find(([start]) => start.test(message))?.[1] : undefined;
 }
+
+/** Returns the size at which the heap ends the process. Bun has no V8, and so no such limit. */
+export const heapLimitBytes = (): number =>
+  'bun' in process.versions
+    ? Number.POSITIVE_INFINITY
+    : process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit;

@@ -2,3 +2,5 @@
 
 export const runtimeProblem = (): string | undefined => undefined;
 export const allowUnrefOfChannels = (): void => undefined;
+
+export const heapLimitBytes = (): number => Number.POSITIVE_INFINITY;

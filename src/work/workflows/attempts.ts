@@ -104,6 +104,8 @@ export class Attempts {
   /** How many jobs wait for a slot, and how many hold one. */
   #queued = 0;
   #withSlot = 0;
+  /** The jobs that wait for a retry, each with its date. */
+  #retries: Map<Job, number> | undefined;
   /** The call whose first attempt a client has begun on a reserved slot, while that call is being made. */
   #eager: number | undefined;
 
@@ -136,6 +138,18 @@ export class Attempts {
   /** No step runs, or is about to. */
   get isResting(): boolean {
     return this.#pause !== undefined ? this.#withSlot === 0 : this.#steps().length === 0;
+  }
+
+  /** Every step waits for its retry. */
+  get isBackingOff(): boolean {
+    return this.#steps().length === this.#retries?.size;
+  }
+
+  /** The date at which a step that waits for a slot or a retry could begin. Infinite if there is none, or during a pause. */
+  get nextAttemptAt(): number {
+    if (this.isResting) return Number.POSITIVE_INFINITY;
+    const dates = this.isBackingOff ? this.#retries?.values() : undefined;
+    return dates?.reduce((first, date) => Math.min(first, date)) ?? this.#clock.date;
   }
 
   /** Blocks new steps until `resume`. */
@@ -237,10 +251,16 @@ export class Attempts {
     let isLimitShown = false;
     for (let attempt = (earlier?.tries ?? 0) + 1; ; ) {
       try {
-        if (waitMs > 0) await pause(store.clock, waitMs, firstOf(needless.share(), signal));
+        if (waitMs > 0) {
+          this.#retries ??= new Map();
+          this.#retries.set(job, Math.ceil(this.#clock.date + waitMs));
+          await pause(store.clock, waitMs, firstOf(needless.share(), signal));
+        }
       } catch (error) {
         if (signal === undefined || needless.aborted) throw error;
         return { kind: 'failed', value: encodeAbort(signal), tries: Math.max(1, attempt - 1) };
+      } finally {
+        this.#retries?.delete(job);
       }
       const tried = await this.#attempt(job, attempt, unwanted, needless);
       if (tried.isFinal) return tried;

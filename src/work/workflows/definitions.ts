@@ -5,6 +5,7 @@ import { copies, type WatchCopies } from '../../base/copies.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { forwarded } from '../../base/forwarding.ts';
 import type { Semaphore } from '../../base/runtime/semaphore.ts';
+import { heapLimitBytes } from '../../base/runtimes.ts';
 import { givenName } from '../../protocols/store/store.ts';
 import { maxServed } from './journal/commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
@@ -20,8 +21,20 @@ export interface Definition {
   readonly namedKeys: boolean;
   readonly patches: PatchList;
   readonly slots: Semaphore;
+  readonly waitingInMemory: number;
   readonly code: (flow: MeshFlow, input: never) => unknown;
 }
+
+/**
+ * Waiting runs of one workflow that a process keeps in memory (`waitingInMemory`), or two for each MiB of a heap below
+ * 1 GiB. The others stay in storage.
+ * @limit Workflows
+ */
+const usualWaitingInMemory = 2_000;
+/** A run takes about 40 KB, so those of one workflow fill less than a tenth of the heap. */
+const heapBytesPerRun = 512 * 1024;
+const defaultWaitingInMemory = (): number =>
+  Math.min(usualWaitingInMemory, Math.ceil(heapLimitBytes() / heapBytesPerRun));
 
 const versions = wholeFrom(1, Number.MAX_SAFE_INTEGER);
 const isRetention = (ms: unknown): boolean =>
@@ -32,6 +45,7 @@ const definitionArguments = v.object({
   version: v.optional(versions, 1),
   since: v.optional(versions),
   concurrency: v.optional(wholeFrom(1, 10_000), 100),
+  waitingInMemory: v.optional(wholeFrom(1, 1_000_000), defaultWaitingInMemory),
   keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 1000, or Infinity')),
   optimistic: v.optional(v.boolean('must be true or false'), false),
   namedKeys: v.optional(v.boolean('must be true or false'), false),
@@ -83,6 +97,7 @@ export class Definitions {
       namedKeys,
       patches,
       code,
+      waitingInMemory: given.waitingInMemory,
       slots: same?.slots ?? this.#newSlots(concurrency),
     };
     if (copies in code) (code[copies] as WatchCopies)((count) => added.slots.resize(concurrency * count));

@@ -35,12 +35,13 @@ import {
   tooManyCalls,
 } from './failures.ts';
 import { Jobs, type RunParts } from './jobs.ts';
-import { type Entry, maxAwaited, maxCalls, type Written } from './journal/commands.ts';
+import { type Entry, maxCalls, type Written } from './journal/commands.ts';
 import { Lookahead } from './lookahead.ts';
 import { Marks } from './marks.ts';
 import { type Call, OpenCalls } from './open-calls.ts';
 import { Optimism, type OptimismParts } from './optimism.ts';
 import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
+import { Parking } from './parking.ts';
 import type { PatchConflict, PatchList } from './patches.ts';
 import { nextRecorded, recall } from './recall.ts';
 import { Replay } from './replay.ts';
@@ -216,21 +217,27 @@ export class Execution implements RunControl {
 
   /** Whether the run keeps its agent awake. One that is over, or can be parked, does not. */
   get isWorking(): boolean {
-    return !this.isOver && (this.#delivery.isBusy || this.#isClosed || this.#ending.aborted || !this.#canPark);
+    return !this.isOver && !this.parking.letsAgentSleep;
   }
 
-  /** Whether the code has received every entry, and only waits for signals, timers, children or the end of a pause. */
-  get #canPark(): boolean {
-    if (this.tenure.locks?.isHolding) return false;
-    const isLevel = this.delivered === this.#journal.entries.length && !this.#journal.written();
-    return isLevel && this.calls.size > 0 && this.#attempts.isResting && this.children.awaited.size <= maxAwaited;
+  get parking(): Parking {
+    return new Parking({
+      attempts: this.#attempts,
+      calls: this.calls,
+      clock: this.#clock,
+      delivery: this.#delivery,
+      journal: this.#journal,
+      tenure: this.tenure,
+      awaited: this.children.awaited,
+      isEnding: this.#isClosed || this.#ending.aborted,
+    });
   }
 
-  /** Gives up a durable call that only waits, so that its agent can sleep. The validators assign it again later. */
+  /** Gives up a run that only waits. The validators assign it again when it can go on. */
   park(): Promise<void> {
-    const parks = { length: this.delivered, until: this.#clock.nextTimerAt, children: [...this.children.awaited] };
+    const { entry } = this.parking;
     this.#attempts.stop(notOwner());
-    return this.write({ kind: 'left', parks });
+    return this.write(entry);
   }
 
   /** Stands in for the code of a durable method that the agent no longer has. */

@@ -96,7 +96,7 @@ export class OwnedRuns {
     this.#following.read();
   }
 
-  /** Forgets an execution whose journal has ended. */
+  /** Forgets an execution whose run has ended or is parked. */
   forget(execution: Execution): void {
     const { id, token } = execution;
     if (this.executions.get(id) !== execution) return;

@@ -53,7 +53,12 @@ export function failOnAbort(
   const over = new AbortController();
   if (signal.aborted) fail();
   else signal.addEventListener('abort', fail, { once: true, signal: firstOf(over.signal, execution.signal) });
-  ignorePromise(ended.finally(() => over.abort()));
+  execution.tenure.abortableWaits += 1;
+  const onEnded = (): void => {
+    execution.tenure.abortableWaits -= 1;
+    over.abort();
+  };
+  ignorePromise(ended.finally(onEnded));
 }
 
 export class Wait {

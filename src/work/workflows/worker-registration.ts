@@ -16,6 +16,8 @@ export interface RegistrationParts {
   readonly store: Store;
   readonly stopping: AbortSignal;
   readonly served: () => readonly Definition[];
+  /** Returns the most runs of a definition that this node takes. */
+  readonly limitOf: (definition: Definition) => number;
   /** Called when a lease is acquired, and when it has ended. */
   readonly onBegin: () => void;
   readonly onEnd: () => void;
@@ -80,6 +82,8 @@ export class WorkerRegistration {
     try {
       const lease = await client.retry(
         async (within) => {
+          // A first announcement without limits would bring the whole backlog.
+          if (!client.isKnownToSupport('backlogs')) await client.supports('backlogs', within);
           const beginning = leaseFromNow(clock, leaseMs);
           await this.#attend(within);
           return beginning;
@@ -115,7 +119,7 @@ export class WorkerRegistration {
   }
 
   #heartbeat(): Sent {
-    const { epoch, nameOf, self, load } = this.#parts.store;
+    const { epoch, nameOf, self, load, client } = this.#parts.store;
     const served = this.#parts.served();
     this.#offered = served.map(({ slots }) => (load?.isBusy ? 0 : slots.spare));
     const named = served.flatMap(({ namedKeys }, index) => (namedKeys ? [index] : []));
@@ -128,6 +132,7 @@ export class WorkerRegistration {
       ),
       name: nameOf(self).slice(0, maxNodeName),
       spare: this.#offered,
+      ...(client.isKnownToSupport('backlogs') && { limits: served.map(this.#parts.limitOf) }),
       ...(named.length > 0 && { namedKeys: named }),
     };
   }

@@ -12,13 +12,14 @@ import type { Child } from './children.ts';
 import { type Definition, Definitions } from './definitions.ts';
 import type { Audit } from './dry-run.ts';
 import { Execution, type ExecutionParts } from './execution.ts';
-import type { RunEnd } from './failures.ts';
+import { notOwner, type RunEnd } from './failures.ts';
 import { flowOver } from './flow.ts';
 import { SlowSteps } from './jobs.ts';
 import type { Written } from './journal/commands.ts';
 import { type ActiveRun, LoadSharing } from './load-sharing.ts';
 import { type Assignment, OwnedRuns, type OwnedRunsParts } from './owned-runs.ts';
 import { Rescue } from './rescue.ts';
+import { Room } from './room.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
 import { leaseMs, WorkerRegistration } from './worker-registration.ts';
 import { WorkflowReplayer } from './workflow-replayer.ts';
@@ -71,6 +72,7 @@ export class WorkflowWorker {
   readonly #slowSteps: SlowSteps;
   readonly #activeRuns = new WeakMap<Execution, ActiveRun>();
   readonly #handOvers = new WeakMap<Execution, Promise<void>>();
+  readonly #rooms = new WeakMap<Definition, Room>();
   #owned: OwnedRuns | undefined;
   #ofAgents: OwnedRuns | undefined;
   #isLeaving = false;
@@ -109,6 +111,11 @@ export class WorkflowWorker {
       store,
       stopping,
       served: () => (this.#isLeaving || (beside ?? this).isCollecting ? [] : this.#definitions.all),
+      limitOf: (definition) => {
+        const room = this.#roomOf(definition);
+        room.watch();
+        return room.limit;
+      },
       onBegin: () => {
         this.#owned = new OwnedRuns(store, { execute: (assignment) => this.#execute(assignment) });
         this.#rescue.look();
@@ -215,6 +222,21 @@ export class WorkflowWorker {
     return handing;
   }
 
+  #roomOf(definition: Definition): Room {
+    const park = (execution: Execution): void => {
+      if (!this.#handOvers.has(execution)) this.#handOvers.set(execution, this.#park(execution));
+    };
+    const room = this.#rooms.get(definition) ?? new Room({ store: this.store, park }, definition);
+    this.#rooms.set(definition, room);
+    return room;
+  }
+
+  async #park(execution: Execution): Promise<void> {
+    await execution.park();
+    execution.stop(notOwner());
+    this.#owned?.forget(execution);
+  }
+
   /** Hands over the runs of a definition that this node no longer has. */
   async #retire(definition: Definition): Promise<void> {
     await Promise.all(this.#runsOf(definition).map(({ execution }) => this.#handOver(execution)));
@@ -248,6 +270,7 @@ export class WorkflowWorker {
       agreedNow: () => this.#registration.agreedNow(),
     });
     this.#activeRuns.set(execution, { execution, definition, version });
+    this.#roomOf(definition).enter(execution);
     return execution;
   }
 

@@ -94,6 +94,15 @@ export interface WorkflowOptions {
    */
   readonly concurrency?: number;
   /**
+   * How many runs this process keeps in memory besides `concurrency`, for each version and home. The others stay in
+   * storage, and are replayed when they can go on. Default 2,000, or two for each MiB of a heap below 1 GiB. Lower it if
+   * runs hold large values, and raise it if more runs than that wake often and have long journals.
+   *
+   * A run stays in memory, and does not count, while it holds a `coordination.lock`, waits with an abort `signal`,
+   * awaits nothing of its `flow`, or waits for the undoing of a child.
+   */
+  readonly waitingInMemory?: number;
+  /**
    * How long a run and its history are kept after it has ended, in milliseconds: at least 1,000, or `Infinity`. The
    * default is a week, and shrinks to as little as a minute when storage is short. A time that you choose is never
    * shortened. The definition that last executed the run counts, so a run that no process ever took has the default.
@@ -310,7 +319,7 @@ export interface WorkflowStatus {
    * - `waiting`: no live node defines this workflow in this version. The call of a durable method waits for its turn.
    * - `stuck`: the code does not match the journal, and the run goes on by itself once a node has code that does. Or
    *   there is no room for a result: free some, and call `resume`.
-   * - `running`: a node executes the run, or it waits for a time, a signal, a person or a child, even a stuck one.
+   * - `running`: a node executes the run, or it waits for a slot, a time, a signal, a person or a child, even a stuck one.
    * - `undoing`: the run failed or was cancelled, and its steps are being undone.
    */
   readonly state: 'waiting' | 'running' | 'paused' | 'stuck' | 'undoing' | 'done' | 'failed' | 'cancelled';
@@ -318,7 +327,7 @@ export interface WorkflowStatus {
   readonly reason: string | undefined;
   /** Why an open run makes no progress. Undefined while it works. `watch` yields no status for a change of this alone. */
   readonly delay?: RunDelay | undefined;
-  /** The node that executes the run. */
+  /** The node that executes the run. A run that waits in storage has none. */
   readonly node: NodeId | undefined;
   /** Milliseconds since 1970, like all times of a run. */
   readonly startedAt: number;

@@ -8,6 +8,8 @@ import { KeyedWaits, type TopicListener } from './keyed-waits.ts';
 
 /** The polling interval in milliseconds. It is long, because polling only makes up for lost events. */
 const rereadMs = 2_000;
+/** More waits than this poll less often, so that those for a long backlog do not crowd out its work. */
+const manyWaits = 500;
 
 /** One reason for all: creating an error for each wait that ends would be a noticeable part of its cost. */
 const unfollowed = new DOMException('Nobody waits for this read any more.', 'AbortError');
@@ -78,13 +80,19 @@ export class Watcher {
     for (const onStop of [...this.#followers]) onStop();
   }
 
-  follow({ topics, key, read, onEvent, onGap, onError, needsArchive, everyMs = rereadMs }: Follow): Following {
+  follow(what: Follow): Following {
+    return this.#follow(what, () => 1);
+  }
+
+  /** `slowdown` returns the factor by which the polling interval is stretched. */
+  #follow(what: Follow, slowdown: () => number): Following {
+    const { topics, key, read, onEvent, onGap, onError, needsArchive, everyMs = rereadMs } = what;
     const over = new AbortController();
     let isReading = false;
     let isDue = false;
     const { clock } = this.#parts;
     const alarm = new Alarm(clock, () => {
-      alarm.set(clock.now() + everyMs);
+      alarm.set(clock.now() + everyMs * slowdown());
       look();
     });
     const readDue = async (): Promise<void> => {
@@ -112,7 +120,7 @@ export class Watcher {
     );
     const onStop = (): void => onError(stopped());
     this.#followers.add(onStop);
-    alarm.set(clock.now() + everyMs);
+    alarm.set(clock.now() + everyMs * slowdown());
     look();
     return {
       read: look,
@@ -137,7 +145,7 @@ export class Watcher {
       resolve(value);
     };
     let following: Following | undefined;
-    following = this.follow({
+    const what: Follow = {
       topics: [topic],
       key,
       read: async (over) => (isFound ? undefined : found(await read(over))),
@@ -148,7 +156,8 @@ export class Watcher {
       onError: reject,
       needsArchive,
       ...(everyMs !== undefined && { everyMs }),
-    });
+    };
+    following = this.#follow(what, () => Math.max(1, this.#followers.size / manyWaits));
     const timer = deadline && this.#parts.clock.after(deadline.afterMs, () => reject(deadline.error()));
     try {
       return await untilAborted(promise, signal);

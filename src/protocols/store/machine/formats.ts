@@ -82,6 +82,8 @@ export const featureFormats = {
   closedHomes: 9,
   /** When space is short, ended work with an idempotency key is forgotten last. */
   keysLast: 9,
+  /** A worker takes only so many runs, and can park the run of a workflow. */
+  backlogs: 9,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -7,11 +7,12 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
 import { type Answer, done } from '../../../protocols/store/declare.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
-import type { JournalCommand } from './commands.ts';
+import { type JournalCommand, runTopic } from './commands.ts';
 import { levelOfWorker } from './large-runs.ts';
-import { assign, type Loss, lose } from './owners.ts';
+import { type First, firstsOf, hasLine, linePrefix } from './lines.ts';
+import { assign, giveToWorker, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
-import type { Run } from './run.ts';
+import { payerWith, type Run } from './run.ts';
 import { offerSlots } from './sharing.ts';
 import { free, owned, type Served } from './tables.ts';
 import { asWorker, type Worker } from './workers.ts';
@@ -43,6 +44,7 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
   change.runs.save();
   const worker = workers.get(node) ?? workers.add(newWorker(node, command.session, lastTokenOf(rows, node)));
   worker.name = command.name;
+  for (const [workflow] of [...workers.servedBy(node), ...command.serves]) change.lines.add(workflow);
   workers.serve(node, servedIn(command));
   if (command.spare !== undefined) offerSlots(rows, node, command.serves, command.spare);
   lease(change, worker, time + command.leaseMs);
@@ -50,8 +52,13 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
   return done(change.date);
 }
 
-function servedIn({ serves, namedKeys }: JournalCommand & { kind: 'journal.attend' }): readonly Served[] {
-  return serves.map((one, index) => (namedKeys?.includes(index) ? [one[0], one[1], one[2], one[3], true] : one));
+function servedIn({ serves, namedKeys, limits }: JournalCommand & { kind: 'journal.attend' }): readonly Served[] {
+  return serves.map((one, index) => {
+    const [workflow, since, latest, keepMs] = one;
+    const named = namedKeys?.includes(index) || undefined;
+    if (limits !== undefined) return [workflow, since, latest, keepMs, named, limits[index]];
+    return named ? [workflow, since, latest, keepMs, named] : one;
+  });
 }
 
 export function newWorker(node: NodeId, [epoch, turn]: readonly [number, number], floor: number): Worker {
@@ -72,6 +79,7 @@ export function dismiss(change: Change, node: NodeId, how: Loss): void {
   const worker = change.workers.get(node);
   if (worker === undefined) return;
   change.context.unschedule(timer('lease', node, worker.until));
+  for (const [workflow] of change.workers.servedBy(node)) change.lines.add(workflow);
   change.workers.remove(node);
   reassign(change, node, how);
 }
@@ -90,7 +98,7 @@ function reassign(change: Change, node: NodeId, how: Loss): void {
   if (portion.length === maxRunsAtOnce) context.schedule(timer(how, node, time), asWorker(node));
 }
 
-/** Assigns a portion of the ownerless runs that this node could execute. Each finds an owner, unless its kind names others. */
+/** Assigns a portion of the ownerless runs that this node could execute. Each finds an owner or a line, unless its kind names others. */
 function takeFree(change: Change, node: NodeId): void {
   const { rows, runs, workers, context, time } = change;
   const worker = workers.get(node);
@@ -101,8 +109,38 @@ function takeFree(change: Change, node: NodeId): void {
   }
   const portion = [...found].sort((a, b) => a - b).map((number) => runs.get(number) as Run);
   for (const run of portion) assign(change, run);
-  const hasMoved = portion.some(({ owner, ended }) => (owner ?? ended) !== undefined);
+  const hasMoved = portion.some(({ owner, ended, isInLine }) => isInLine || (owner ?? ended) !== undefined);
   if (found.size === maxRunsAtOnce && hasMoved) context.schedule(timer('takes', node, time), asWorker(node));
+}
+
+/** Moves a portion of the runs out of the lines that a change has touched: to a worker, or back to waiting for one. */
+export function advanceLines(change: Change): void {
+  const { rows, runs, context, time } = change;
+  let left = maxRunsAtOnce;
+  for (const workflow of change.lines) {
+    if (!hasLine(rows, workflow)) continue;
+    runs.save();
+    const fullVersions = new Set<number>();
+    const next = (): First | undefined => firstsOf(rows, workflow).find(({ version }) => !fullVersions.has(version));
+    for (let first = next(); first !== undefined; first = next()) {
+      const run = runs.get(first.number) as Run;
+      if (left === 0) {
+        context.schedule({ at: time, key: linePrefix + workflow, kind: 'timer' }, payerWith(run));
+        break;
+      }
+      if (leaveLine(change, run)) left -= 1;
+      else fullVersions.add(first.version);
+    }
+  }
+}
+
+/** Returns false if the run must stay, because its workers are full. */
+function leaveLine(change: Change, run: Run): boolean {
+  const outcome = giveToWorker(change, run, {});
+  if (outcome === 'full') return false;
+  if (outcome === 'unserved') change.context.emit(runTopic(run.id), true);
+  change.runs.saveOne(run);
+  return true;
 }
 
 function* freeFor(rows: RowReader, serves: readonly Served[], highest: number): Generator<number, void> {

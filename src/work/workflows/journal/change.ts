@@ -25,10 +25,12 @@ import {
   free,
   halted,
   heads,
+  lines,
   numbers,
   open,
   owned,
   part,
+  places,
   queued,
   ready,
 } from './tables.ts';
@@ -50,6 +52,8 @@ export class Change {
   readonly deferred = new Set<Run>();
   /** The agents whose next run may be able to go on. See `owners.ts`. */
   readonly agents = new Set<string>();
+  /** The workflows whose lines may be able to move. See `lines.ts`. */
+  readonly lines = new Set<string>();
 
   constructor(context: RowContext) {
     this.context = context;
@@ -74,6 +78,7 @@ interface IndexKeys {
   readonly halted: [state: string, run: number] | undefined;
   readonly owned: [owner: string, token: number] | undefined;
   readonly free: [workflow: string, large: number, version: number, run: number] | undefined;
+  readonly line: [workflow: string, version: number, place: number, run: number] | undefined;
 }
 
 const unindexed: IndexKeys = {
@@ -83,10 +88,11 @@ const unindexed: IndexKeys = {
   halted: undefined,
   owned: undefined,
   free: undefined,
+  line: undefined,
 };
 
 function indexKeysOf(run: Run): IndexKeys {
-  const { number, workflow, version, owner, token, ended, isForgotten } = run;
+  const { number, workflow, version, owner, token, ended, isForgotten, isInLine, place = 0 } = run;
   // A stuck run waits until it is resumed.
   const isFree = owner === undefined && ended === undefined && canGoOn(run);
   const state = stateOf(run);
@@ -96,7 +102,8 @@ function indexKeysOf(run: Run): IndexKeys {
     isReady: run.isBeside && ended === undefined && canGoOn(run),
     halted: isHalted(state) ? [state, number] : undefined,
     owned: owner === undefined ? undefined : [ownerKeyOf(run), token],
-    free: isFree && run.agent === undefined ? [workflow, levelOfRun(run), version, number] : undefined,
+    line: isFree && isInLine ? [workflow, version, place, number] : undefined,
+    free: isFree && !isInLine && run.agent === undefined ? [workflow, levelOfRun(run), version, number] : undefined,
   };
 }
 
@@ -144,15 +151,29 @@ class Runs {
 
   /** Writes the heads that have changed. Call it before reading an index, and at the end. */
   save(): void {
-    for (const loaded of this.#loaded.values()) {
-      const { run } = loaded;
-      const stored = packRun(run);
-      if (isSame(stored, loaded.stored)) continue;
-      this.#rows.put(heads, [run.number, part.head], stored, payerOf(run));
-      const keys = indexKeysOf(run);
-      this.#index(run, loaded.keys, keys);
-      loaded.stored = stored;
-      loaded.keys = keys;
+    for (const { run } of this.#loaded.values()) this.saveOne(run);
+  }
+
+  saveOne(run: Run): void {
+    const loaded = this.#loaded.get(run.number) as Loaded;
+    const stored = packRun(run);
+    if (isSame(stored, loaded.stored)) return;
+    this.#rows.put(heads, [run.number, part.head], stored, payerOf(run));
+    const keys = indexKeysOf(run);
+    this.#index(run, loaded.keys, keys);
+    loaded.stored = stored;
+    loaded.keys = keys;
+  }
+
+  #indexLine(run: Run, before: IndexKeys['line'], now: IndexKeys['line']): void {
+    const { workflow, subject = '', number } = run;
+    if (before !== undefined) {
+      this.#rows.delete(lines, before);
+      this.#rows.delete(places, [workflow, subject, before[2], number]);
+    }
+    if (now !== undefined) {
+      this.#rows.put(lines, now, true, payerOf(run));
+      this.#rows.put(places, [workflow, subject, now[2], number], true, payerOf(run));
     }
   }
 
@@ -195,6 +216,7 @@ class Runs {
       if (before.owned !== undefined) rows.delete(owned, before.owned);
       if (now.owned !== undefined) rows.put(owned, now.owned, number, payer);
     }
+    if (!isSame(before.line, now.line)) this.#indexLine(run, before.line, now.line);
     if (!isSame(before.free, now.free)) {
       if (before.free !== undefined) rows.delete(free, before.free);
       if (now.free !== undefined) rows.put(free, now.free, true, payer);

@@ -39,8 +39,10 @@ export const maxWaitsShown = 16;
 export const maxActivities = 50;
 /** The most events that a run can pass on unread when it continues as new. */
 export const maxUnread = 128;
-/** The most children that a parked run can wait for. */
+/** The most children that a run names when it is parked. */
 export const maxAwaited = 32;
+/** A parked run looks this often for the end of a child that might not wake it. Milliseconds. */
+export const pollMs = 60_000;
 /** The retention that never ends. */
 export const forEver = Number.MAX_SAFE_INTEGER;
 
@@ -79,7 +81,7 @@ const written = v.variant('kind', [
     kind: v.literal('left'),
     to: v.optional(node),
     value: none,
-    /** With a journal of this `length`, the run of an agent only waits: for signals, this agreed time and these runs. */
+    /** With a journal of this `length`, the run only waits: for signals, this agreed time and these runs. */
     parks: since(
       7,
       v.optional(
@@ -220,6 +222,8 @@ export const journalCommands = v.variant('kind', [
     spare: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
     /** The indexes of the items of `serves` whose new runs get keys from the names of their steps. */
     namedKeys: since(8, v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed)))),
+    /** For each item of `serves`, the most runs of one version that the node takes. */
+    limits: since(9, v.optional(v.pipe(v.array(whole(1)), v.maxLength(maxServed)))),
   }),
   /** This node has `queued` runs that wait for one of its `slots`. The answer says who takes how many. */
   v.strictObject({

@@ -1,9 +1,9 @@
 /**
  * Who owns a run: assigning it, taking it away, and ending it.
  *
- * The run of a workflow goes to a worker that serves it. The durable calls of one agent form a queue, and the first
- * goes to the node that holds the agent's record. That run may be *parked*: it has no owner until its next signal or
- * timer, so that the agent can sleep.
+ * The run of a workflow goes to a worker that serves it, or waits in line until one has room. The durable calls of one
+ * agent form a queue, and the first goes to the node that holds the agent's record. Either may be *parked*: it has no
+ * owner until its next signal or timer, so that it takes no memory and its agent can sleep.
  *
  * Invariants:
  * - Only the first run in an agent's queue has an owner, and the invitations beside it. The owner can write only while it
@@ -16,8 +16,9 @@ import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts
 import { timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import type { Change } from './change.ts';
-import { forEver, nodeTopic, runTopic, type Written } from './commands.ts';
+import { forEver, nodeTopic, pollMs, runTopic, type Written } from './commands.ts';
 import { add, addMove, entryAt, watchTimeouts } from './entries.ts';
+import { hasLine, joinLine } from './lines.ts';
 import { keep } from './retention.ts';
 import { agentOf, canGoOn, mayReopen, ownerKeyOf, payerOf, type Run } from './run.ts';
 import { children, dropped, part, queued, ready } from './tables.ts';
@@ -34,27 +35,42 @@ export function assign(change: Change, run: Run, hints: PlacementHints = {}): vo
   else unpark(change, run);
 }
 
+/** A run that is new or was parked overtakes nobody. One that was interrupted, or must be undone, goes first. */
 function assignToWorker(change: Change, run: Run, hints: PlacementHints): void {
+  const hasWaited = run.token === 0 || (run.parkedUntil ?? run.place) !== undefined;
+  const where = hasWaited && run.undoing === undefined ? 'back' : 'front';
+  endParking(change, run);
+  const isBehind =
+    where === 'back' && hasLine(change.rows, run.workflow) && change.workers.choose(run, hints) !== 'unserved';
+  if (isBehind || giveToWorker(change, run, hints) === 'full') joinLine(change, run, where);
+}
+
+export function giveToWorker(change: Change, run: Run, hints: PlacementHints): 'given' | 'full' | 'unserved' {
   const { workers } = change;
   // Once a node may have begun a step, the keys must stay as they are.
-  const marking = run.isReused && run.token === 0 ? workers.choose({ ...run, isLarge: true }, hints) : undefined;
-  if (marking !== undefined) Object.assign(run, { isMarked: true, isLarge: true });
-  const chosen = marking ?? workers.choose(run, hints);
-  if (chosen === undefined) return;
+  const marking = run.isReused && run.token === 0 ? workers.choose({ ...run, isLarge: true }, hints) : 'unserved';
+  if (marking !== 'unserved') Object.assign(run, { isMarked: true, isLarge: true });
+  const chosen = marking === 'unserved' ? workers.choose(run, hints) : marking;
+  if (chosen === 'full') return chosen;
+  run.isInLine = false;
+  if (chosen === 'unserved') return chosen;
   const { context, date } = change;
   const { worker, version, keepMs, hasNamedKeys } = chosen;
   if (run.token === 0) run.hasNamedKeys = hasNamedKeys;
   worker.load += 1;
   run.owner = worker.node;
   run.holder = undefined;
+  run.place = undefined;
   run.version = version;
   run.keepMs = keepMs;
   run.token = context.nextToken();
   worker.latest = run.token;
+  workers.count(run, chosen);
   addMove(change.rows, run, { kind: 'taken', at: date, node: worker.node, name: worker.name });
-  if (worker.node === hints.claimant) return; // The run is new, so nobody watches it yet.
+  if (worker.node === hints.claimant) return 'given'; // The run is new, so nobody watches it yet.
   context.emit(nodeTopic(worker.node), run.id);
   context.emit(runTopic(run.id), true);
+  return 'given';
 }
 
 /** Ends a cancelled run that has nothing to undo. Returns whether it did. */
@@ -86,7 +102,7 @@ export function lose(change: Change, run: Run, kind: Loss): void {
 }
 
 /** Removes the owner of a run. */
-export function release({ rows, workers, agents }: Change, run: Run): void {
+export function release({ rows, workers, agents, lines }: Change, run: Run): void {
   if (run.agent !== undefined) {
     run.owner = undefined;
     agents.add(run.agent);
@@ -94,10 +110,12 @@ export function release({ rows, workers, agents }: Change, run: Run): void {
   }
   const worker = run.owner === undefined ? undefined : workers.get(run.owner);
   if (worker !== undefined && run.token > worker.floor) worker.load -= 1;
+  if (run.owner !== undefined) workers.uncount(run, run.owner);
+  lines.add(run.workflow);
   run.owner = undefined;
   // Once the run has made a recorded call, its version must not change.
   const isBegun = run.settled + run.waiting > 0 || rows.first(children, [run.number, part.child]) !== undefined;
-  if (!isBegun) run.version = 0;
+  if (!isBegun && run.parkedUntil === undefined) run.version = 0;
 }
 
 /** Completes the `ended` entry of a run. */
@@ -112,8 +130,6 @@ export function end(change: Change, run: Run): void {
 }
 
 export const parkedPrefix = 'parked ';
-/** A parked run looks this often for the end of a child that would not wake it. Milliseconds. */
-const pollMs = 60_000;
 
 const timer = ({ number }: Run, at: number): RowDeadline => ({ at, key: `${parkedPrefix}${number}`, kind: 'timer' });
 
@@ -202,12 +218,17 @@ export function repark(change: Change, run: Run): void {
   }
 }
 
-/** Has the agent of a run advanced, because the run may have more to do or has ended. Other runs are ignored. */
-export function unpark({ context, agents }: Change, run: Run | undefined): void {
-  if (run?.agent === undefined) return;
+/** Has a parked run assigned, or the agent of a run advanced, because the run may have more to do or has ended. */
+export function unpark(change: Change, run: Run | undefined): void {
+  if (run === undefined) return;
+  if (run.agent !== undefined) change.agents.add(run.agent);
+  else if (run.parkedUntil !== undefined && run.ended === undefined) assign(change, run);
+  endParking(change, run);
+}
+
+function endParking({ context }: Change, run: Run): void {
   if (run.parkedUntil !== undefined && run.parkedUntil !== forEver) context.unschedule(timer(run, run.parkedUntil));
   run.parkedUntil = undefined;
-  agents.add(run.agent);
 }
 
 /** Tells the owner of a run that its journal has grown. */

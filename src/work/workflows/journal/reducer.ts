@@ -31,7 +31,7 @@ import {
 } from '../../../protocols/store/declare.ts';
 import { droppedPrefix, dropRuns, dropSomeRuns, followRecord, spentPrefix } from './agent-changes.ts';
 import { approve } from './approvals.ts';
-import { attend, dismiss, onTimer } from './attendance.ts';
+import { advanceLines, attend, dismiss, onTimer } from './attendance.ts';
 import { Change, maxRunsAtOnce } from './change.ts';
 import {
   alwaysFits,
@@ -49,6 +49,7 @@ import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { add, entryAt, isStale, timeoutPrefix, timeoutsOf, timeoutTimer, watchTimeouts } from './entries.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { makesLarge, takesLarge } from './large-runs.ts';
+import { linePrefix } from './lines.ts';
 import {
   advance,
   assign,
@@ -174,6 +175,7 @@ function onNamedTimer(change: Change, key: string): void {
   const subject = key.slice(key.indexOf(' ') + 1);
   if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
   else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
+  else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {
     const run = change.runs.get(Number(subject));
@@ -186,6 +188,7 @@ export function changing<T>(context: RowContext, act: (change: Change) => T): T 
   const result = act(change);
   doDeferredWork(change);
   for (const agent of change.agents) advance(change, agent);
+  advanceLines(change);
   change.save();
   return result;
 }
@@ -287,7 +290,8 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
 }
 
 function leave(change: Change, run: Run, { to, parks }: Written & { kind: 'left' }): void {
-  if (parks !== undefined && run.agent !== undefined) park(change, run, parks);
+  const mayPark = run.agent !== undefined || (change.context.features.backlogs && run.undoing === undefined);
+  if (parks !== undefined && mayPark) park(change, run, parks);
   if (run.parkedUntil === undefined) handOver(change, run, 'left', to);
   else lose(change, run, 'left');
 }

@@ -115,6 +115,9 @@ export interface Run {
   turn: number | undefined;
   /** It gets no owner, because one of its locks is in doubt (`doubts.ts`). */
   isSuspended: boolean;
+  /** The workers that serve it are full, and it waits at this place (`lines.ts`). */
+  isInLine: boolean;
+  place: number | undefined;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -177,6 +180,8 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   isBeside: false,
   turn: undefined,
   isSuspended: false,
+  isInLine: false,
+  place: undefined,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -191,6 +196,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
+  run.isInLine, run.place,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -219,7 +225,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49], subject: at[50],
   hasNamedKeys: at[51] ?? false, holdings: at[52] ?? 0, isBeside: at[53] ?? false, turn: at[54],
   isSuspended: at[55] ?? false, parkedDate: at[56],
-  isKeyless: at[57] ?? false,
+  isKeyless: at[57] ?? false, isInLine: at[58] ?? false, place: at[59],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
@@ -238,11 +244,12 @@ export function findRun(rows: RowReader, id: string): Run | undefined {
   return number === undefined ? undefined : readRun(rows, number);
 }
 
-export function stateOf({ ended, refusal, isPaused, undoing, owner, parkedUntil, isSuspended }: Run): Head['state'] {
+export function stateOf(run: Run): Head['state'] {
+  const { ended, refusal, isPaused, undoing, owner, parkedUntil, isSuspended, isInLine } = run;
   if (ended !== undefined) return ended;
   if (refusal !== undefined) return 'stuck';
   if (isPaused) return 'paused';
-  if (owner === undefined && parkedUntil === undefined && !isSuspended) return 'waiting';
+  if (owner === undefined && parkedUntil === undefined && !isSuspended && !isInLine) return 'waiting';
   return undoing === undefined ? 'running' : 'undoing';
 }
 

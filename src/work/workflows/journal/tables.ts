@@ -90,8 +90,11 @@ export const open = table<[run: number], string>('journal.open');
 /** See `isHalted`. The value is the workflow. */
 export const halted = table<[state: string, run: number], string>('journal.halted');
 export const owned = table<[owner: string, token: number], number>('journal.owned');
-/** Runs that wait for an owner. `large` is 0 or 1. */
+/** Runs that no worker serves. `large` is 0 or 1. */
 export const free = table<[workflow: string, large: number, version: number, run: number]>('journal.free');
+/** See `lines.ts`. The second has the same runs by subject, or under `''` if they have none. */
+export const lines = table<[workflow: string, version: number, place: number, run: number]>('journal.line');
+export const places = table<[workflow: string, subject: string, place: number, run: number]>('journal.place');
 
 /** The open runs of each agent. */
 export const queued = table<[agent: string, run: number]>('journal.queue');
@@ -119,17 +122,28 @@ export const spent = table<[id: string]>('journal.spent');
 // Nodes that execute runs.
 
 export const workers = table<[node: string], readonly Value[]>('journal.worker');
-export type Offer = readonly [since: number, latest: number, keepMs: number | undefined, hasNamedKeys?: true];
+export type Offer = readonly [
+  since: number,
+  latest: number,
+  keepMs: number | undefined,
+  hasNamedKeys?: true | undefined,
+  limit?: number | undefined,
+];
 export type Served = readonly [
   workflow: string,
   since: number,
   latest: number,
   keepMs?: number | undefined,
-  hasNamedKeys?: true,
+  hasNamedKeys?: true | undefined,
+  limit?: number | undefined,
 ];
 export const served = table<[node: string], readonly Served[]>('journal.serves');
 /** An index of `served`. */
 export const offers = table<[workflow: string, node: NodeId], readonly Offer[]>('journal.offer');
+/** How many runs count against a node's limit. Those with a token below `since` were assigned before it had one. */
+export const loads = table<[workflow: string, node: NodeId, version: number], readonly [runs: number, since: number]>(
+  'journal.load',
+);
 /** The slots that nodes have to spare, until they are promised to a node with too many runs. */
 export const spare = table<[workflow: string, node: NodeId, since: number], readonly [latest: number, slots: number]>(
   'journal.spare',

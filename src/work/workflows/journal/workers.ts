@@ -5,7 +5,7 @@ import type { Payer, RowReader, Rows } from '../../../protocols/store/declare.ts
 import { hostsOf } from '../../host-rules.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import { isSame, type Run } from './run.ts';
-import { type Offer, offers, type Served, served, spare, workers } from './tables.ts';
+import { loads, type Offer, offers, type Served, served, spare, workers } from './tables.ts';
 
 export interface Worker {
   readonly node: NodeId;
@@ -46,12 +46,13 @@ export interface Choice {
   readonly version: number;
   readonly keepMs: number | undefined;
   readonly hasNamedKeys: boolean;
+  readonly hasLimit: boolean;
 }
 
 export interface PlacementHints {
   /** This node is chosen only if there is no other. */
   readonly last?: NodeId | undefined;
-  /** This node is chosen if it serves the run. */
+  /** This node is chosen if it serves the run, and has room. */
   readonly to?: NodeId | undefined;
   /** This node wins a tie, and needs no event: it learns of the run from the answer to its command. */
   readonly claimant?: NodeId | undefined;
@@ -101,17 +102,15 @@ export class Workers {
       rows.delete(spare, [workflow, node, since]);
     }
     for (const [workflow, same] of Map.groupBy(serves, ([name]) => name)) {
-      const offered = same.map(
-        ([, since, latest, keepMs, named]): Offer => (named ? [since, latest, keepMs, named] : [since, latest, keepMs]),
-      );
+      const offered = same.map(([, since, latest, keepMs, ...more]): Offer => [since, latest, keepMs, ...more]);
       rows.put(offers, [workflow, node], offered, { node, name: workflow });
     }
     if (serves.length === 0) rows.delete(served, [node]);
     else rows.put(served, [node], serves, asWorker(node));
   }
 
-  /** Chooses among the nodes that serve a run: the one that holds results for it, or else the one with the fewest runs. */
-  choose(run: Run, { last, to = run.holder, claimant }: PlacementHints): Choice | undefined {
+  /** Chooses among the nodes that serve a run: the one that holds results for it, or else the emptiest that has room. */
+  choose(run: Run, { last, to = run.holder, claimant }: PlacementHints): Choice | 'full' | 'unserved' {
     // The results of a child go into its agent's state, so only those who may host the agent execute it.
     const hosts = hostsOf(this.#rows, run.forAgent ?? '') ?? hostsOf(this.#rows, run.id);
     const able = this.#candidatesFor(run.workflow).filter(
@@ -120,17 +119,36 @@ export class Workers {
     const version = run.version || firstVersion(able, run);
     let best: Choice | undefined;
     let least = 0;
+    let isServed = false;
     for (const { worker, offers: offered } of able) {
       const offer = offered.find(([since, latest]) => version >= since && version <= latest);
       if (offer === undefined) continue;
       const load = worker.node === claimant ? worker.load - 0.5 : worker.load;
       const rank = worker.node === to ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : load;
       if (best !== undefined && rank >= least) continue;
-      const [, , keepMs, hasNamedKeys = false] = offer;
-      best = { worker, version, keepMs, hasNamedKeys };
+      const [, , keepMs, hasNamedKeys = false, limit] = offer;
+      const hasLimit = limit !== undefined;
+      isServed = true;
+      const isFull = hasLimit && (this.#rows.get(loads, [run.workflow, worker.node, version])?.[0] ?? 0) >= limit;
+      if (isFull && worker.node !== run.holder) continue;
+      best = { worker, version, keepMs, hasNamedKeys, hasLimit };
       least = rank;
     }
-    return best;
+    return best ?? (isServed ? 'full' : 'unserved');
+  }
+
+  /** Counts a run against the limit of the node that has just got it. */
+  count({ workflow, version, token }: Run, { worker: { node }, hasLimit }: Choice): void {
+    const [runs, since] = this.#rows.get(loads, [workflow, node, version]) ?? [0, token];
+    if (hasLimit || runs > 0)
+      this.#rows.put(loads, [workflow, node, version], [runs + 1, since], { node, name: workflow });
+  }
+
+  uncount({ workflow, version, token }: Run, node: NodeId): void {
+    const [runs, since] = this.#rows.get(loads, [workflow, node, version]) ?? [0, Number.POSITIVE_INFINITY];
+    if (token < since) return;
+    if (runs === 1) this.#rows.delete(loads, [workflow, node, version]);
+    else this.#rows.put(loads, [workflow, node, version], [runs - 1, since], { node, name: workflow });
   }
 
   save(): void {

@@ -10,7 +10,7 @@ import { newestFormat } from '../../../../src/protocols/store/machine/formats.ts
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import type { Usage } from '../../../../src/protocols/store/machine/storage-reducer.ts';
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
-import { firstTurn } from '../../../../src/work/workflows/journal/large-runs.ts';
+import { subjectsTurn } from '../../../../src/work/workflows/journal/large-runs.ts';
 import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 
 await loadMigrations();
@@ -130,7 +130,7 @@ export class Journals {
   expectNothingLeftInTheEnd(): void {
     const serves = ['release', 'build'].map((workflow) => [workflow, 1, 9]);
     this.catchUp(2 * hour);
-    this.say(0, { kind: 'journal.attend', session: [9, firstTurn], leaseMs: 10_000, serves });
+    this.say(0, { kind: 'journal.attend', session: [9, subjectsTurn], leaseMs: 10_000, serves });
     for (const { id } of this.list({ open: true })) {
       for (const what of ['resume', 'cancel']) this.say(0, { kind: 'journal.tell', id, what });
     }
