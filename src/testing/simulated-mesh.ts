@@ -182,6 +182,7 @@ class Simulation implements SimulatedMesh {
   readonly #extend: ExtendHost | undefined;
   readonly #replays: boolean;
   readonly #time: Promise<void>;
+  #isEnding = false;
   #isOver = false;
 
   constructor(
@@ -394,6 +395,7 @@ class Simulation implements SimulatedMesh {
   }
 
   async stop(): Promise<void> {
+    this.#isEnding = true;
     for (const network of this.#world.networks) this.#world.resume(network);
     await Promise.all(this.#meshes.map((mesh) => mesh.stop()));
     this.#isOver = true;
@@ -463,7 +465,14 @@ class Simulation implements SimulatedMesh {
     const mesh = await startNode(options, {
       clock,
       rng: network.rng,
-      assemble: (assembly) => assemble(assembly, new ClusterPlatform(assembly, { ...host, ...this.#extend?.(host) })),
+      assemble: async (assembly) => {
+        const parts = await assemble(assembly, new ClusterPlatform(assembly, { ...host, ...this.#extend?.(host) }));
+        // A node that has crashed hands nothing over.
+        assembly.lifecycle.add('stepping down', () =>
+          network.listening && !this.#isEnding ? parts.stepDown?.() : undefined,
+        );
+        return parts;
+      },
     });
     if (this.#replays && options.replicate !== 'zone') (deploysOf(mesh) as Deploys).audit(auditWith);
     this.#meshes.push(mesh);

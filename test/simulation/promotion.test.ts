@@ -12,7 +12,7 @@ import type { Value } from '../../src/base/value.ts';
 import type { SimulatedNetwork } from '../../src/p2p/simulated/network.ts';
 import { MapReducer } from '../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { Offers } from '../../src/protocols/store/group/offers.ts';
-import * as seats from '../../src/protocols/store/group/reconfiguration.ts';
+import { Reconfiguration } from '../../src/protocols/store/group/reconfiguration.ts';
 import { type GroupNode, GroupWorld } from '../protocols/store/group/group-world.ts';
 import { cutNow } from '../protocols/store/values/samples.ts';
 import { FaultyDisk } from './pbft/stores/disk.ts';
@@ -81,12 +81,24 @@ async function meshUnderLoad(seed: number, { validators, valueBytes, latencyMs, 
       delete: (key: string) => of(key).delete(id),
     };
     const offers = new Offers(entries as never, id, true);
-    offers.offer(ordering.definition ?? expect.fail('No group.'));
     const membership = { get: (other: NodeId) => isUp(other) && { state: 'alive', name: other, startedAt: 0 } };
     const onError = (error: unknown) => load.errors.push(error);
-    const parts = { ordering, membership, offers, clock, upTo: 4, isListed: true, listedHosts: 3, onError };
-    seats.promote(parts as never);
-    return () => seats.awaitedCandidates(parts as never).awaited?.map(({ reason }) => reason) ?? [];
+    const seats = new Reconfiguration({
+      ordering,
+      membership: membership as never,
+      offers,
+      clock,
+      upTo: 4,
+      asked: { validators: [], f: 0 },
+      home: undefined,
+      listedHosts: 3,
+      isCandidate: true,
+      isConnected: isUp,
+      ensureConnected: async () => undefined,
+      onError,
+    });
+    seats.start(false);
+    return () => seats.status().awaited?.map(({ reason }) => reason) ?? [];
   };
   for (const node of group.nodes) await offer(node);
   const join = async (number: number) => {

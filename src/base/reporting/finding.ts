@@ -15,6 +15,9 @@ export interface Finding {
    * `equivocation` names a validator that has signed two contradicting statements. Each node checks the signatures
    * itself, and stays ready. The finding ends when that validator is replaced, or all validators restart together.
    *
+   * `margin` says that one more failure would stop a group of validators that once survived one. `changes` says that
+   * a group has used three quarters of the 1,024 changes of validators that it can make. The node stays ready.
+   *
    * `load` says that hundreds of new durable calls have been waiting for seconds. The node stays ready.
    *
    * The checks of work never affect readiness. Validators have `alarms` (an alarm fails) and `runs` (a run has been
@@ -47,7 +50,8 @@ export interface NodeHealth {
    * - it knows no validators. With `discover: false`, this counts only once it has needed them;
    * - too few validators are present for a quorum, they do not answer, or the mesh has two groups of them. A node with
    *   a `home` needs a quorum only there;
-   * - its own validator is far behind or copies the state, or it is about to become one and has no state yet;
+   * - its own validator is far behind or copies the state, or it is a new machine that has yet to take an absent
+   *   validator's seat, in the root or in its home;
    * - its agents wait for the nodes that stopped last;
    * - its event loop is blocked most of the time, or it cannot write to its data directory;
    * - it reaches no bootstrap address and cannot decide alone. A hybrid node needs only its zone's validators;

@@ -5,6 +5,7 @@ import { type Finding, fail, needed, unready, warn } from '../../base/reporting/
 import { describeFounding } from '../../protocols/store/group/founding.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { ofEquivocation } from './equivocation.ts';
+import { ofChanges, ofMargin } from './margin.ts';
 import { exceeds, type Measure } from './measure.ts';
 import { ofOnlyCopy } from './only-copy.ts';
 import { ofStorage } from './storage.ts';
@@ -21,6 +22,7 @@ export function* ofGroup(group: OrderingStatus, now: number, nameOf: NameOf): Ge
   const lost = ofRivals(group, false, nameOf) ?? ofAgreement(group, undefined, nameOf);
   if (lost !== undefined) yield lost;
   yield* ofValidator(group, undefined);
+  yield* ofMargin(group, nameOf);
   yield* ofOnlyCopy(group, nameOf);
   yield* ofState(group, now, nameOf);
 }
@@ -28,6 +30,7 @@ export function* ofGroup(group: OrderingStatus, now: number, nameOf: NameOf): Ge
 /** Checks what one group of validators keeps. */
 export function* ofState(group: OrderingStatus, now: number, nameOf: NameOf): Generator<Finding> {
   yield* ofStorage(group, now, nameOf);
+  yield* ofChanges(group);
   yield* ofClock(group, now);
   const equivocation = ofEquivocation(group, nameOf);
   if (equivocation !== undefined) yield equivocation;

@@ -21,6 +21,7 @@ import type { FailingCalls } from '../../work/schedules/schedules.ts';
 import type { MeshEvents } from '../parts.ts';
 import { ofAgreement, ofRivals, ofState, ofValidator } from './group.ts';
 import { aimedAt, inHome, ofOtherHomes, ofOwnWork } from './homes.ts';
+import { ofMargin } from './margin.ts';
 import { exceeds, fallsBelow, type Measure } from './measure.ts';
 import type { HomeStatus } from './mesh-homes.ts';
 import { ofOnlyCopy } from './only-copy.ts';
@@ -135,6 +136,7 @@ function* ofNeeded(group: OrderingStatus, { isPinned = false, nameOf }: HealthFa
   const lost = ofRivals(group, isPinned, nameOf) ?? ofAgreement(group, open('agreement'), nameOf);
   if (lost !== undefined) yield lost;
   yield* ofValidator(group, open('validator'));
+  yield* ofMargin(group, nameOf);
   yield* ofOnlyCopy(group, nameOf);
 }
 
@@ -227,11 +229,11 @@ export class Findings {
     return noted?.isSure === true ? noted.finding : undefined;
   }
 
-  /** Returns the findings, worst first. Just after the start it includes unconfirmed ones, to err towards unready. */
+  /** Returns the findings, worst first. Those that began just after the start need no confirmation, to err towards unready. */
   all(now: number): readonly Finding[] {
-    const isNew = now - (this.#startedAt ?? now) < beginsAfterMs;
+    const newUntil = (this.#startedAt ?? now) + beginsAfterMs;
     const weight = ({ unready: isUnready, level }: Finding): number => (isUnready ? 2 : level === 'fail' ? 1 : 0);
-    const shown = [...this.#noted.values()].filter(({ isSure }) => isSure || isNew);
+    const shown = [...this.#noted.values()].filter(({ isSure, beganAt }) => isSure || beganAt < newUntil);
     return shown.map(({ finding }) => finding).sort((a, b) => weight(b) - weight(a));
   }
 

@@ -19,6 +19,7 @@ import { rootName } from '../../work/homes/names.ts';
 import { ofAgreement } from './group.ts';
 import { type HomeReport, readReport, reportKey } from './home-report.ts';
 import { aimedAt, ofAbsence, ofForgotten, ofUnhosted } from './homes.ts';
+import { ofMargin } from './margin.ts';
 import type { HomeGroup, HomeStatus, MeshHomes } from './mesh-homes.ts';
 
 /** The hosts of each kind. */
@@ -155,6 +156,7 @@ export class HomeDirectory implements MeshHomes {
     const found = [
       ...(homes.isForgotten(name) ? [ofForgotten] : []),
       ...(lost === undefined ? [] : [lost]),
+      ...ofMargin(seats, nameOf),
       ...(own === undefined ? [] : this.#parts.work()),
       ...reports.flatMap(({ node, findings }) =>
         findings.map((one) => ({ ...one, found: one.found.replace('validator here', `validator ${nameOf(node)}`) })),

@@ -7,7 +7,10 @@ import type { AwaitedCandidate, OrderingStatus } from '../../protocols/store/sta
 const explanations: Readonly<Record<AwaitedCandidate['reason'], readonly [why: string, advice: string]>> = {
   failed: ['cannot copy it', 'Follow the advice in that message, or start another host.'],
   old: ['runs an earlier release', 'Upgrade it.'],
-  alone: ['waits for a third host', 'Start the other hosts of the list: two validators would both have to run.'],
+  alone: [
+    'waits for a third host',
+    'Start the other hosts of the list: two validators would both have to run. The hosts of one home count as one.',
+  ],
   silent: ['does not answer', 'Check that host, and the network to it.'],
   stuck: ['has stopped gaining on it', 'Check the disk of that host and the network to it, or pause the writers.'],
   outpaced: [

@@ -22,6 +22,7 @@ import { maxFaulty } from '../../protocols/pbft/quorum.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { verifyCertificate } from '../../protocols/store/certificates/verify.ts';
 import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
+import { Departure } from '../../protocols/store/group/departure.ts';
 import { Equivocators } from '../../protocols/store/group/equivocators.ts';
 import type { FoundingRole } from '../../protocols/store/group/founding-driver.ts';
 import type { GroupNetwork } from '../../protocols/store/group/group-networks.ts';
@@ -31,11 +32,8 @@ import { reportLostNodes, reportLostProcess } from '../../protocols/store/group/
 import { Offers } from '../../protocols/store/group/offers.ts';
 import type { GroupEvent } from '../../protocols/store/group/ordering-parts.ts';
 import {
-  awaitedCandidates,
-  awaitsPromotion,
-  promote,
+  Reconfiguration,
   type ReconfigurationParts,
-  stepDown,
   validatorRole,
 } from '../../protocols/store/group/reconfiguration.ts';
 import { requireReach, statusOf, trustOf } from '../../protocols/store/group/status.ts';
@@ -106,8 +104,8 @@ export class FollowedGroup<Custom> {
   readonly #ordering: GroupOrdering;
   readonly #store: Store;
   readonly #primitives: CoordinationParts;
-  readonly #reconfiguration: ReconfigurationParts;
-  readonly #promotion: ReturnType<typeof promote>;
+  readonly #reconfiguration: Reconfiguration;
+  readonly #departure: Departure;
   readonly #archiveWatch: ArchiveWatch;
   readonly #equivocators: Equivocators;
   readonly #tenure: GroupTenure;
@@ -163,22 +161,9 @@ export class FollowedGroup<Custom> {
       else if (member.state === 'unreachable') ordering.validator?.replica.suspectIfSilent(member.id);
     });
     reportLostNodes({ membership, store: this.#store, isValidator: () => this.#isValidator, epochOf });
-    // The list names the hosts of the mesh, not those of a home.
-    const listedHosts = parts.home === undefined ? hostsInList(options) : 0;
-    const listed = listedHosts === undefined ? undefined : listedHosts > 1;
-    const offers = new Offers(entries, host.identity.id, listed);
-    const upTo = options.coordination.promoteUpTo ?? 0;
-    this.#reconfiguration = {
-      ordering,
-      membership,
-      offers,
-      clock,
-      upTo,
-      isListed: listed === true,
-      listedHosts,
-      onError,
-    };
-    this.#promotion = promote(this.#reconfiguration);
+    const seats = this.#seatParts();
+    this.#reconfiguration = new Reconfiguration(seats);
+    this.#departure = new Departure(seats, this.#reconfiguration);
   }
 
   /** Returns the group as the node's platform uses it. */
@@ -206,7 +191,7 @@ export class FollowedGroup<Custom> {
       refused: () => ordering.refused,
       neededPeers: () => ordering.neededPeers(),
       whenWriter: () => this.#tenure.whenWriter(),
-      stepDown: () => stepDown(this.#reconfiguration),
+      stepDown: () => this.#departure.begin(),
       stop: () => this.#stop(),
     };
   }
@@ -216,6 +201,7 @@ export class FollowedGroup<Custom> {
     // Neither a peer nor the program may take a lock before the reducers know of a restore.
     this.#ordering.ignoresPeers = onReported !== undefined;
     await this.#ordering.start();
+    this.#reconfiguration.start(await this.#hasValidatedBefore());
     if (onReported === undefined) return;
     const { clock, timeoutMs, onError } = this.#store;
     const telling = this.#tellOfRestore().then(onReported);
@@ -239,12 +225,13 @@ export class FollowedGroup<Custom> {
   }
 
   async #stop(): Promise<void> {
-    this.#promotion?.stop();
+    this.#reconfiguration.stop();
     this.#archiveWatch.stop();
     this.#equivocators.stop();
     this.#declaring?.abort();
     this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
     await this.#primitives.stop();
+    await this.#departure.end();
     await this.#tenure.stop();
     this.#splitTimer?.cancel();
   }
@@ -258,8 +245,31 @@ export class FollowedGroup<Custom> {
     return this.#ordering.group?.validators.includes(this.#host.identity.id) === true;
   }
 
-  get #isCandidate(): boolean {
-    return this.#assembly.options.roles.includes(validatorRole);
+  get #mayBePromoted(): boolean {
+    const { roles, coordination } = this.#assembly.options;
+    return roles.includes(validatorRole) && (coordination.promoteUpTo ?? 0) > 0;
+  }
+
+  #seatParts(): ReconfigurationParts {
+    const { options, clock, onError } = this.#assembly;
+    const { membership, entries, home } = this.#parts;
+    const { identity, network } = this.#host;
+    // The list names the hosts of the mesh, not those of a home.
+    const listedHosts = home === undefined ? hostsInList(options) : 0;
+    return {
+      ordering: this.#ordering,
+      membership,
+      offers: new Offers(entries, identity.id, listedHosts === undefined ? undefined : listedHosts > 1),
+      clock,
+      upTo: options.coordination.promoteUpTo ?? 0,
+      asked: founders(options, identity.id) ?? { validators: [], f: options.coordination.f ?? 0 },
+      home,
+      listedHosts: listedHosts ?? 0,
+      isCandidate: options.roles.includes(validatorRole),
+      isConnected: (peer) => network.isConnected(peer),
+      ensureConnected: this.#ensureConnected,
+      onError,
+    };
   }
 
   #makeOrdering(verifier: SignatureVerifier): GroupOrdering {
@@ -310,7 +320,11 @@ export class FollowedGroup<Custom> {
     const { membership, home, ofZone } = this.#parts;
     const { identity, network } = this.#host;
     const ordering = this.#ordering;
-    const needsValidators = founding !== undefined || options.coordination.group !== undefined;
+    // A candidate that has not found the validators may be the replacement of one.
+    const needsValidators = (): boolean =>
+      founding !== undefined ||
+      options.coordination.group !== undefined ||
+      (this.#mayBePromoted && (options.mode === 'cluster' || ordering.announced !== undefined));
     const zonePeers = (): NodeId[] =>
       membership
         .members()
@@ -328,20 +342,18 @@ export class FollowedGroup<Custom> {
       onUsage: usageLogger(options.logger, clock, this.#nameOf),
       validatorsBehind: (within) => validatorsBehind(this.#store.client, within),
       status: () => ({
-        ...statusOf(ordering, needsValidators),
+        ...statusOf(ordering, needsValidators()),
         ...this.#archiveWatch.status(),
         ...this.#equivocators.status(),
-        awaitsSeat: this.#isCandidate && awaitsPromotion(this.#reconfiguration),
-        ...awaitedCandidates(this.#reconfiguration),
+        ...this.#reconfiguration.status(),
       }),
     });
   }
 
   #onEvent(event: GroupEvent): void {
-    const { definition } = this.#ordering;
     if (event.kind === 'switched' && event.reason === 'blank') this.#tenure.onLeftBlank(event.former);
     if (event.kind === 'learned' || event.kind === 'group') {
-      if (definition !== undefined && this.#isCandidate) this.#reconfiguration.offers.offer(definition);
+      this.#reconfiguration.offer();
       this.#parts.onKnown();
     }
     // Declare on both events, because this node may not be a validator yet when its replica starts.
@@ -393,12 +405,17 @@ export class FollowedGroup<Custom> {
     await declareQuota(store, source, signal);
   }
 
+  /** Returns true if an earlier process of this node was a validator of the group. */
+  async #hasValidatedBefore(): Promise<boolean> {
+    const { definition } = this.#ordering;
+    const beganAt = definition && (await this.#parts.files.beganAt(definition));
+    return beganAt !== undefined && beganAt < this.#startedAt;
+  }
+
   /** A restarted validator reports its own former process, because there may be no other validator to notice the exit. */
   async #reportFormerProcess(): Promise<void> {
-    const { definition } = this.#ordering;
     const { identity, epoch } = this.#host;
-    const beganAt = definition && (await this.#parts.files.beganAt(definition));
-    if (beganAt !== undefined && beganAt < this.#startedAt && this.#isValidator) {
+    if ((await this.#hasValidatedBefore()) && this.#isValidator) {
       reportLostProcess(this.#store, identity.id, epoch - 1, this.#stopping.signal);
     }
   }

@@ -39,6 +39,17 @@ const assembleCluster = async <Custom>(
     new ClusterPlatform(assembly, await realHost(assembly, (dataDir) => openDataDir(dataDir, keys, assembly.options))),
   );
 
+async function assembleWithoutSite<Custom>(
+  assembly: Assembly<Custom>,
+  keys: EncryptionKeys | undefined,
+): Promise<MeshParts<Custom>> {
+  const parts = await assembleCluster(assembly, keys);
+  // A second node steps down only if its `StandbyValidator` says so.
+  const isSecond = 'isBorrowed' in assembly.options;
+  if (!isSecond) assembly.lifecycle.add('stepping down', () => parts.stepDown?.());
+  return parts;
+}
+
 /** Builds the member. `startNode` starts a second node in this process, and `takeOver` fills a locked directory. */
 export async function assembleOnSite<Custom>(
   assembly: Assembly<Custom>,
@@ -69,13 +80,13 @@ export async function assembleOnSite<Custom>(
     const lock = await lockDataDir(options.dataDir);
     await takeOver(options.dataDir).finally(() => lock.release());
   }
-  if (!hasSite) return assembleCluster(assembly, keys);
+  if (!hasSite) return assembleWithoutSite(assembly, keys);
   const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
   const isGuest = (await untilAborted(local, options.signal)).includes(false);
   const isAlone = options.bootstrap.length + options.libp2p.peerDiscovery.length === 0;
   const site = await openUsableSite(state, options, { isGuest, isAlone, mayDecide: !isTold });
   // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
-  if (site === undefined) return assembleCluster(assembly, keys);
+  if (site === undefined) return assembleWithoutSite(assembly, keys);
   // Closed last, so that other nodes can find this one until it has stopped.
   lifecycle.add('site', () => site.close());
   void site.lost.then(assembly.fail);
@@ -108,14 +119,14 @@ export async function assembleOnSite<Custom>(
   // One directory may have both seats. The root's then stands for both, since any process of the machine runs it.
   const ofRoot = isTold ? undefined : site.seat;
   const seats = [ofRoot, site.homeSeat?.validatorDir === ofRoot?.validatorDir ? undefined : site.homeSeat];
-  for (const seat of seats.filter((one) => one !== undefined)) {
-    if (seat.validatorDir !== site.dataDir) parts = standBy(assembly, parts, site, seat, startNode);
-    else {
-      lifecycle.add('stepping down', async () => {
-        if (await seat.isLast()) await assembled.stepDown?.();
-      });
-    }
+  const held = seats.find((seat) => seat?.validatorDir === site.dataDir);
+  lifecycle.add('stepping down', async () => {
+    if (held === undefined || (await held.isLast())) await assembled.stepDown?.();
+  });
+  for (const seat of seats) {
+    if (seat !== undefined && seat !== held) parts = standBy(assembly, parts, site, seat, startNode);
   }
+  if (seats.some((seat) => seat !== undefined && seat !== held)) lifecycle.add('standing by', () => site.stopping());
   return parts;
 }
 

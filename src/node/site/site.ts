@@ -9,6 +9,7 @@
  * The layout of `<state>/<mesh>/` (`site-home.ts`):
  * - `node-1`, `node-2` …: data directories for nodes without a `dataDir`. Each start takes the first free one.
  * - `running/`: one file per node, with its address and data directory. The node runs while that directory is locked.
+ * - `stopping/`: an empty file of the same name for each of those that has begun to stop.
  * - `seat`: the path of the validator's directory.
  * - `machines`: the state machines that a process must define to run the validator.
  * - `kept/`: locked by a process that runs the validator for a node that has ended.
@@ -23,7 +24,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { ignoring, isSystemError } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
@@ -51,7 +52,7 @@ export interface Seat {
   readonly validatorDir: string;
   /** Returns the home of cluster nodes that the directory validates, if any. */
   home(): Promise<string | undefined>;
-  /** Reports whether no other node that could run the validator runs on this machine. */
+  /** Reports whether no other node that could run the validator stays on this machine. */
   isLast(): Promise<boolean>;
   /** Marks the directory as kept, so that a starting node may reclaim it. Throws `DATA_DIR_LOCKED` if it is already kept. */
   keep(): Promise<Pick<DataDirLock, 'release'>>;
@@ -82,6 +83,8 @@ export interface Site extends Pick<DataDirLock, 'lost'> {
   declareMachines(): Promise<void>;
   /** Publishes this node's address to other local nodes. Call it once the node is listening. */
   listening(addresses: readonly string[]): Promise<void>;
+  /** Tells the other processes that this one will not take a validator over. */
+  stopping(): Promise<void>;
   /** Releases all locks after the node has stopped or failed to start. Idempotent. */
   close(): Promise<void>;
 }
@@ -175,8 +178,10 @@ export async function openSite(state: string, options: SiteOptions): Promise<Sit
         if (address !== undefined) await replaceWhole(file, `${address}\n${own.path}`);
         await starting.release();
       },
+      // On a full disk the mark is missing, and the validator leaves as after a crash.
+      stopping: () => replaceWhole(stopMarkOf(file), '').catch(ignoring(isSystemError)),
       async close() {
-        await rm(file, { force: true });
+        await unlist(file);
         await own.lock.release();
         await starting.release();
       },
@@ -188,13 +193,25 @@ export async function openSite(state: string, options: SiteOptions): Promise<Sit
   }
 }
 
+const stopMarkOf = (file: string): string => join(file, '../../stopping', basename(file));
+
+async function unlist(file: string): Promise<void> {
+  await rm(file, { force: true });
+  await rm(stopMarkOf(file), { force: true });
+}
+
+/** The processes of a machine that shuts down begin to stop within this many milliseconds of each other. */
+const stopTogetherMs = 250;
+
 /** With `home`, only the nodes of that home run the validator. `own` is this node's directory. */
 function seatAt(validatorDir: string, { root, own, home }: { root: string; own: string; home?: string }): Seat {
   const lockOf = async (name: string): Promise<string> => join((await folderOfSeat(root, validatorDir)) ?? root, name);
+  const isAlone = async (): Promise<boolean> =>
+    (await neighboursIn(join(root, 'running'), { except: own, home, onlyStaying: true })).length === 0;
   return {
     validatorDir,
     home: async () => home ?? (await homesSeatedIn(root, validatorDir))[0],
-    isLast: async () => (await neighboursIn(join(root, 'running'), { except: own, home })).length === 0,
+    isLast: async () => (await isAlone()) || pause(realClock, stopTogetherMs).then(isAlone),
     keep: async () => lockDataDir(await lockOf(keptName)),
     isWanted: async () => isLocked(await lockOf(wantedName)),
   };
@@ -401,6 +418,8 @@ const guestMark = '-guest';
 const guestsFirst = (a: string, b: string): number => Number(b.endsWith(guestMark)) - Number(a.endsWith(guestMark));
 
 interface Look {
+  /** Leaves out the nodes that have begun to stop. */
+  readonly onlyStaying?: boolean;
   /** The data directory of a node to leave out. */
   readonly except?: string;
   /** Leaves out the nodes of other homes. */
@@ -410,7 +429,10 @@ interface Look {
 }
 
 /** Returns a few running nodes. */
-async function neighboursIn(running: string, { except, home, tidies = false }: Look = {}): Promise<Neighbour[]> {
+async function neighboursIn(
+  running: string,
+  { except, home, onlyStaying = false, tidies = false }: Look = {},
+): Promise<Neighbour[]> {
   const found: Neighbour[] = [];
   const names = await ifThere(readdir(running)).catch((error: unknown) => {
     throw unusable(running, error);
@@ -422,10 +444,11 @@ async function neighboursIn(running: string, { except, home, tidies = false }: L
     const end = text.indexOf('\n');
     const dataDir = text.slice(end + 1);
     if (dataDir === except || (home !== undefined && !(await homesIn(dataDir)).includes(home))) continue;
+    if (onlyStaying && (await ifThere(readFile(stopMarkOf(file)))) !== undefined) continue;
     // A crash may have truncated the file.
     const isRunning = end > 0 && (await hasIdentity(dataDir)) && !(await isFree(dataDir));
     if (isRunning) found.push({ address: text.slice(0, end), dataDir, isGuest: name.endsWith(guestMark) });
-    else if (tidies) await rm(file, { force: true });
+    else if (tidies) await unlist(file);
   }
   return found;
 }

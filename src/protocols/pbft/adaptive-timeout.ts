@@ -33,12 +33,24 @@ export interface Pace extends Estimate {
   readonly ofAll: Estimate;
   /** The batches of this view that came late or without the primary's vote, minus those that came in time. */
   late: number;
+  /**
+   * Recent round trips in milliseconds. Where two votes decide, the primary's vote arrives with its proposal, so a
+   * backup's rounds say nothing about the links.
+   */
+  readonly trips: number[];
 }
 
 const createEstimate = (): Estimate => ({ rounds: [], roundMs: 0, learntAt: 0 });
-export const createPace = (): Pace => ({ ...createEstimate(), measureFrom: 0, ofAll: createEstimate(), late: 0 });
+export const createPace = (): Pace => ({
+  ...createEstimate(),
+  measureFrom: 0,
+  ofAll: createEstimate(),
+  late: 0,
+  trips: [],
+});
 
 const maxRounds = 9;
+const maxTrips = 3;
 /** With fewer samples, the pace counts as unknown. */
 const enoughRounds = 5;
 const halfLifeMs = 60_000;
@@ -61,6 +73,14 @@ export function noteRound(pace: Pace, tookMs: number, now: number, beganAt = now
   learn(pace, tookMs, now);
 }
 
+export function noteTrip({ trips }: Pace, tookMs: number): void {
+  trips.push(tookMs);
+  if (trips.length > maxTrips) trips.shift();
+}
+
+/** Returns the time for forwarding a request, and for the batch before it. One slow trip does not count. */
+const travelMs = (trips: readonly number[]): number => (trips.length < 2 ? 0 : 2 * Math.min(...trips));
+
 function learn(estimate: Estimate, tookMs: number, now: number): void {
   const { rounds } = estimate;
   rounds.push(tookMs);
@@ -73,9 +93,9 @@ function learn(estimate: Estimate, tookMs: number, now: number): void {
 }
 
 /** Returns how long a request may wait while `bytes` bytes are pending. */
-export function adaptiveTimeout({ rounds, roundMs }: Pace, shortestMs: number, bytes: number): number {
+export function adaptiveTimeout({ rounds, roundMs, trips }: Pace, shortestMs: number, bytes: number): number {
   const learntMs = rounds.length < enoughRounds ? initialTimeouts * shortestMs : roundsPerTimeout * roundMs;
-  return Math.max(shortestMs, learntMs) + bytes / bytesPerMs;
+  return Math.max(shortestMs + travelMs(trips), learntMs) + bytes / bytesPerMs;
 }
 
 /**
@@ -90,7 +110,7 @@ export function noteProposalDelay(
   // The verdict is final for this view: a suspected primary could speed up for a moment.
   if (pace.ofAll.rounds.length < enoughRounds || isTooSlow(pace)) return;
   const allowedMs = (shortestMs / 10 + roundsOfService * pace.ofAll.roundMs) * tolerance + bytes / bytesPerMs;
-  pace.late = Math.max(0, pace.late + (waitedMs > allowedMs ? 1 : -1));
+  pace.late = Math.max(0, pace.late + (waitedMs > allowedMs + travelMs(pace.trips) ? 1 : -1));
 }
 
 /** Records that the primary did not vote for its own batch, which makes the decision wait for the slowest backup. */

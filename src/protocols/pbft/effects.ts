@@ -35,12 +35,21 @@ export type Input =
   | { readonly type: 'wake' }
   /** A hint that the peer is down, which saves the timeout if it is the primary. Only liveness depends on it. */
   | { readonly type: 'unreachable'; readonly peer: NodeId }
+  | ({ readonly type: 'timed' } & Timing)
   /** The answer to `store`. */
   | ({ readonly type: 'stored' } & Referenced)
   /** The answer to `fetch`. It is not complete if the peers have moved on, or do not answer. */
   | ({ readonly type: 'fetched'; readonly isComplete: boolean } & Referenced)
   /** While the driver waits for its store or lets the event loop run, the replica votes but executes nothing. */
   | { readonly type: 'congestion'; readonly isCongested: boolean };
+
+/** What a backup has measured of the other validators. Only liveness depends on it. */
+export interface Timing {
+  /** True if the primary is much slower than its backups. That lapses unless it is repeated. */
+  readonly isSlow: boolean;
+  /** The round trip to a quorum, in milliseconds. */
+  readonly tripMs: number;
+}
 
 /** The part of a checkpoint's state that the driver keeps. */
 export interface Referenced {

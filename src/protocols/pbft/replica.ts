@@ -41,6 +41,7 @@ import {
   checkViewTimeout,
   onCertifiedBatch,
   onNewView,
+  onTimed,
   onUnreachable,
   onViewChange,
   resumeStepDown,
@@ -53,6 +54,7 @@ export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
   if (input.type === 'start') onStart(turn);
   else if (input.type === 'message') onMessage(turn, input.accepted);
   else if (input.type === 'unreachable') onUnreachable(turn, input.peer);
+  else if (input.type === 'timed') onTimed(turn, input);
   else if (input.type === 'stored') onStored(turn, input);
   else if (input.type === 'fetched') onFetched(turn, input, input.isComplete);
   else if (input.type === 'congestion') state.isCongested = input.isCongested;

@@ -143,6 +143,8 @@ export interface ReplicaState extends Timekeeping {
   suspecting: boolean;
   /** When the primary was reported unreachable; undefined if it has sent a message since. */
   lostSince: number | undefined;
+  /** Until when the primary counts as slow. */
+  slowUntil: number;
   /** Since when f + 1 other validators have wanted to leave the view. */
   othersSince: number | undefined;
   /** Counts recent view changes; each doubles the timeout. It decreases while a view works, last at `decayedAt`. */
@@ -240,6 +242,7 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     active: true,
     suspecting: false,
     lostSince: undefined,
+    slowUntil: 0,
     othersSince: undefined,
     attempt: 0,
     decayedAt: 0,
@@ -325,6 +328,7 @@ export const answerTimeOf = ({ options, pace }: ReplicaState): number =>
 export function clearSuspicion(state: ReplicaState): void {
   state.suspecting = false;
   state.lostSince = undefined;
+  state.slowUntil = 0;
   state.othersSince = undefined;
   state.newViewDue = undefined;
   state.suspectAt = undefined;
@@ -354,7 +358,7 @@ export function broadcast(turn: Turn, message: Message): void {
 }
 
 /** Returns true if the validator has missed several status messages. */
-export function isSilent({ state, now }: Turn, id: NodeId): boolean {
+export function isSilent({ state, now }: Pick<Turn, 'state' | 'now'>, id: NodeId): boolean {
   const peer = state.peers.get(id);
   return peer !== undefined && now.monotonicMs - peer.heardAt > silentIntervals * state.options.idleStatusMs;
 }

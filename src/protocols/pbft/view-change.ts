@@ -20,7 +20,8 @@
  */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { isTooSlow } from './adaptive-timeout.ts';
+import { isTooSlow, noteTrip } from './adaptive-timeout.ts';
+import type { Timing } from './effects.ts';
 import { encodeMessage, newViewBody, viewChangeBody } from './encoding.ts';
 import { isValidator, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
 import { slotAt } from './log.ts';
@@ -59,6 +60,8 @@ import { onCatchUp } from './transfer.ts';
 const maxRelayed = 64;
 /** The timeout for votes, as a multiple of the timeout for the primary. */
 const voteTimeouts = 3;
+/** How long a report of a slow primary lasts, in minimum timeouts. */
+const slowTimeouts = 10;
 /** The most batches requested from one author of a view change at once. */
 const maxAskedBatches = 16;
 
@@ -120,6 +123,7 @@ function votingSince(state: ReplicaState): number {
 /** Withdraws a suspicion whose cause is gone. */
 export function withdrawSuspicion({ state, now }: Turn): void {
   if (!state.suspecting || !state.active || state.lostSince !== undefined) return;
+  if (now.monotonicMs < state.slowUntil) return;
   const isForGood = isTooSlow(state.pace) || hasSteppedDown(state) || stepsDown(state);
   if (!isForGood && viewDeadline(state) > now.monotonicMs) state.suspecting = false;
 }
@@ -133,6 +137,15 @@ export function onUnreachable(turn: Turn, peer: NodeId): void {
   const { state, now } = turn;
   if (!votes(state) || primaryOf(state.group, state.view) !== peer) return;
   state.lostSince ??= now.monotonicMs;
+  if (!state.suspecting) suspect(turn);
+}
+
+/** Suspects a slow primary for long enough that the other backups can come to the same result. */
+export function onTimed(turn: Turn, { isSlow, tripMs }: Timing): void {
+  const { state, now } = turn;
+  if (quorumOf(state.group) <= 2) noteTrip(state.pace, tripMs);
+  if (!isSlow || !votes(state) || !state.active) return;
+  state.slowUntil = now.monotonicMs + slowTimeouts * state.options.requestTimeoutMs;
   if (!state.suspecting) suspect(turn);
 }
 
@@ -185,9 +198,11 @@ function considerLeaving(turn: Turn): void {
 function startViewChange(turn: Turn, view: number): void {
   const { state } = turn;
   if (view <= state.view || !votes(state)) return;
+  // A primary that has exited or resigned is no sign of a short timeout. A deploy would double it once for each host.
+  const isVacated = state.active && (state.lostSince !== undefined || stepsDown(state) || hasSteppedDown(state));
+  if (!isVacated) state.attempt++;
   state.view = view;
   state.active = false;
-  state.attempt++;
   clearSuspicion(state);
   for (const slot of state.log.slots.values()) slot.awaiting = undefined;
   const prepared: PreparedCertificate[] = [];

@@ -14,6 +14,10 @@ export interface OrderingStatus {
   readonly validators: readonly NodeId[];
   /** The validators that are alive and announce that they are validating. */
   readonly present: readonly NodeId[];
+  /** At a validator: the others from which it has heard nothing for seconds. Absent if there are none. */
+  readonly unheard?: readonly NodeId[] | undefined;
+  /** True if the group once had three validators or more, and now has fewer. */
+  readonly hasShrunk?: boolean | undefined;
   /** How many validators must agree; 0 while none are known. */
   readonly quorum: number;
   /** How many malicious validators are tolerated. */
@@ -105,7 +109,7 @@ export interface AwaitedCandidate {
    * - `silent`: it does not answer.
    * - `old`: it runs an earlier release.
    * - `failed`: it cannot copy, and `failure` says why.
-   * - `alone`: there is no second candidate.
+   * - `alone`: there is no second candidate, or none outside its home.
    */
   readonly reason: 'gaining' | 'outpaced' | 'stuck' | 'silent' | 'old' | 'failed' | 'alone';
   readonly failure?: string | undefined;

@@ -255,8 +255,8 @@ it('a mesh that loses its quorum is not ready on any node until it is back', asy
   }
   await mesh.restart(a);
   await mesh.advance(30_000);
-  expect(last.health()).toEqual({ alive: true, ready: true, findings: [] });
-  expect(said).toEqual(['began: agreement', 'ended: agreement']);
+  expect(last.health()).toMatchObject({ alive: true, ready: true, findings: [{ check: 'margin' }] });
+  expect(said).toEqual(['began: agreement', 'began: margin', 'ended: agreement']);
   await last.stop();
   expect(last.health()).toMatchObject({ alive: false, ready: false, findings: [{ check: 'stopping' }] });
 });

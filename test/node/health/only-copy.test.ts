@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { symptoms } from '../../../src/node/health/health.ts';
 
 function findings(awaited: unknown) {
-  const coordination = { validators: ['a'], present: ['a'], quorum: 1, waitingMs: 0, awaited };
+  const coordination = { epoch: 0, validators: ['a'], present: ['a'], quorum: 1, waitingMs: 0, awaited };
   const facts = { state: 'running', mode: 'cluster', coordination, failing: [], nameOf: (id: string) => `host-${id}` };
   return [...symptoms(facts as never, 0, () => undefined)];
 }

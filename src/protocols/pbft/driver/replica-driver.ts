@@ -11,13 +11,13 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { maxSlewedMs } from '../agreed-time.ts';
-import type { Effect, Input, ReplicaEvent } from '../effects.ts';
+import type { Effect, Input, Now, ReplicaEvent, Timing } from '../effects.ts';
 import { bytesOf, type Packet, type SendPacket, sendPackets } from '../encoding.ts';
 import { isValidator, primaryOf } from '../group.ts';
 import type { Message } from '../messages.ts';
 import { restore } from '../recovery.ts';
 import { step } from '../replica.ts';
-import { executedBy, type ReplicaSetup, type ReplicaState } from '../state.ts';
+import { executedBy, isSilent, type ReplicaSetup, type ReplicaState } from '../state.ts';
 import { behind } from '../status.ts';
 import { estimatedTime } from '../timekeeping.ts';
 import { isNeeded } from '../triage.ts';
@@ -180,6 +180,17 @@ export class ReplicaDriver {
     if (quietMs > 1.5 * options.idleStatusMs) this.suspect(peer);
   }
 
+  noteTiming(timing: Timing): void {
+    if (this.#running) this.#feed({ type: 'timed', ...timing });
+  }
+
+  /** Returns the validators that have missed several status messages. */
+  unheard(): NodeId[] {
+    const state = this.#state;
+    const now = this.#now();
+    return state.group.validators.filter((id) => id !== state.self && isSilent({ state, now }, id));
+  }
+
   /** Calls `run` once the current state is on disk, or never if this replica stops first. Callbacks run in order. */
   whenDurable(run: () => void): void {
     if (this.#gated.length === 0 && this.#parts.log.durable >= this.#written && !this.#isHeld) run();
@@ -203,8 +214,12 @@ export class ReplicaDriver {
   }
 
   #estimate(): ReturnType<typeof estimatedTime> {
+    return estimatedTime(this.#state, this.#now());
+  }
+
+  #now(): Now {
     const { clock } = this.#parts;
-    return estimatedTime(this.#state, { monotonicMs: clock.now(), wallMs: clock.wallNow() });
+    return { monotonicMs: clock.now(), wallMs: clock.wallNow() };
   }
 
   get state(): Readonly<ReplicaState> {
@@ -273,7 +288,7 @@ export class ReplicaDriver {
     try {
       for (let next = this.#inputs.shift(); next !== undefined; next = this.#inputs.shift()) {
         const { clock } = this.#parts;
-        const now = { monotonicMs: clock.now(), wallMs: clock.wallNow() };
+        const now = this.#now();
         const executed = executedBy(this.#state);
         for (const effect of step(this.#state, next, now)) this.#carryOut(effect);
         if (this.#state.fetching === undefined) this.#endFetch();

@@ -92,6 +92,24 @@ export class GroupClient {
     return new Map(group.validators.map((id) => [id, answers.get(id)]));
   }
 
+  /** Asks for the validators' health until `last` has answered. Returns the milliseconds that each took, quickest first. */
+  async delaysUntil(last: NodeId, options: ClientRequestOptions): Promise<ReadonlyMap<NodeId, number>> {
+    const { clock, traffic } = this.#tools;
+    const { group } = this.driver;
+    const began = clock.now();
+    const delays = new Map<NodeId, number>();
+    await this.#health.put(
+      group.validators,
+      (id) => traffic.broadcastFrame(group, { type: 'health', id }),
+      (answers) => {
+        for (const id of answers.keys()) if (!delays.has(id)) delays.set(id, clock.now() - began);
+        return answers.get(last);
+      },
+      options,
+    );
+    return delays;
+  }
+
   onFrame(from: NodeId, frame: GroupFrame): void {
     const { epoch } = this.driver.group;
     // The validators have changed. The answer to this status is the proof.

@@ -46,6 +46,8 @@ interface Subscription {
 export class GroupOrdering implements Ordering {
   /** While this is set, the messages of other nodes are dropped. Their senders repeat them. */
   ignoresPeers = false;
+  /** Set when this node begins to stop. Other validators that stop ask for it (`departure.ts`). */
+  isStopping = false;
   readonly values: GroupValues;
   readonly preparation: Preparation;
   readonly #parts: GroupOrderingParts;
@@ -107,6 +109,7 @@ export class GroupOrdering implements Ordering {
       tools: this.#tools,
       timeoutMs: parts.options.timeoutMs,
       signal: this.#stopping.signal,
+      isStopping: () => this.isStopping,
       lifecycle: () => this.#lifecycle,
       definition: () => this.definition,
     });

@@ -22,6 +22,12 @@ const offerSchema = v.object({
   l: v.boolean(),
   /** True if the member's bootstrap list names several hosts. */
   k: v.optional(v.boolean()),
+  /** False unless the member was a validator of the group in an earlier process. */
+  r: v.optional(v.boolean(), true),
+  /** True while a new member waits for the seat of an absent validator. */
+  a: v.optional(v.boolean(), false),
+  /** True while a stopping member still has commands to order. */
+  d: v.optional(v.boolean(), false),
 });
 
 const awaitedKey = entryKeys.awaited;
@@ -39,9 +45,15 @@ const awaitedSchema = v.pipe(
   v.maxLength(maxAwaited),
 );
 
-export interface Offer {
-  readonly isHome: boolean;
+interface Terms {
   readonly leaves: boolean;
+  readonly hasReturned: boolean;
+  readonly isReplacement: boolean;
+  readonly isDraining: boolean;
+}
+
+export interface Offer extends Terms {
+  readonly isFounder: boolean;
   /** Undefined if the member does not say. */
   readonly isListed: boolean | undefined;
 }
@@ -50,8 +62,9 @@ export class Offers {
   readonly #entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>;
   readonly #self: NodeId;
   readonly #isListed: boolean | undefined;
-  /** The id of the group that has this node's offer. */
-  #offeredTo: string | undefined;
+  #terms: Terms = { leaves: false, hasReturned: true, isReplacement: false, isDraining: false };
+  /** This node's offer, as text. */
+  #written: string | undefined;
 
   constructor(entries: Pick<SharedEntries, 'set' | 'delete' | 'of'>, self: NodeId, isListed?: boolean) {
     this.#entries = entries;
@@ -59,12 +72,15 @@ export class Offers {
     this.#isListed = isListed;
   }
 
-  offer(group: GroupDefinition): void {
-    if (this.#offeredTo !== idOf(group)) this.#write(group, false);
-  }
-
-  leave(group: GroupDefinition): void {
-    this.#write(group, true);
+  /** Writes only if something has changed. */
+  offer(group: GroupDefinition, changes: Partial<Terms>): void {
+    this.#terms = { ...this.#terms, ...changes };
+    const text = JSON.stringify([idOf(group), this.#terms]);
+    if (text === this.#written) return;
+    this.#written = text;
+    const { leaves: l, hasReturned: r, isReplacement: a, isDraining: d } = this.#terms;
+    const listed = this.#isListed === undefined ? {} : { k: this.#isListed };
+    this.#entries.set(entriesKey, { g: group.id, h: isValidator(group.founders, this.#self), l, r, a, d, ...listed });
   }
 
   /** Returns the offers of live members for the group with this hexadecimal id. */
@@ -73,7 +89,8 @@ export class Offers {
     for (const [member, entry] of this.#entries.of(entriesKey)) {
       const parsed = v.safeParse(offerSchema, entry);
       if (!parsed.success || Buffer.from(parsed.output.g).toString('hex') !== group) continue;
-      offers.set(member, { isHome: parsed.output.h, leaves: parsed.output.l, isListed: parsed.output.k });
+      const { h, l, k, r, a, d } = parsed.output;
+      offers.set(member, { isFounder: h, leaves: l, isListed: k, hasReturned: r, isReplacement: a, isDraining: d });
     }
     return offers;
   }
@@ -93,11 +110,5 @@ export class Offers {
   awaitedBy(validator: NodeId): readonly AwaitedCandidate[] {
     const parsed = v.safeParse(awaitedSchema, this.#entries.of(awaitedKey).get(validator) ?? []);
     return parsed.success ? (parsed.output as AwaitedCandidate[]) : [];
-  }
-
-  #write(group: GroupDefinition, leaves: boolean): void {
-    this.#offeredTo = idOf(group);
-    const listed = this.#isListed === undefined ? {} : { k: this.#isListed };
-    this.#entries.set(entriesKey, { g: group.id, h: isValidator(group.founders, this.#self), l: leaves, ...listed });
   }
 }

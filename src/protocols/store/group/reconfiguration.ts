@@ -1,17 +1,30 @@
-/** Manages which members are validators: promotes members while there are too few, and replaces one that leaves. */
+/**
+ * Drives the policy of `seats.ts`: it watches the members and their offers, and votes for what the policy asks. The
+ * primary votes first, and the others second it. One change runs at a time.
+ *
+ * This is off if the options name validators. An attacker who can add members could otherwise gain the quorum.
+ */
 
-import { QuorateError } from '../../../base/errors.ts';
+import { whenSettled } from '../../../base/catching.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { duration } from '../../../base/reporting/duration.ts';
-import { type Clock, pause } from '../../../base/runtime/clock.ts';
-import { isGone, type Membership } from '../../membership/membership.ts';
+import { type Clock, every } from '../../../base/runtime/clock.ts';
+import type { Membership } from '../../membership/membership.ts';
 import { type Group, isValidator, quorumOf } from '../../pbft/group.ts';
 import type { OrderingOptions } from '../options.ts';
 import type { AwaitedCandidate, OrderingStatus } from '../status.ts';
 import { idOf } from './definition.ts';
 import type { GroupOrdering } from './group-ordering.ts';
-import type { Offers } from './offers.ts';
-import { type Candidate, faultyOf, fewest, Promotion, validatorsWithout } from './promotion.ts';
+import type { Offer, Offers } from './offers.ts';
+import {
+  fewest,
+  isAbsent,
+  type Machine,
+  nextSeats,
+  type Seat,
+  type SeatChange,
+  type Seating,
+  type Spare,
+} from './seats.ts';
 
 /** The role by which a member offers to become a validator. */
 export const validatorRole = 'validator';
@@ -23,206 +36,218 @@ export interface ReconfigurationParts {
   readonly clock: Clock;
   /** As `coordination.promoteUpTo`. */
   readonly upTo: number;
-  /** True if this node's bootstrap list names several hosts. */
-  readonly isListed: boolean;
-  /** The number of hosts in that list. */
-  readonly listedHosts?: number | undefined;
+  /** The validators and the f that the options ask for. */
+  readonly asked: SeatChange;
+  /** The group's home. Undefined for the root. */
+  readonly home: string | undefined;
+  /** The number of hosts in this node's bootstrap list. */
+  readonly listedHosts: number;
+  readonly isCandidate: boolean;
+  readonly isConnected: (peer: NodeId) => boolean;
+  readonly ensureConnected: (peer: NodeId) => Promise<void>;
   readonly onError: (error: unknown, where: string) => void;
 }
 
-export function promote(parts: ReconfigurationParts): Promotion | undefined {
-  const { ordering, membership, clock, upTo, onError } = parts;
-  if (upTo === 0) return undefined;
-  return new Promotion({
-    clock,
-    upTo,
-    onError,
-    candidates: () => candidatesAmong(parts),
-    isAlive: (id) => membership.get(id)?.state === 'alive',
-    isPresent: (id) => ordering.present.includes(id),
-    group: () => ordering.validator?.group,
-    leads: () => {
-      const { validator } = ordering;
-      if (validator === undefined || validator.nextGroup !== undefined) return false;
-      const { primary, active } = validator.replica.status();
-      return primary === ordering.self && active;
-    },
-    propose: (validators, f) => voteIfReady(ordering, validators, f),
-    onLook: () => parts.offers.announceAwaited(awaitedHere(parts)),
-  });
-}
+const lookMs = 1_000;
+/** The time that the other validators get to second a vote, before the next one. */
+const restMs = 2_000;
+/** Membership may count a machine that has lost power as alive for this long. */
+const doubtMs = 10_000;
 
-/** Returns why the candidates are not promoted, if this node is the only validator. */
-function awaitedHere({
-  ordering,
-  membership,
-  offers,
-  upTo,
-  listedHosts = 0,
-}: ReconfigurationParts): AwaitedCandidate[] {
-  const { definition, group, self, preparation } = ordering;
-  if (definition === undefined || upTo < fewest || group?.validators.length !== 1 || !isValidator(group, self))
-    return [];
-  const others = [...offers.of(idOf(definition))].flatMap(([id, { leaves }]) =>
-    id !== self && !leaves && membership.get(id)?.state === 'alive' ? [id] : [],
-  );
-  return others.flatMap((id): AwaitedCandidate[] => {
-    if (others.length === 1) return listedHosts >= fewest ? [{ id, reason: 'alone' }] : [];
-    const obstacle = preparation.obstacleOf(id);
-    return obstacle === undefined ? [] : [{ id, ...obstacle }];
-  });
-}
+export class Reconfiguration {
+  readonly #parts: ReconfigurationParts;
+  readonly #stopLooking: (() => void) | undefined;
+  /** When each validator was first missed, and each offer first seen, on the monotonic clock. */
+  #missedAt = new Map<NodeId, number>();
+  #offeredAt = new Map<NodeId, number>();
+  #whole: { readonly epoch: number; readonly since: number } | undefined;
+  #restsUntil = 0;
+  #learnedAt: number | undefined;
+  /** Undefined until the node has looked for a log from an earlier process. */
+  #hasReturned: boolean | undefined;
+  /** True once this node has had a seat, or has seen that no seat needs it. */
+  #isSettled = false;
 
-/** Returns what the only validator says about its candidates. Empty if there are several validators. */
-export function awaitedCandidates({
-  ordering: { group },
-  offers,
-}: ReconfigurationParts): Pick<OrderingStatus, 'awaited'> {
-  const [only, second] = group?.validators ?? [];
-  const awaited = only === undefined || second !== undefined ? [] : offers.awaitedBy(only);
-  return awaited.length === 0 ? {} : { awaited };
-}
-
-/** Votes for these validators if they have the state. If not, it returns false, and they go on copying it. */
-async function voteIfReady(
-  ordering: GroupOrdering,
-  validators: readonly NodeId[],
-  f: number,
-  options?: OrderingOptions,
-): Promise<boolean> {
-  const epoch = ordering.group?.epoch;
-  const unready = await ordering.preparation.attempt({ validators, f }, options?.signal);
-  if (unready.size > 0) return false;
-  if (ordering.group?.epoch === epoch) await ordering.reconfigure(validators, f, options);
-  return true;
-}
-
-/** Reports whether this candidate is a validator without the state, or a listed host that will replace a missing one. */
-export function awaitsPromotion({ ordering: { self, group, present }, upTo, isListed }: ReconfigurationParts): boolean {
-  if (group === undefined || !isListed || present.length < quorumOf(group)) return false;
-  const { validators } = group;
-  if (validators.includes(self)) return !present.includes(self);
-  return present.length < validators.length && validators.length < upTo;
-}
-
-/** Returns the live members that offer to be validators of the group that this node follows. */
-function candidatesAmong({ ordering, membership, offers, isListed: isListedHere }: ReconfigurationParts): Candidate[] {
-  const { definition, group } = ordering;
-  if (definition === undefined) return [];
-  return [...offers.of(idOf(definition))].flatMap(([id, { isHome, leaves, isListed = isListedHere }]) => {
-    const member = membership.get(id);
-    if (member?.state !== 'alive' || leaves || ordering.preparation.isUnfit(id)) return [];
-    const namesake = group?.validators.find((other) => other !== id && membership.get(other)?.name === member.name);
-    return [{ id, startedAt: member.startedAt, isHome, isListed, namesake }];
-  });
-}
-
-/** Machines that stop together learn of each other within this many milliseconds, and then stay validators. */
-const leaveTogetherMs = 1_000;
-/** How long a stopping node waits for others to take over, in milliseconds. */
-const handOverMs = 15_000;
-const lookMs = 50;
-
-/**
- * Ensures that the mesh can still decide after this node stops. If enough validators remain, nothing changes, because
- * this node may return soon. Otherwise the remaining members become the validators, if `validatorsWithout` allows it.
- * Returns as soon as nobody is left to wait for. Once the quorum has exited, commands fail with `STOPPED`. Never rejects.
- */
-export async function stepDown(parts: ReconfigurationParts): Promise<void> {
-  const { ordering, membership, offers, upTo, onError } = parts;
-  const { definition } = ordering;
-  if (upTo < 2 || definition === undefined) return;
-  const over = new AbortController();
-  try {
-    offers.leave(definition);
-    await handOver({ ...parts, groupId: idOf(definition) }, over.signal);
-  } catch (error) {
-    onError(error, 'stepping down as a validator');
-  } finally {
-    over.abort();
+  constructor(parts: ReconfigurationParts) {
+    this.#parts = parts;
+    this.#stopLooking = parts.upTo === 0 ? undefined : every(parts.clock, lookMs, () => this.#look());
   }
-  const stopIfDeserted = (): void => {
-    if (!isDeserted(ordering, membership)) return;
-    ordering.stop().catch((error: unknown) => onError(error, 'stopping the validator'));
-  };
-  // Tasks and workflows stop next. They would each wait for a quorum to record their ends.
-  membership.on('change', stopIfDeserted);
-  stopIfDeserted();
-}
 
-/** Returns true if so many validators have exited that the rest are not a quorum. */
-function isDeserted({ group }: GroupOrdering, membership: Membership): boolean {
-  return group !== undefined && group.validators.filter((id) => !isGone(membership, id)).length < quorumOf(group);
-}
+  start(hasReturned: boolean): void {
+    this.#hasReturned = hasReturned;
+    this.offer();
+  }
 
-interface Departure extends ReconfigurationParts {
-  /** Hexadecimal. */
-  readonly groupId: string;
-}
+  stop(): void {
+    this.#stopLooking?.();
+  }
 
-async function handOver(departure: Departure, signal: AbortSignal): Promise<void> {
-  const { ordering, clock } = departure;
-  const began = clock.now();
-  let voteAt = began;
-  let problem: unknown;
-  for (; clock.now() < began + handOverMs; await pause(clock, lookMs)) {
+  /** Brings this node's offer up to date, if it is a candidate. */
+  offer(): void {
+    const { ordering, offers, clock, isCandidate, ensureConnected } = this.#parts;
+    const { definition } = ordering;
+    const hasReturned = this.#hasReturned;
+    if (definition === undefined || !isCandidate || hasReturned === undefined) return;
+    this.#learnedAt ??= clock.now();
+    const vacancies = this.#vacancies();
+    // A failed dial leaves the validator among the vacancies.
+    for (const id of vacancies) if (ordering.present.includes(id)) void whenSettled(ensureConnected(id));
+    offers.offer(definition, { hasReturned, isReplacement: vacancies.length > 0 });
+  }
+
+  status(): Pick<OrderingStatus, 'awaitsSeat' | 'awaited'> {
+    const { ordering, offers } = this.#parts;
+    const [only, second] = ordering.group?.validators ?? [];
+    const awaited = only === undefined || second !== undefined ? [] : offers.awaitedBy(only);
+    return { awaitsSeat: this.#awaitsSeat(), ...(awaited.length > 0 && { awaited }) };
+  }
+
+  /** Returns what this node sees of the group now. */
+  seating({ validators, epoch, f }: Group): Seating {
+    const { ordering, membership, clock, upTo, asked } = this.#parts;
+    const now = clock.now();
+    const offered = this.#offered();
+    const seats = validators.map(
+      (id): Seat => ({
+        ...this.#machine(id, offered.get(id)),
+        state: this.#stateOf(id, offered.get(id)),
+        absentMs: now - (this.#missedAt.get(id) ?? now),
+        hasReturned: offered.get(id)?.hasReturned ?? true,
+        isNamed: asked.validators.includes(id),
+      }),
+    );
+    const spares = [...offered].flatMap(([id, offer]): Spare[] => {
+      const member = membership.get(id);
+      if (member?.state !== 'alive' || offer.leaves || validators.includes(id)) return [];
+      if (ordering.preparation.isUnfit(id)) return [];
+      const namesake = seats.find((seat) => isAbsent(seat) && membership.get(seat.id)?.name === member.name)?.id;
+      const aliveMs = now - (this.#offeredAt.get(id) ?? now);
+      const { isReplacement } = offer;
+      return [{ ...this.#machine(id, offer), startedAt: member.startedAt, aliveMs, isReplacement, namesake }];
+    });
+    const wholeMs = this.#whole?.epoch === epoch ? now - this.#whole.since : 0;
+    return { epoch, f, seats, spares, upTo, askedF: asked.f, wholeMs };
+  }
+
+  /** Votes for these validators if they have the state. If not, it returns false, and they go on copying it. */
+  async voteIfReady(change: SeatChange, options?: OrderingOptions): Promise<boolean> {
+    const { ordering } = this.#parts;
+    const epoch = ordering.group?.epoch;
+    const unready = await ordering.preparation.attempt(change, options?.signal);
+    if (unready.size > 0) return false;
     const { group } = ordering;
-    if (group === undefined) return;
-    const step = nextStep(departure, group, clock.now() >= began + leaveTogetherMs);
-    if (step.kind === 'go') return;
-    if (step.kind === 'await' && (await areDeciding(ordering, group, step.validators))) return;
-    if (step.kind !== 'vote' || clock.now() < voteAt || ordering.validator?.nextGroup !== undefined) continue;
-    // The vote is not awaited: the quorum that it needs may be leaving too. Another node's vote may also prevail.
-    voteAt = Number.POSITIVE_INFINITY;
-    void voteIfReady(ordering, step.validators, faultyOf(group, step.validators), { timeoutMs: handOverMs, signal })
-      .catch((error: unknown) => {
-        problem = error;
-      })
-      .finally(() => {
-        voteAt = clock.now() + leaveTogetherMs;
-      });
+    if (group === undefined || group.epoch !== epoch) return true;
+    // A member may have begun to stop, or have come back, while the state was copied.
+    if (nextSeats(this.seating(group))?.validators.join() !== change.validators.join()) return false;
+    await ordering.reconfigure(change.validators, change.f, options);
+    return true;
   }
-  throw new QuorateError(
-    'TIMED_OUT',
-    `The other validators did not take over within ${duration(handOverMs)}. If the mesh stops deciding, start this node again with its data: they may still need its state.`,
-    { afterMs: handOverMs },
-    { cause: problem },
-  );
-}
 
-type Step =
-  | { readonly kind: 'go' | 'listen' }
-  /** Wait until a quorum of these validators decides, or vote for them. */
-  | { readonly kind: 'await' | 'vote'; readonly validators: readonly NodeId[] };
-
-function nextStep(departure: Departure, group: Group, hasListened: boolean): Step {
-  const { ordering, membership, offers, groupId } = departure;
-  const { self } = ordering;
-  const offered = offers.of(groupId);
-  // A node that installs a large state may be too busy to answer probes.
-  const running = group.validators.filter((id) => ['alive', 'suspect'].includes(membership.get(id)?.state ?? ''));
-  if (running.length < quorumOf(group)) return { kind: 'go' };
-  if (!isValidator(group, self)) {
-    // The only validator may be handing its role back to this machine just now.
-    if (!hasListened && group.validators.length === 1 && offered.get(self)?.isHome === true) return { kind: 'listen' };
-    // New validators get the state from a former one.
-    return ordering.validator === undefined ? { kind: 'go' } : { kind: 'await', validators: running };
+  async #look(): Promise<void> {
+    const { ordering, offers, clock, onError } = this.#parts;
+    this.offer();
+    const group = ordering.validator?.group;
+    if (group === undefined) return offers.announceAwaited([]);
+    // Backups keep watch too, because the validator that goes missing may be the primary.
+    const seating = this.seating(group);
+    this.#noteTimes(seating);
+    offers.announceAwaited(this.#awaitedHere(seating));
+    // A validator that stops votes for its own hand-over (`departure.ts`).
+    const isHandOver = seating.seats.some(({ state }) => state === 'leaving');
+    if (isHandOver || !this.#leads() || clock.now() < this.#restsUntil) return;
+    const change = nextSeats(seating);
+    if (change === undefined) return;
+    this.#restsUntil = Number.POSITIVE_INFINITY;
+    let hasVoted = true;
+    try {
+      hasVoted = await this.voteIfReady(change);
+    } catch (error) {
+      onError(error, 'promoting a validator');
+    }
+    this.#restsUntil = clock.now() + (hasVoted ? restMs : 0);
   }
-  const stays = (id: NodeId): boolean =>
-    id !== self && membership.get(id)?.state === 'alive' && offered.get(id)?.leaves !== true;
-  const staying = group.validators.filter(stays);
-  if (staying.length >= quorumOf(group)) return { kind: 'await', validators: staying };
-  const candidates = candidatesAmong(departure);
-  const successors = validatorsWithout(group, self, { candidates, isAlive: stays });
-  if (successors === undefined) return { kind: 'go' };
-  return hasListened ? { kind: 'vote', validators: successors } : { kind: 'listen' };
-}
 
-/** Returns true if a quorum of `validators` are active in the group's epoch. Then they have its state on disk. */
-async function areDeciding(ordering: GroupOrdering, group: Group, validators: readonly NodeId[]): Promise<boolean> {
-  const answers = await ordering.health({ timeoutMs: 1_000 });
-  const active = validators.filter((id) => answers.get(id)?.active === true && answers.get(id)?.epoch === group.epoch);
-  if (active.length < quorumOf(group)) return false;
-  // Large values may have arrived while they took over.
-  return isValidator(group, ordering.self) || (await ordering.preparation.attempt(group)).size === 0;
+  #noteTimes({ seats, spares, epoch, wholeMs }: Seating): void {
+    const now = this.#parts.clock.now();
+    this.#missedAt = new Map(seats.filter(isAbsent).map(({ id }) => [id, this.#missedAt.get(id) ?? now]));
+    this.#offeredAt = new Map(spares.map(({ id }) => [id, this.#offeredAt.get(id) ?? now]));
+    this.#whole = seats.every(({ state }) => state === 'present') ? { epoch, since: now - wholeMs } : undefined;
+  }
+
+  #leads(): boolean {
+    const { validator, self } = this.#parts.ordering;
+    if (validator === undefined || validator.nextGroup !== undefined) return false;
+    const { primary, active } = validator.replica.status();
+    return primary === self && active;
+  }
+
+  #offered(): ReadonlyMap<NodeId, Offer> {
+    const { ordering, offers } = this.#parts;
+    return ordering.definition === undefined ? new Map() : offers.of(idOf(ordering.definition));
+  }
+
+  #machine(id: NodeId, offer: Offer | undefined): Machine {
+    const { membership, home, listedHosts } = this.#parts;
+    const member = membership.get(id);
+    return {
+      id,
+      zone: member?.zone === 'default' ? undefined : member?.zone,
+      home: home === undefined ? member?.home : undefined,
+      isFounder: offer?.isFounder === true,
+      isListed: offer?.isListed ?? listedHosts > 1,
+    };
+  }
+
+  #stateOf(id: NodeId, offer: Offer | undefined): Seat['state'] {
+    const { membership, ordering } = this.#parts;
+    const state = membership.get(id)?.state;
+    if (state !== 'alive') return state === 'left' ? 'left' : 'missing';
+    if (offer?.leaves === true) return 'leaving';
+    return ordering.present.includes(id) ? 'present' : 'joining';
+  }
+
+  /** Returns the validators that this node may have come to replace. Only a new machine has any, and only at first. */
+  #vacancies(): readonly NodeId[] {
+    const { ordering, membership, clock, upTo, asked, isConnected } = this.#parts;
+    if (this.#isSettled || this.#hasReturned !== false || upTo === 0) return [];
+    const { group, announced, self } = ordering;
+    if (group === undefined) return [];
+    const mayBeStale = clock.now() < (this.#learnedAt ?? clock.now()) + doubtMs;
+    const isThere = (id: NodeId): boolean => membership.get(id)?.state === 'alive' && (!mayBeStale || isConnected(id));
+    // A new node knows only the founders until the proofs of later changes arrive.
+    const validators = announced?.validators ?? group.validators;
+    const vacancies = validators.includes(self)
+      ? []
+      : validators.filter((id) => !isThere(id) && !asked.validators.includes(id));
+    this.#isSettled = vacancies.length === 0 && announced !== undefined;
+    return vacancies;
+  }
+
+  #awaitsSeat(): boolean {
+    const { ordering, isCandidate, upTo } = this.#parts;
+    const { self, group, announced, present } = ordering;
+    if (!isCandidate || group === undefined || present.length < quorumOf(group)) return false;
+    if (isValidator(group, self) || announced?.validators.includes(self)) return !present.includes(self);
+    // Validators that make no offers were named, and promote nobody.
+    return upTo > 0 && this.#vacancies().length > 0 && present.some((id) => this.#offered().has(id));
+  }
+
+  /** Returns why the candidates are not promoted, if this node is the only validator. */
+  #awaitedHere({ seats, spares }: Seating): AwaitedCandidate[] {
+    const { ordering, membership, upTo, listedHosts } = this.#parts;
+    const { self, preparation } = ordering;
+    const [only, second] = seats;
+    if (upTo < fewest || only?.id !== self || second !== undefined) return [];
+    const others = [...this.#offered()].flatMap(([id, { leaves }]) =>
+      id !== self && !leaves && membership.get(id)?.state === 'alive' ? [id] : [],
+    );
+    // The machines of one home get one seat between them.
+    const places = new Set(spares.map(({ id, home }) => (only.home === undefined ? (home ?? id) : id)));
+    const isAlone = others.length === 1 || (places.size === 1 && spares.length === others.length);
+    return others.flatMap((id): AwaitedCandidate[] => {
+      if (isAlone) return listedHosts >= fewest ? [{ id, reason: 'alone' }] : [];
+      const obstacle = preparation.obstacleOf(id);
+      return obstacle === undefined ? [] : [{ id, ...obstacle }];
+    });
+  }
 }

@@ -48,6 +48,7 @@ export function routeMessage(to: Recipients, from: NodeId, packet: Packet): void
   if (validator !== undefined && number === messageNumbers.request) {
     validator.flow.admit(packet, (request) => validator.replica.receive(from, request));
   } else (validator ?? learner)?.replica.receive(from, packet);
+  if (number === messageNumbers.prePrepare && client !== undefined) validator?.primaryWatch.onProposal(from, client);
   if (validator === undefined && number === messageNumbers.status) onStatus(to, from, packet);
 }
 

@@ -8,6 +8,7 @@ import type { GroupTrust } from '../certificates/verify.ts';
 import type { OrderingStatus } from '../status.ts';
 import { idOf } from './definition.ts';
 import type { GroupOrdering } from './group-ordering.ts';
+import { fewest } from './seats.ts';
 
 /** `needsValidators` is true for a node that needs them even before it has asked for any. */
 export function statusOf(ordering: GroupOrdering, needsValidators: boolean): OrderingStatus {
@@ -15,6 +16,7 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
   const replica = validator?.replica.status();
   const values = group?.validators.includes(ordering.self) === true ? validator?.values : undefined;
   const [missingValues, lostValues, { damagedAt }] = [values?.missing ?? 0, values?.lost ?? 0, ordering];
+  const unheard = values === undefined ? [] : (validator?.replica.unheard() ?? []);
   return {
     rival: splitBrain && {
       group: splitBrain.other.group,
@@ -28,6 +30,8 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
     ...(definition?.recovers.length && { origin: definition.recovers.at(-1)?.group }),
     validators: group?.validators ?? [],
     present,
+    ...(unheard.length > 0 && { unheard }),
+    ...(hasShrunk(ordering) && { hasShrunk: true }),
     quorum: group === undefined ? 0 : quorum(group.validators.length, group.f),
     f: group?.f ?? 0,
     epoch: group?.epoch ?? 0,
@@ -54,6 +58,15 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
     ...(damagedAt !== undefined && { damagedAt }),
     ...(copiedBytes !== undefined && { copying: { bytes: copiedBytes } }),
   };
+}
+
+function hasShrunk(ordering: GroupOrdering): boolean {
+  const { group } = ordering;
+  if (group === undefined || group.validators.length >= fewest) return false;
+  for (let epoch = 0; epoch < group.epoch; epoch++) {
+    if ((ordering.groupAt(epoch)?.validators.length ?? 0) >= fewest) return true;
+  }
+  return false;
 }
 
 /** A guest learns nothing while it rests, so what the validators announce comes first. */

@@ -26,6 +26,7 @@ import type { ValueReplicator } from '../values/value-replicator.ts';
 import { encodeDefinition, type GroupDefinition, idOf } from './definition.ts';
 import { EventServer } from './event-server.ts';
 import type { GroupFrame } from './frames.ts';
+import { PrimaryWatch } from './primary-watch.ts';
 import { DiskCheck } from './state/disk-check.ts';
 import { FlowControl } from './state/flow-control.ts';
 import { Reclaimer } from './state/reclaimer.ts';
@@ -76,6 +77,7 @@ export class Validator {
   readonly replica: ReplicaDriver;
   readonly values: ValueReplicator;
   readonly events: EventServer;
+  readonly primaryWatch: PrimaryWatch;
   readonly flow: FlowControl;
   readonly archive: ValidatorArchive | undefined;
   readonly #parts: ValidatorParts;
@@ -128,6 +130,7 @@ export class Validator {
       onRefused: (from, verdict) => traffic.refuse(from, verdict),
       onEvent: (event) => this.#onEvent(event),
     });
+    this.primaryWatch = new PrimaryWatch(this.replica, clock, parts.tools.onError);
     const { values } = parts.machine;
     this.values = parts.tools.replicateValues({
       store: parts.stores.values,
@@ -189,6 +192,7 @@ export class Validator {
     this.#tickFor = undefined;
     this.#isStopped = true;
     this.archive?.stop();
+    this.primaryWatch.stop();
     this.#check.stop();
     this.#reclaimer.stop();
     this.#rows.stop();

@@ -158,6 +158,18 @@ export class Preparation {
     }
   }
 
+  /** Returns the nodes that answer that they have not begun to stop. */
+  async staying(nodes: readonly NodeId[]): Promise<NodeId[]> {
+    const { tools, exchange, own } = this.#parts;
+    using over = new Deadline(tools.clock, attemptMs);
+    const question = { group: own()?.group ?? '' };
+    const answers = await Promise.all(nodes.map((node) => exchange.ask(node, question, over.signal)));
+    return nodes.filter((_, index) => {
+      const answer = answers[index];
+      return typeof answer === 'object' && answer.isStopping !== true;
+    });
+  }
+
   /** Asks about the goal of the node's round. The answer is ready only if the node has the state of `seq`. */
   async #askForRound(node: NodeId, validator: Validator, question: Question, signal: AbortSignal): Promise<Answer> {
     const { tools, exchange } = this.#parts;

@@ -18,7 +18,7 @@ const maxFailureLength = 1_024;
 const looks = 25;
 const lookMs = 10;
 
-/** Without `seq`, it asks only whether the node knows the format of the group's state. */
+/** Without `seq`, it asks only whether the node knows the format of the group's state, and whether it stays. */
 const question = v.object({ group: v.string(), format: v.optional(whole()), seq: v.optional(whole()) });
 const answer = v.object({
   /** True if the node has executed `seq`, and has the rows and the large values of that time. */
@@ -31,6 +31,8 @@ const answer = v.object({
   executed: v.optional(whole()),
   /** The newest format that it knows. Default 6. */
   format: v.optional(whole()),
+  /** True if it has begun to stop. Only in the answer to a question without `seq`. */
+  isStopping: v.optional(v.boolean()),
   /** Why it cannot copy. */
   failure: v.optional(v.pipe(v.string(), v.maxLength(maxFailureLength))),
 });
@@ -46,6 +48,7 @@ export interface ReadinessParts {
   readonly ensureConnected: (peer: NodeId, signal: AbortSignal) => Promise<void>;
   /** Returns this node's readiness, and starts to copy if `from` may ask for that. */
   readonly look: (from: NodeId, group: string, seq: number) => Readiness;
+  readonly isStopping: () => boolean;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -117,7 +120,7 @@ export class ReadinessExchange {
 
   async #answer(from: NodeId, { group, seq }: Question): Promise<Readiness> {
     const { clock, look } = this.#parts;
-    if (seq === undefined) return { isReady: true, bytes: 0 };
+    if (seq === undefined) return { isReady: true, bytes: 0, isStopping: this.#parts.isStopping() };
     for (let count = 1; ; count++) {
       const { isReady, bytes, checkedBytes = 0, executed = 0, failure } = look(from, group, seq);
       if (failure !== undefined)
