@@ -179,7 +179,7 @@ export async function openSite(state: string, options: SiteOptions): Promise<Sit
         await starting.release();
       },
       // On a full disk the mark is missing, and the validator leaves as after a crash.
-      stopping: () => replaceWhole(stopMarkOf(file), '').catch(ignoring(isSystemError)),
+      stopping: () => markStopping(file).catch(ignoring(isSystemError)),
       async close() {
         await unlist(file);
         await own.lock.release();
@@ -194,6 +194,12 @@ export async function openSite(state: string, options: SiteOptions): Promise<Sit
 }
 
 const stopMarkOf = (file: string): string => join(file, '../../stopping', basename(file));
+
+async function markStopping(file: string): Promise<void> {
+  const mark = stopMarkOf(file);
+  await mkdir(dirname(mark), { recursive: true, mode: 0o700 });
+  await replaceWhole(mark, '');
+}
 
 async function unlist(file: string): Promise<void> {
   await rm(file, { force: true });

@@ -258,7 +258,11 @@ it('a mesh that loses its quorum is not ready on any node until it is back', asy
   expect(last.health()).toMatchObject({ alive: true, ready: true, findings: [{ check: 'margin' }] });
   expect(said).toEqual(['began: agreement', 'began: margin', 'ended: agreement']);
   await last.stop();
-  expect(last.health()).toMatchObject({ alive: false, ready: false, findings: [{ check: 'stopping' }] });
+  expect(last.health()).toMatchObject({
+    alive: false,
+    ready: false,
+    findings: [{ check: 'stopping' }, { check: 'margin' }],
+  });
 });
 
 it('asks a disk that hangs only once, and is not ready until it answers', async () => {
