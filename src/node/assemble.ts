@@ -370,6 +370,7 @@ export async function assemble<Custom>(
     mesh: options.mesh,
     homes,
     stopping: stopping.signal,
+    mirrorAccess: options.mirrorAccess === true,
     member: platform.member,
     definitions,
     rules,

@@ -55,6 +55,16 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    */
   readonly home?: string;
   /**
+   * Lets this node go on checking and granting tokens for a week while the root is out of reach, also after a restart.
+   * Its home then stores a copy of the mesh's public keys, revocations and bans, once any kind has a `home`.
+   *
+   * In return, `revoke`, `ban` and `rotateSigningKey` resolve only when that home has the change. While it is absent,
+   * they take effect everywhere else, and reject with `NO_QUORUM` and `data.absent`. That lasts until nine days after
+   * the home's last node with this option, or until it is forgotten. Set it only when no node runs 0.3.0 any more.
+   * @defaultValue `false`: after 30 s without the root, the node accepts only the tokens that its home has signed
+   */
+  readonly mirrorAccess?: boolean;
+  /**
    * Which agents, variables and rate limits of other nodes this node keeps track of.
    * - `all`: Those of every node.
    * - `zone`: Only those of its own zone. It looks up the rest on demand, which lets a small device join a large mesh.
@@ -411,6 +421,7 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly name: string | undefined;
   readonly zone: string;
   readonly home: string | undefined;
+  readonly mirrorAccess?: boolean | undefined;
   readonly replicate: 'all' | 'zone';
   readonly roles: readonly string[];
   readonly capacity: Readonly<Record<string, number>>;

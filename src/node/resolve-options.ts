@@ -147,6 +147,7 @@ export const schema = v.object({
   ),
   zone: v.optional(label),
   home: v.optional(label),
+  mirrorAccess: v.optional(v.boolean('must be true or false')),
   replicate: v.optional(v.picklist(['all', 'zone'], "must be 'all' or 'zone'"), 'all'),
   roles: v.optional(v.pipe(v.array(label), v.maxLength(16, 'must have at most 16 entries')), []),
   capacity: v.optional(
@@ -240,6 +241,9 @@ export function resolveOptions<Custom>(
   if (options?.mode === 'hybrid' && (options.home ?? options.zone) !== (options.zone ?? options.home)) {
     fields['home'] ??=
       "must be the same as zone with mode: 'hybrid', where the zone is the home; leave one of them out";
+  }
+  if (options?.mode === 'cluster' && options.mirrorAccess === true && options.home === undefined) {
+    fields['mirrorAccess'] ??= 'needs a home, whose validators store the mirror';
   }
   if (options?.replicate === 'zone' && options.mode !== 'hybrid') {
     fields['replicate'] ??=

@@ -14,6 +14,7 @@ export type SimulatedNodeOptions = Pick<
   | 'name'
   | 'zone'
   | 'home'
+  | 'mirrorAccess'
   | 'replicate'
   | 'roles'
   | 'capacity'
@@ -135,6 +136,7 @@ const nodeNames: OptionNames<SimulatedNodeOptions> = {
   name: true,
   zone: true,
   home: true,
+  mirrorAccess: true,
   replicate: true,
   roles: true,
   capacity: true,

@@ -32,6 +32,7 @@ export const input = {
   name: option('--name <name>', 'the display name of this node (default: the host name and a number)', text),
   zone: option('--zone <zone>', 'where this node is, e.g. eu-west-1a', text),
   home: option('--home <name>', 'the region or shard whose agents this node runs and keeps', text),
+  mirrorAccess: option('--mirror-access', "keep serving this home's clients while the root is down", flag),
   hybrid: option('--hybrid', 'keep this zone working while it is cut off from the rest of the mesh', flag),
   replicate: option(
     '--replicate <part>',
@@ -181,6 +182,7 @@ export function meshOptions(options: Options, logger: Logger, piped: string): Me
     mode: options.hybrid ? 'hybrid' : 'cluster',
     logger,
     logLevel: options.log ?? 'warn',
+    ...(options.mirrorAccess && { mirrorAccess: true }),
     ...(Object.keys(archive).length > 0 && { archive }),
     ...keyIn(options.encryptionKeyFile),
     ...given({ ...chosen, discover, networkKey, coordination: given(coordination) }),

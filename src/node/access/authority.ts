@@ -15,18 +15,21 @@ import { within } from '../../base/runtime/waiting.ts';
 import { isRetryable } from '../../protocols/store/store.ts';
 import { banPrefix } from '../../work/endings/bans.ts';
 import { type Home, type Homes, PerHome } from '../../work/homes/homes.ts';
+import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import { Leads } from './leads.ts';
 import {
   type Entry,
   keyPrefix,
   Ledger,
   type LedgerParts,
+  maxClockErrorMs,
   raised,
   rotationPrefix,
   subjectPrefix,
   tokenPrefix,
   withBan,
 } from './ledger.ts';
+import { Mirror, updateMirrors } from './mirror.ts';
 import { beyondHome, opensAnything } from './own-names.ts';
 import { type ProviderParts, Providers } from './providers.ts';
 import { makerOf, Signer, type SignerParts } from './signer.ts';
@@ -38,6 +41,7 @@ export interface AuthorityParts extends Omit<LedgerParts, 'coordination'>, Signe
   readonly homes: Homes;
   readonly rules: KnownRules;
   readonly stopping: AbortSignal;
+  readonly mirrorAccess: boolean;
   readonly definitions?: Definitions | undefined;
 }
 
@@ -50,10 +54,8 @@ interface Known extends tokens.Token {
   readonly maker: NodeId | undefined;
   /** The home that has signed it, unless that is the root. */
   readonly site: Site | undefined;
-  readonly ledger: Ledger;
 }
 
-const maxClockErrorMs = 86_400_000;
 const checkMs = 1_000;
 /** Changes that come together cause one check of the open tokens. */
 const gatherMs = 25;
@@ -96,6 +98,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   readonly #sites: PerHome<Site>;
   /** This node's home signs tokens once any kind has a home. */
   #own: Site | undefined;
+  #mirror: Mirror | undefined;
   /** The mesh's own tokens whose signatures are checked. An HTTP client sends its token with each request. */
   readonly #verified = new LRUCache<string, Known>({ max: 1_000 });
   readonly #open = new Set<readonly [Known, (error: Error) => void]>();
@@ -113,12 +116,32 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     };
     this.#root = ledgerOf(homes.root);
     this.#leads = new Leads(this.#root, parts.clock);
-    this.#signer = new Signer(this.#root, parts);
+    this.#signer = new Signer(parts);
     this.#sites = new PerHome((home) => new Site(home, ledgerOf(home), this.#root, parts));
     homes.whenUsed(() => {
       this.#own = homes.own && this.#sites.at(homes.own);
+      if (homes.own === undefined || !parts.mirrorAccess) return;
+      this.#mirror = new Mirror(homes.own, this.#root, parts);
+      this.#mirror.ledger.onChange(() => this.#checkIn(gatherMs));
     });
     parts.stopping.addEventListener('abort', () => this.#checkOpen());
+  }
+
+  /** Returns the ledger that decides on the tokens of a home now, or on those of the root. */
+  #ledgerOf(site: Site | undefined): Ledger {
+    return site?.ledger ?? (this.#mirror?.isInUse ? this.#mirror.ledger : this.#root);
+  }
+
+  get #leadsInUse(): Leads {
+    return this.#mirror?.isInUse ? this.#mirror.leads : this.#leads;
+  }
+
+  /** Confirms the ledger that decides. If that shows that the root is gone or back, confirms the next one too. */
+  async #confirm(site: Site | undefined): Promise<void> {
+    const first = this.#ledgerOf(site);
+    await first.confirm();
+    const next = first === this.#root && first.isAway ? this.#mirror?.ledger : this.#ledgerOf(site);
+    if (next !== first) await next?.confirm();
   }
 
   readonly grant: Access['grant'] = async (given) => {
@@ -139,7 +162,8 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   };
 
   async #sign(site: Site | undefined, sub: string, expiresInMs: number, grant: Permissions): Promise<string> {
-    const ledger = site?.ledger ?? this.#root;
+    if (site === undefined && this.#mirror !== undefined) await this.#confirm(site);
+    const ledger = this.#ledgerOf(site);
     await site?.catchUp(keyOfBan(sub), keyOfSubject(sub));
     // Not a time of this machine: a token that follows a revocation is valid, whatever the clocks say.
     const after = (await ledger.read(keyOfSubject(sub)))?.at;
@@ -148,7 +172,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const now = this.#parts.clock.wallNow();
     const times = { iat: Math.floor(now / 1_000), exp: Math.ceil((now + expiresInMs) / 1_000) };
     const names = { iss: tokens.ownIssuer, aud: this.#parts.mesh, sub, jti: randomUUID(), home: site?.name };
-    return (site?.signer ?? this.#signer).sign({ ...names, ...times, after, grant });
+    return (site?.signer ?? this.#signer).sign(ledger, { ...names, ...times, after, grant });
   }
 
   /** Makes this node pass the revocations of the root on to its home, whether or not it serves clients. */
@@ -165,15 +189,21 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       await new Ledger({ ...this.#parts, coordination }).update(key, (here) => adoptedBan(entry, here));
   }
 
+  /** Completes a revocation or ban of a subject. Call it last, because it rejects while a mirror is absent. */
+  async passToMirrors(subject: string, onAbsent?: AcrossHomes['onAbsent']): Promise<void> {
+    await updateMirrors(this.#root, [keyOfBan(subject), keyOfSubject(subject)], this.#parts, onAbsent);
+  }
+
   async verify(token: string): Promise<Principal> {
     const known = this.#verified.get(token) ?? (await this.#read(token));
-    const { ledger, site } = known;
+    const { site } = known;
+    const ledger = this.#ledgerOf(site);
     if (ledger.staleMs > checkMs) {
-      const confirming = ledger.confirm();
+      const confirming = this.#confirm(site);
       await (ledger.staleMs > maxStaleMs - checkMs ? confirming : within(this.#parts.clock, checkMs, confirming));
     }
-    await (site === undefined ? this.#parts.rules.caughtUp() : site.follow());
-    await this.#leads.note(known);
+    await (this.#ledgerOf(site) === this.#root ? this.#parts.rules.caughtUp() : site?.follow());
+    await this.#leadsInUse.note(known);
     const error = this.#endOf(known);
     if (error !== undefined) throw error;
     const { grant, expiresAt } = known;
@@ -211,7 +241,10 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     } else if (subject === undefined && token !== undefined && typeof exp === 'number') {
       const entry = { until: Math.min(longest, exp * 1_000), ...(typeof home === 'string' && { home }) };
       const site = home === this.#own?.name ? this.#own : undefined;
-      await (site?.ledger ?? this.#root).update(keyOfToken(token), () => entry);
+      const change = (ledger: Ledger): Promise<boolean> => ledger.update(keyOfToken(token), () => entry);
+      if (site !== undefined) return void (await change(site.ledger));
+      await this.#inRoot(change);
+      await updateMirrors(this.#root, [keyOfToken(token)], this.#parts);
     } else
       throw invalid('Nothing was revoked', { token: 'must be a whole token, unless subject is given in its place' });
   };
@@ -256,17 +289,32 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const rotation = { until: now + tokens.maxLifeMs, keysUntil: graceMs === 0 ? 0 : now + graceMs };
     const key = rotationPrefix + randomUUID();
     await this.#inBoth([key], (ledger) => ledger.rotate(key, node === undefined ? rotation : { ...rotation, node }));
+    await updateMirrors(this.#root, [keyPrefix], this.#parts);
   };
+
+  /** Changes the root's ledger. Without the root, it changes the mirror of this node's home, and still rejects. */
+  async #inRoot(change: (ledger: Ledger) => Promise<unknown>): Promise<void> {
+    try {
+      await change(this.#root);
+    } catch (error) {
+      if (this.#mirror === undefined || !isRetryable(error)) throw error;
+      await change(this.#mirror.ledger);
+      const text = `The home '${this.#own?.name}' applies this to the tokens of the whole mesh only until it reaches the root. Repeat it then.`;
+      throw withoutRoot(error, text);
+    }
+  }
 
   /** Changes the root's ledger, from which every home learns, and that of this node's home, which may be cut off. */
   async #inBoth(keys: readonly string[], change: (ledger: Ledger) => Promise<unknown>): Promise<void> {
     const own = this.#own;
     if (own === undefined) return void (await change(this.#root));
-    const [inRoot, atHome] = await Promise.allSettled([change(this.#root), change(own.ledger)]);
+    const [inRoot, atHome] = await Promise.allSettled([this.#inRoot(change), change(own.ledger)]);
     if (atHome.status === 'rejected' && !isRetryable(atHome.reason)) throw atHome.reason;
     if (inRoot.status === 'fulfilled') return atHome.status === 'fulfilled' ? own.catchUp(...keys) : undefined;
     const text = `This is in force for the tokens of the home '${own.name}' only. Repeat it when the validators of the whole mesh are in reach.`;
-    throw atHome.status === 'fulfilled' ? withoutRoot(inRoot.reason, text) : inRoot.reason;
+    throw atHome.status === 'fulfilled' && this.#mirror === undefined
+      ? withoutRoot(inRoot.reason, text)
+      : inRoot.reason;
   }
 
   async #read(token: string): Promise<Known> {
@@ -275,15 +323,17 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const { iss: issuer, home } = tokens.claimsIn(token) ?? {};
     const isOwn = issuer === tokens.ownIssuer;
     const site = isOwn && home !== undefined ? this.#siteNamed(home) : undefined;
-    const ledger = site?.ledger ?? this.#root;
     // The maker must come from the very entry whose key has checked the token, since any member can replace that.
     let key: Entry | undefined;
     const publicKeyOf = async (kid: string): Promise<string | undefined> => {
-      const find = () => ledger.copy.get(keyPrefix + kid);
+      const find = () => this.#ledgerOf(site).copy.get(keyPrefix + kid);
       if ((find()?.until ?? 0) <= clock.wallNow()) {
         const askedAt = clock.now();
-        await Promise.all([ledger.confirm(), site?.follow()]);
-        if (ledger.confirmedAt < askedAt) throw cutOff(site);
+        await Promise.all([this.#confirm(site), site?.follow()]);
+        const ledger = this.#ledgerOf(site);
+        // A mirror lacks the keys that were made beyond a cut.
+        const mayExist = ledger === this.#mirror?.ledger && find() === undefined;
+        if (ledger.confirmedAt < askedAt || mayExist) throw cutOff(site);
       }
       key = find();
       return key?.x;
@@ -300,7 +350,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const maker = isOwn ? key && makerOf(key, mesh) : this.#parts.rules.self;
     const { subject } = read.grant;
     const keys = { tokenKey: keyOfToken(token), subjectKey: keyOfSubject(subject), banKey: keyOfBan(subject) };
-    const known = { ...read, ...keys, maker, site, ledger };
+    const known = { ...read, ...keys, maker, site };
     if (isOwn) this.#verified.set(token, known);
     return known;
   }
@@ -315,7 +365,8 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
 
   /** Returns why a token is not valid now. */
   #endOf(known: Known): Error | undefined {
-    const { expiresAt, kid, tokenKey, subjectKey, banKey, maker, site, ledger } = known;
+    const { expiresAt, kid, tokenKey, subjectKey, banKey, maker, site } = known;
+    const ledger = this.#ledgerOf(site);
     const { copy } = ledger;
     const now = this.#parts.clock.wallNow();
     if (this.#parts.stopping.aborted) return stopped();
@@ -325,13 +376,13 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const key = copy.get(keyPrefix + kid);
     const hasLostKey = kid !== undefined && (key?.until ?? 0) <= now;
     const revokedAt = copy.get(subjectKey)?.at;
-    const isRevoked = copy.has(tokenKey) || (revokedAt !== undefined && this.#leads.precedes(known, revokedAt));
+    const isRevoked = copy.has(tokenKey) || (revokedAt !== undefined && this.#leadsInUse.precedes(known, revokedAt));
     if (hasLostKey || isRevoked || (key && site?.willEnd(key, tokenKey, subjectKey)))
       return tokens.refusedToken('revoked');
     if (ledger.staleMs > maxStaleMs) return cutOff(site);
     // A kind with a home names no hosts, so their rules do not concern the token of a home.
     if (site !== undefined) return undefined;
-    return this.#parts.rules.isBehind ? cutOff() : this.#lackOfRights(maker);
+    return ledger === this.#root && this.#parts.rules.isBehind ? cutOff() : this.#lackOfRights(maker);
   }
 
   /** This node acts for a client in its own name. So the maker of the token must have all rights that this node has. */
@@ -362,7 +413,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       }
     }
     this.#alarm.cancel();
-    for (const ledger of new Set([...this.#open].map(([known]) => known.ledger))) void ledger.confirm();
+    for (const ledger of new Set([...this.#open].map(([known]) => this.#ledgerOf(known.site)))) void ledger.confirm();
     this.#checkIn(checkMs);
   }
 }

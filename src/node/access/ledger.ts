@@ -5,6 +5,7 @@
 
 import * as v from 'valibot';
 import { ignoring, reportUnless, whenSettled } from '../../base/catching.ts';
+import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
@@ -25,8 +26,10 @@ const entrySchema = v.object({
   workEndedAt: v.optional(v.number()),
   /** Of a lead: how far the clock of an identity provider was ahead. */
   leadMs: v.optional(v.number()),
-  /** Of a token: the home that has signed it. */
+  /** Of a token: the home that has signed it. Of a mirror's registration: the home that keeps it. */
   home: v.optional(v.string()),
+  /** Of a mirror's registration: the nodes that are among the `hosts` of any kind. */
+  hosts: v.optional(v.array(v.string())),
   /** Of a rotation: when the keys end that it has retired. With `node`, it concerns only the keys of that node. */
   keysUntil: v.optional(v.number()),
   /** Of a key: its public part, the node that made it, and whether that may still sign with it. */
@@ -40,6 +43,8 @@ export type Entry = v.InferOutput<typeof entrySchema>;
 
 export interface LedgerParts {
   readonly coordination: Pick<Coordination, 'map'>;
+  /** Sets this ledger's keys apart from the others in the map. */
+  readonly prefix?: string;
   readonly clock: Clock;
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -49,6 +54,11 @@ export const subjectPrefix = 'subject/';
 export const leadPrefix = 'lead/';
 export const tokenPrefix = 'token/';
 export const rotationPrefix = 'rotation/';
+
+export const maxClockErrorMs = 86_400_000;
+
+export const isSameEntry = (one: Entry | undefined, other: Entry | undefined): boolean =>
+  Buffer.compare(encodeValue(one), encodeValue(other)) === 0;
 
 /** Returns a subject's entry with one more revocation. */
 export const raised = (entry: Entry | undefined, now: number, until: number): Entry => ({
@@ -86,6 +96,7 @@ export class Ledger {
   askedAt = Number.NEGATIVE_INFINITY;
   readonly #parts: LedgerParts;
   readonly #map;
+  readonly #prefix: string;
   readonly #listeners: ((key: string) => void)[] = [];
   readonly #versions = new Map<string, number>();
   #resting = new AbortController();
@@ -99,6 +110,7 @@ export class Ledger {
 
   constructor(parts: LedgerParts) {
     this.#parts = parts;
+    this.#prefix = parts.prefix ?? '';
     this.#settledAt = parts.clock.now() + settleMs;
     this.#map = parts.coordination.map<unknown>(accessMap);
   }
@@ -113,16 +125,22 @@ export class Ledger {
   }
 
   async read(key: string): Promise<Entry | undefined> {
-    return entryIn((await this.#map.get(key))?.value);
+    return entryIn((await this.#map.get(this.#prefix + key))?.value);
   }
 
   async list(prefix: string): Promise<Entry[]> {
-    return (await Array.fromAsync(this.#map.entries({ prefix }))).flatMap(({ value }) => entryIn(value) ?? []);
+    const stored = await Array.fromAsync(this.#map.entries({ prefix: this.#prefix + prefix }));
+    return stored.flatMap(({ value }) => entryIn(value) ?? []);
+  }
+
+  keys(prefix: string): Promise<string[]> {
+    const stored = this.#map.entries({ prefix: this.#prefix + prefix });
+    return Array.fromAsync(stored, ({ key }) => key.slice(this.#prefix.length));
   }
 
   /** Retires the signing keys, and then records the rotation under `name`. So one that was cut short is made again. */
   async rotate(name: string, rotation: Entry): Promise<void> {
-    for (const { key } of await Array.fromAsync(this.#map.entries({ prefix: keyPrefix }))) {
+    for (const key of await this.keys(keyPrefix)) {
       await this.update(key, (entry) =>
         entry !== undefined && retires(rotation, entry)
           ? { ...entry, isRetired: true, until: Math.min(entry.until, rotation.keysUntil ?? 0) }
@@ -135,15 +153,32 @@ export class Ledger {
   /** Changes an entry atomically, unless `change` returns undefined. Resolves with whether it did. */
   async update(key: string, change: (entry: Entry | undefined) => Entry | undefined): Promise<boolean> {
     for (let isStored = false; !isStored; ) {
-      const seen = await this.#map.get(key);
+      const seen = await this.#map.get(this.#prefix + key);
       const entry = change(entryIn(seen?.value));
       if (entry === undefined) return false;
-      isStored = (await this.#map.compareAndSet(key, seen?.version ?? 0, entry)).ok;
+      isStored = (await this.#map.compareAndSet(this.#prefix + key, seen?.version ?? 0, entry)).ok;
     }
-    await this.#map.set(head, null);
-    if (this.#watching !== undefined) await this.confirm();
+    await this.#moveHead();
     this.#sweep().catch(reportUnless(this.#parts.onError, 'deleting old revocations', isExpected));
     return true;
+  }
+
+  /** Makes an entry equal to that of `source`. The source is read second, so an older entry never replaces a newer one. */
+  async copyFrom(source: Ledger, key: string): Promise<void> {
+    const stored = this.#prefix + key;
+    for (let hasChanged = false; ; hasChanged = true) {
+      const seen = await this.#map.get(stored);
+      const entry = await source.read(key);
+      if (isSameEntry(entry, entryIn(seen?.value))) return hasChanged ? this.#moveHead() : undefined;
+      const ifVersion = seen?.version ?? 0;
+      if (entry === undefined) await this.#map.delete(stored, { ifVersion }).catch(ignoring('CONFLICT'));
+      else await this.#map.compareAndSet(stored, ifVersion, entry);
+    }
+  }
+
+  async #moveHead(): Promise<void> {
+    await this.#map.set(this.#prefix + head, null);
+    if (this.#watching !== undefined) await this.confirm();
   }
 
   /** Tries to raise `confirmedAt` to now. Never rejects. Callers share one read, which begins after they have asked. */
@@ -175,7 +210,7 @@ export class Ledger {
       .then(() => {
         this.#watching = undefined;
       });
-    const wanted = (await this.#map.get(head, { timeoutMs: confirmMs }))?.version ?? 0;
+    const wanted = (await this.#map.get(this.#prefix + head, { timeoutMs: confirmMs }))?.version ?? 0;
     const arrived = new Promise<void>((resolve) => {
       this.#onHead = () => this.#head >= wanted && resolve();
     });
@@ -184,10 +219,12 @@ export class Ledger {
   }
 
   async #watch(): Promise<void> {
-    const watch = this.#map.watch({ seen: new Map(this.#versions), signal: this.#resting.signal });
-    for await (const { key, value, version, deleted } of watch) {
-      if (deleted) this.#versions.delete(key);
-      else this.#versions.set(key, version);
+    const prefix = this.#prefix;
+    const watch = this.#map.watch({ prefix, seen: new Map(this.#versions), signal: this.#resting.signal });
+    for await (const { key: stored, value, version, deleted } of watch) {
+      if (deleted) this.#versions.delete(stored);
+      else this.#versions.set(stored, version);
+      const key = stored.slice(prefix.length);
       const entry = entryIn(value);
       if (entry === undefined) this.copy.delete(key);
       else this.copy.set(key, entry);

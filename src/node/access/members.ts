@@ -1,11 +1,11 @@
 /** `exclude` and `rotateNetworkKey`, on the validator where they are called. `admission/` is the part of every node. */
 import * as v from 'valibot';
 import type { Access } from '../../base/access/access-control.ts';
-import { reportUnless } from '../../base/catching.ts';
+import { ignoring, reportUnless } from '../../base/catching.ts';
 import { checkCall, invalid } from '../../base/checks/arguments.ts';
 import { encodeValue } from '../../base/encoding/codec.ts';
 import { decodeAnyForm } from '../../base/encoding/payload.ts';
-import { messageOf, QuorateError } from '../../base/errors.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted } from '../../base/runtime/waiting.ts';
@@ -53,7 +53,8 @@ export class Members {
     if (!gatekeeper.motions.isValidator(network.self)) return;
     reportLostProcess(store, node, Number.MAX_SAFE_INTEGER, stopping);
     // First, because its read also brings this node's list of validators up to date.
-    await endTokens(node);
+    // An absent mirror must not keep the node among the validators. `exclude` reports it.
+    await endTokens(node).catch(ignoring((error) => isQuorateError(error, 'NO_QUORUM') && 'absent' in error.data));
     if ([network.self, node].every((id) => gatekeeper.motions.isValidator(id))) await validators.remove(node);
   }
 

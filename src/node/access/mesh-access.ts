@@ -67,12 +67,16 @@ export function accessOver(parts: AccessParts): Access {
     const report = reportUnless(onError, 'following revocations', isExpected);
     homes.whenUsed(() => void followIfGranted(own).catch(report));
     followIfBanned().catch(report);
+    if (parts.mirrorAccess) authority().catch(report);
   }
   const endTokens = async (node: string): Promise<void> => (await authority()).rotateSigningKey({ node, graceMs: 0 });
   const members = parts.member && new Members({ ...parts, ...parts.member, endTokens });
   const ofSubjects = { ...parts, ...parts.subjects };
   return {
-    ...subjectsOver(ofSubjects, async (subject) => (await authority()).revoke({ subject })),
+    ...subjectsOver(ofSubjects, {
+      revoke: async (subject) => (await authority()).revoke({ subject }),
+      passToMirrors: async (subject, onAbsent) => (await authority()).passToMirrors(subject, onAbsent),
+    }),
     gate: new SubjectGate(ofSubjects),
     exclude: members?.exclude ?? noMembers,
     rotateNetworkKey: members?.rotateNetworkKey ?? noMembers,
@@ -94,13 +98,16 @@ export function accessOver(parts: AccessParts): Access {
         throw invalid('Nothing was revoked', { work: 'needs a subject' });
       await (await authority()).revoke(work === undefined ? what : whose);
       const scope = options.work === 'cancel' ? 'open' : 'unstored';
-      if (whose.subject !== undefined) await endWork(ofSubjects, whose.subject, { ...options, scope });
+      if (whose.subject === undefined) return;
+      await endWork(ofSubjects, whose.subject, { ...options, scope });
+      await (await authority()).passToMirrors(whose.subject);
     },
     async ban(subject, given) {
       const { work } = checkCall('ban', workArgument, given);
       const tokens = await authority();
       await tokens.ban(subject, work !== 'keep');
       await endWork(ofSubjects, subject, { work, scope: 'all', prepare: (home) => tokens.passBan(subject, home) });
+      await tokens.passToMirrors(subject);
     },
     async unban(subject) {
       const tokens = await authority();

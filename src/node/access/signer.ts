@@ -1,4 +1,4 @@
-/** The signing key of this process in one ledger. Only its public part is stored, so no disk or backup can forge a token. */
+/** The signing key of this process for one home. Only its public part is stored, so no disk or backup can forge a token. */
 import { type CryptoKey, calculateJwkThumbprint, exportJWK, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { whenSettled } from '../../base/catching.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
@@ -33,44 +33,43 @@ export function makerOf({ x, node, proof }: Entry, mesh: string): NodeId | undef
 }
 
 export class Signer {
-  readonly #ledger: Ledger;
   readonly #parts: SignerParts;
   #key: Key | undefined;
   #publishing: Promise<void> | undefined;
 
-  constructor(ledger: Ledger, parts: SignerParts) {
-    this.#ledger = ledger;
+  constructor(parts: SignerParts) {
     this.#parts = parts;
   }
 
-  async sign(claims: JWTPayload & { readonly exp: number }): Promise<string> {
-    const { kid, privateKey } = await this.#keyUntil(claims.exp * 1_000);
+  /** Publishes the key in `ledger`, which is the home's or a mirror of that. */
+  async sign(ledger: Ledger, claims: JWTPayload & { readonly exp: number }): Promise<string> {
+    const { kid, privateKey } = await this.#keyUntil(ledger, claims.exp * 1_000);
     return new SignJWT(claims).setProtectedHeader({ alg: algorithm, kid }).sign(privateKey);
   }
 
-  async #keyUntil(until: number): Promise<Key> {
+  async #keyUntil(ledger: Ledger, until: number): Promise<Key> {
     for (;;) {
       await whenSettled(this.#publishing);
       const key = this.#key;
-      const entry = key && (await this.#ledger.read(keyPrefix + key.kid));
+      const entry = key && (await ledger.read(keyPrefix + key.kid));
       if (key !== undefined && signs(entry) && entry.until >= until) return key;
-      this.#publishing ??= this.#publish(until + spareMs).finally(() => {
+      this.#publishing ??= this.#publish(ledger, until + spareMs).finally(() => {
         this.#publishing = undefined;
       });
       await this.#publishing;
     }
   }
 
-  async #publish(until: number): Promise<void> {
+  async #publish(ledger: Ledger, until: number): Promise<void> {
     const longer = (entry: Entry | undefined): Entry | undefined =>
       signs(entry) ? { ...entry, until: Math.max(entry.until, until) } : undefined;
-    if (this.#key !== undefined && (await this.#ledger.update(keyPrefix + this.#key.kid, longer))) return;
+    if (this.#key !== undefined && (await ledger.update(keyPrefix + this.#key.kid, longer))) return;
     const { publicKey, privateKey } = await generateKeyPair(algorithm);
     const jwk = await exportJWK(publicKey);
     const kid = await calculateJwkThumbprint(jwk);
     const { self: node, mesh, signAsNode } = this.#parts;
     const proof = new Uint8Array(signAsNode(ownership(mesh, `${jwk.x}`)));
-    await this.#ledger.update(keyPrefix + kid, () => ({ x: jwk.x, node, proof, until }));
+    await ledger.update(keyPrefix + kid, () => ({ x: jwk.x, node, proof, until }));
     this.#key = { kid, privateKey };
   }
 }

@@ -48,7 +48,7 @@ export class Site {
   constructor(home: Home, ledger: Ledger, root: Ledger, parts: SiteParts) {
     this.name = home.name;
     this.ledger = ledger;
-    this.signer = new Signer(ledger, parts);
+    this.signer = new Signer(parts);
     this.#root = root;
     this.#parts = parts;
     this.#isOwn = home.name === parts.homes.own?.name;

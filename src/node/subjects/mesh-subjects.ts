@@ -17,6 +17,7 @@ import {
 import type { Scope } from '../../work/endings/commands.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { acrossHomes, askEach, reportAbsent } from '../../work/homes/listing.ts';
+import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import { cancelWork, eraseFrom } from './erase.ts';
 import { exportFrom } from './export.ts';
 import { Inventory } from './inventory.ts';
@@ -34,7 +35,12 @@ const dataArguments = v.object({
   ...common,
 });
 
-export function subjectsOver(parts: SubjectParts, endTokens: (subject: string) => Promise<void>): Subjects {
+interface Tokens {
+  revoke(subject: string): Promise<void>;
+  passToMirrors(subject: string, onAbsent: AcrossHomes['onAbsent']): Promise<void>;
+}
+
+export function subjectsOver(parts: SubjectParts, tokens: Tokens): Subjects {
   const { homes } = parts;
   return {
     usage: async (options) => usageOf(groupsOf(homes), checkCall('usage', usageArguments, options)),
@@ -53,9 +59,13 @@ export function subjectsOver(parts: SubjectParts, endTokens: (subject: string) =
     },
     async erase(subject, given) {
       const options = checkCall('erase', dataArguments, given, { subject });
-      await endTokens(subject);
+      await tokens.revoke(subject);
       const eraseIn = (home: Home) => eraseFrom(new Inventory(parts, home, subject, options));
-      const all = await askEach(groupsOf(homes), eraseIn, options.onAbsent);
+      const absent = new Set<string>();
+      const onAbsent = options.onAbsent && ((home: string): void => void absent.add(home));
+      const all = await askEach(groupsOf(homes), eraseIn, onAbsent);
+      await tokens.passToMirrors(subject, onAbsent);
+      for (const home of absent) options.onAbsent?.(home);
       return { erased: all.reduce((sum, { erased }) => sum + erased, 0), kept: all.flatMap(({ kept }) => kept) };
     },
   };
