@@ -1,11 +1,12 @@
 /**
  * The reference of `agents.get`. Each message starts or wakes its agent, if that is needed. A durable call has a key
  * that makes it safe to repeat, so the reference sends it again when its host is lost. In a step, it also
- * waits for as long as the agent's home cannot be reached.
+ * waits for as long as the agent's home cannot be reached, or no node hosts its kind.
  */
 
 import * as v from 'valibot';
 import { generatedKey, generatedOffer, runIdOf, startSuffix } from '../base/access/owned-ids.ts';
+import { whenSettled } from '../base/catching.ts';
 import { checkCall, checked, text } from '../base/checks/arguments.ts';
 import { heldCopyOf } from '../base/effects.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
@@ -14,7 +15,7 @@ import { extraArgument, hasExtraArgument } from '../base/extra-argument.ts';
 import { pause } from '../base/runtime/clock.ts';
 import { openedLater } from '../base/runtime/closable.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
-import { firstOf } from '../base/runtime/waiting.ts';
+import { firstOf, untilAborted, within } from '../base/runtime/waiting.ts';
 import type { AgentId } from '../base/value.ts';
 import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';
 import type { AnsweredBy } from '../protocols/messaging/call-policy.ts';
@@ -177,9 +178,13 @@ async function resent(callee: Callee, given: unknown, asked: CallOptions, first:
   const message = copyPayload(given);
   const beganAt = store.clock.now();
   callee.expect();
+  const learning = parts.messaging.unheard?.learnInRun(id);
+  // The attempt reports a cancellation.
+  if (learning !== undefined)
+    await whenSettled(untilAborted(within(store.clock, asked.timeoutMs ?? store.timeoutMs, learning), asked.signal));
   const crosses = parts.sleep.mayCrossHomes(kind);
   const isPlain = crosses && !mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '');
-  const isPatient = crosses && !isPlain && asked.timeoutMs === undefined;
+  const isPatient = !isPlain && asked.timeoutMs === undefined;
   using held = isPatient ? HeldUp.inStep(store.clock, parts.messaging.sendQueues, id) : undefined;
   const options = held ? { ...asked, signal: firstOf(held.signal, asked.signal) } : asked;
   const leftMs = (): number =>

@@ -70,6 +70,7 @@ import { AgentSearch } from './search/agent-search.ts';
 import { kindOfId, type SleepingKinds } from './sleep/kinds.ts';
 import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
+import { StoredKinds } from './sleep/stored-kinds.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './starting.ts';
 import { OrderedStates, type OrderedStatesParts } from './states/ordered-states.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
@@ -186,6 +187,8 @@ export class MeshAgents implements Agents {
       },
     });
     this.sleepingKinds = this.#sleep.kinds;
+    const hasSpec = (id: AgentId): boolean => supervised.keeps(id);
+    parts.messaging.unheard = new StoredKinds({ ...parts, kinds: this.#sleep.kinds, hasSpec });
     this[deploys] = new Deploys({
       ...parts,
       workers: [parts.workflows.root.worker, this.#runs.root.worker],

@@ -46,7 +46,7 @@ const pollMs = 10_000;
 export class Indexer {
   readonly #parts: IndexerParts;
   readonly #config: KindConfig;
-  readonly #description: Uint8Array | undefined;
+  readonly #description: Uint8Array;
   readonly #following: Following;
   readonly #unsubscribe: () => void;
   #gathering: Timer | undefined;
@@ -56,7 +56,7 @@ export class Indexer {
   constructor(parts: IndexerParts, config: KindConfig) {
     this.#parts = parts;
     this.#config = config;
-    this.#description = encodeDescription(config.metadata, config.metadataRule);
+    this.#description = encodeDescription(config.metadata);
     this.#following = parts.client.follow({
       topics: [staleTopic(config.name)],
       everyMs: pollMs,
@@ -132,5 +132,5 @@ export class Indexer {
   }
 }
 
-const isSameBytes = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =>
-  a === undefined || b === undefined ? a === b : Buffer.compare(a, b) === 0;
+const isSameBytes = (a: Uint8Array | undefined, b: Uint8Array): boolean =>
+  a !== undefined && Buffer.compare(a, b) === 0;

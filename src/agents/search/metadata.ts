@@ -64,14 +64,11 @@ function excessOf(metadata: Metadata, encoded: string): string | undefined {
 /** The fields of the registry that all agents of a kind share. The schemas of messages are too large to be among them. */
 const shared = ['capabilities', 'version', 'custom', 'description', 'capacity', 'preferences', 'timeoutMs'] as const;
 
-/** Returns undefined for a kind that has nothing to be found by, so that it costs no command. */
-export function encodeDescription(
-  metadata: Readonly<Record<string, unknown>>,
-  rule: MetadataRule,
-): Uint8Array | undefined {
+/** Even an empty description tells a node that has heard of no host that the kind sleeps. */
+export function encodeDescription(metadata: Readonly<Record<string, unknown>>): Uint8Array {
   const fields = readFields(Object.fromEntries(shared.map((name) => [name, metadata[name]])), new Map());
   const given = Object.entries(fields).filter(([, value]) => !(Array.isArray(value) && value.length === 0));
-  return given.length === 0 && rule.edition === 0 ? undefined : encodeValue(Object.fromEntries(given));
+  return encodeValue(Object.fromEntries(given));
 }
 
 /** Any member may have written a description, so one that no host could have made counts as empty. */

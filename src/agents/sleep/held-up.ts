@@ -1,8 +1,8 @@
 /**
- * Lets a durable call in a step wait for its agent's home, however long that takes. The time until the agent is awake
+ * Lets a durable call in a step wait for its agent's home, or for a host of its kind, however long that takes. That wait
  * does not count towards the call's timeout, and the run's status says what the step waits for.
  */
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { SendQueues } from '../../protocols/messaging/send-queues.ts';
@@ -10,6 +10,10 @@ import { heldUp } from '../../work/workflows/delays.ts';
 import { inRun, type PlaceInRun } from '../../work/workflows/tenure.ts';
 
 const lookMs = 1_000;
+
+/** Whether durable work waits out the obstacle with this data. */
+export const isAwaited = (obstacle: ErrorData = {}): boolean =>
+  obstacle['home'] !== undefined || obstacle['hosts'] === 0;
 
 export class HeldUp implements Disposable {
   /** When the call was last seen to wait (`clock.now`). */
@@ -31,7 +35,7 @@ export class HeldUp implements Disposable {
     let looks = 0;
     this.#stop = every(clock, lookMs, () => {
       const { why, data } = queues.obstacleOf(agent) ?? {};
-      looks = data?.['home'] === undefined ? 0 : looks + 1;
+      looks = isAwaited(data) ? looks + 1 : 0;
       if (looks > 0) this.lastAt = clock.now();
       // One look may just have hit an ordinary wake.
       if (looks < 2) return;
@@ -56,7 +60,7 @@ export class HeldUp implements Disposable {
   /** Whether an attempt has only run out of time because it had to wait. */
   excuses(error: unknown): boolean {
     if (!isQuorateError(error) || error.data['reason'] !== 'deadline') return false;
-    if (error.data['home'] !== undefined) this.lastAt = this.#clock.now();
+    if (isAwaited(error.data)) this.lastAt = this.#clock.now();
     return this.lastAt !== undefined;
   }
 }

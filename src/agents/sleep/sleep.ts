@@ -68,7 +68,7 @@ export interface SleepParts
   readonly messaging: LocalMessaging;
   readonly hosts: KindHosts;
   readonly rules: KnownRules;
-  readonly resumption: Pick<Resumption, 'isCurrent' | 'obstacle'>;
+  readonly resumption: Pick<Resumption, 'obstacleOf'>;
 }
 
 interface Awake {
@@ -159,7 +159,8 @@ export class Sleep {
       for (const kind of this.#keepers.keys()) this.#keep(kind);
     });
     parts.homes.whenUsed(() => {
-      for (const [kind, facts] of formerKinds(parts.former())) this.expect(kind, facts);
+      for (const [kind, facts] of formerKinds(parts.former()))
+        if (this.mayCrossHomes(kind, facts)) kinds.assume(kind, facts);
     });
   }
 
@@ -360,7 +361,9 @@ export class Sleep {
   #obstacle(id: AgentId): string | undefined {
     const { resumption, rules, homes } = this.#parts;
     if (!this.#keepers.has(kindOfId(id))) return 'it is shutting down';
-    if (!resumption.isCurrent) return resumption.obstacle ?? 'it has not heard from the other nodes yet';
+    // Only an agent of the root can have had a spec.
+    const behind = this.#homeOf(id) === rootName ? resumption.obstacleOf(kindOfId(id)) : undefined;
+    if (behind !== undefined) return behind;
     const ofKind = rules.obstacle(kindOfId(id)) ?? homes.obstacle(kindOfId(id), this.#homeOf(id));
     return ofKind ?? (this.#needsSpec(id) ? 'it leaves the agent to the supervisor' : undefined);
   }
@@ -395,11 +398,10 @@ export class Sleep {
     return (this.#parts.homes.ruleOf(kind) ?? facts?.home) !== undefined || this.#reach.isOutsideRoot;
   }
 
-  /** Lets messages to a kind without a live host wait or fail as across a cut, if they may have to cross one. */
+  /** Lets messages to a kind without a live host wait for one, or fail as across a cut. */
   expect(kind: string, defined: KindFacts | undefined): void {
     // A name alone may be a mistake. It counts only while this node cannot have heard of the kind.
-    if (this.mayCrossHomes(kind, defined) && (defined || this.#reach.lacksQuorum(rootName)))
-      this.kinds.assume(kind, defined);
+    if (defined || (this.mayCrossHomes(kind) && this.#reach.lacksQuorum(rootName))) this.kinds.assume(kind, defined);
   }
 
   /** Rejects with `AGENT_FAILED`, `TIMED_OUT`, and `NOT_DELIVERED` across a cut. */

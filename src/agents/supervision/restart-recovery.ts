@@ -53,7 +53,15 @@ export class RestartRecovery {
   }
 
   begin(): void {
-    this.#parts.resumption.begin(() => new Set(this.#restored.flatMap((id) => this.#publish(id) ?? [])));
+    const publish = (): Set<NodeId> => new Set(this.#restored.flatMap((id) => this.#publish(id) ?? []));
+    this.#parts.resumption.begin(publish, (kind) => this.#hasSpecs(kind));
+  }
+
+  #hasSpecs(kind: string): boolean {
+    return this.#specs.ids().some((id) => {
+      const spec = this.#specs.newest(id)?.spec;
+      return spec?.kind === kind && spec.ending === undefined;
+    });
   }
 
   stop(): void {

@@ -1,4 +1,4 @@
-/** Holds the agents of a starting node back until it has the latest saved states. The rule is in `last-run.ts`. */
+/** Holds the supervised agents of a starting node back until it has the latest saved states. The rule is in `last-run.ts`. */
 
 import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
@@ -8,7 +8,8 @@ import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { Member, Membership } from '../../protocols/membership/membership.ts';
 import { isLive } from '../../protocols/sharing/live-node-feeds.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { isKindKey, parseOnce, reportKey } from './entries.ts';
+import { isKindKey, kindKey, kindOfKey, parseOnce, reportKey } from './entries.ts';
+import { readKind } from './kind-hosts.ts';
 import {
   joined,
   keptIn,
@@ -25,9 +26,11 @@ import {
 } from './last-run.ts';
 
 export interface Resumption {
-  /** Why this node runs no agents yet, and what to do. Undefined once it has the latest states. */
+  /** Why this node supervises no agents yet, and what to do. Undefined once it has the latest states. */
   readonly obstacle: string | undefined;
-  /** The obstacle, if the mesh has kinds of agents, so that it matters. */
+  /** The obstacle, if it concerns the root's agents of a kind that sleeps. */
+  obstacleOf(kind: string): string | undefined;
+  /** The obstacle, if it concerns a hosted kind. */
   readonly warning: string | undefined;
   readonly isCurrent: boolean;
   /** What the disks of stopped nodes on this machine hold. */
@@ -35,8 +38,9 @@ export interface Resumption {
   /**
    * Call it once the specs are restored. It calls `publish` if other nodes may depend on what this disk holds.
    * `publish` publishes that, and returns the authors of the specs for which it had no room. Those are awaited too.
+   * `hasSpecs` tells whether a spec runs an agent of a kind.
    */
-  begin(publish: () => ReadonlySet<NodeId>): void;
+  begin(publish: () => ReadonlySet<NodeId>, hasSpecs: (kind: string) => boolean): void;
   /** Goes on without the missing nodes. Returns their names. */
   force(): readonly string[];
   /** Announces that this node is giving up its agents. */
@@ -49,6 +53,7 @@ export interface Resumption {
 /** A mesh of one process waits for nobody. */
 export const noResumption: Resumption = {
   obstacle: undefined,
+  obstacleOf: () => undefined,
   warning: undefined,
   isCurrent: true,
   feedsBeside: [],
@@ -97,6 +102,7 @@ export class MeshResumption implements Resumption {
   #report: Report;
   #beside: readonly (StoppedNode & LastRun)[] = [];
   #unsubscribe: readonly (() => void)[] = [];
+  #hasSpecs: ((kind: string) => boolean) | undefined;
   #isExchanging = false;
   #hasWarned = false;
 
@@ -122,15 +128,41 @@ export class MeshResumption implements Resumption {
     const names = this.#missing().map(nameOf);
     const resume = "call agents.resume() or run 'quorate agents resume'";
     if (names.length > 0) {
-      return `This node runs no agents until it has heard from ${names.join(', ')}, which may have newer saves. Start those nodes. To go on without those saves, ${resume}.`;
+      return `This node runs no supervised agents until it has heard from ${names.join(', ')}, which may have newer saves. Start those nodes. To go on without those saves, ${resume}.`;
     }
     return this.#isSeeking()
       ? `This node has no data yet, so it runs no agents until most hosts of its bootstrap list answer. Start them. If they have no saved states, ${resume}.`
       : 'This node is fetching the saved states of agents from other nodes.';
   }
 
+  /** The validators have all saves of a kind without specs, so it waits only for the exchange with running nodes. */
+  obstacleOf(kind: string): string | undefined {
+    if (this.isCurrent) return undefined;
+    const awaitsAbsent = this.#report.phase === 'waiting' && !this.#hasSource() && this.#missing().length > 0;
+    return awaitsAbsent && !this.#isSupervised(kind) ? undefined : this.obstacle;
+  }
+
   get warning(): string | undefined {
-    return !this.isCurrent && Iterator.from(this.#parts.entries.keys()).some(isKindKey) ? this.obstacle : undefined;
+    if (this.isCurrent) return undefined;
+    const { entries } = this.#parts;
+    const isOfRoot = (kind: string): boolean =>
+      [...entries.of(kindKey(kind)).values()].some((offer) => readKind(offer)?.home === undefined);
+    const isHeld = (kind: string): boolean =>
+      (isOfRoot(kind) && this.obstacleOf(kind) !== undefined) || this.#hasSpecs?.(kind) === true;
+    return this.#hostedKinds().some(isHeld) ? this.obstacle : undefined;
+  }
+
+  #hostedKinds(): string[] {
+    return [...Iterator.from(this.#parts.entries.keys()).filter(isKindKey).map(kindOfKey)];
+  }
+
+  /** Whether a host defines the kind without `idleMs`, or did so in the last run. Its saves are then on the hosts' disks. */
+  #isSupervised(kind: string): boolean {
+    const { entries, former } = this.#parts;
+    const key = kindKey(kind);
+    const onDisk = [...former, ...this.feedsBeside].filter(({ store }) => store === 'entries');
+    const offers = [...entries.of(key).values(), ...onDisk.map((feed) => feed.entries.get(key))];
+    return offers.some((offer) => offer !== undefined && readKind(offer)?.sleeps !== true);
   }
 
   get feedsBeside(): readonly FormerFeed[] {
@@ -146,7 +178,8 @@ export class MeshResumption implements Resumption {
     return lastRunOf(node, feeds) ?? this.#parts.inferLastRun(node, feeds);
   }
 
-  begin(publish: () => ReadonlySet<NodeId>): void {
+  begin(publish: () => ReadonlySet<NodeId>, hasSpecs: (kind: string) => boolean): void {
+    this.#hasSpecs = hasSpecs;
     const { clock, entries, former, warn } = this.#parts;
     const hasSource = this.#hasSource();
     // After a crash nobody knows which node was last. A new node has just got all entries from its source.
@@ -290,7 +323,7 @@ export class MeshResumption implements Resumption {
     if (!this.#isSupervisor(member)) return false;
     // A hybrid node works offline, and may stay away.
     if (isHybrid) return this.#isInOwnZone(member);
-    return report?.isHybrid === false || this.#hostsKinds(member.id);
+    return report?.isHybrid === false || this.#hostsSupervised(member.id);
   }
 
   #others(): readonly Member[] {
@@ -307,9 +340,10 @@ export class MeshResumption implements Resumption {
     return isHybrid && this.#reportOf(id)?.isHybrid !== false && zone === entries.zoneOf(entries.self);
   }
 
-  #hostsKinds(node: NodeId): boolean {
+  #hostsSupervised(node: NodeId): boolean {
     const { entries } = this.#parts;
-    return Iterator.from(entries.keys()).some((key) => isKindKey(key) && entries.of(key).has(node));
+    const hosted = this.#hostedKinds().filter((kind) => entries.of(kindKey(kind)).has(node));
+    return hosted.some((kind) => this.#isSupervised(kind) || this.#hasSpecs?.(kind));
   }
 
   /** Returns the last report of a live or lost node. */

@@ -183,7 +183,8 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
   }
 
   async #untilStartable(id: AgentId, wait: WaitOptions): Promise<void> {
-    await this.#until(id, () => this.#mayStart(id), wait).catch((error: unknown) => {
+    const maySend = (): boolean => this.#mayStart(id) || (this.#isBehind && this.#parts.mayWake(id));
+    await this.#until(id, maySend, wait).catch((error: unknown) => {
       if (wait.signal?.aborted === true) throw notDelivered(id, 'cancelled');
       throw isQuorateError(error, 'TIMED_OUT') ? notBack(id, error) : error;
     });

@@ -236,6 +236,8 @@ export class Supervisor {
     if (id !== undefined && !this.#hasStopped) this.#onSpec(id);
     if (id !== undefined) this.waiters.wake(id);
     if (!isKindKey(key) || this.#hasStopped) return;
+    // The kind may turn out to sleep, once all listeners have read the entry. Its callers then need no supervisor.
+    if (!this.#parts.resumption.isCurrent) queueMicrotask(() => this.waiters.wakeAll());
     this.#scheduler.restartTurns();
     this.checkAll();
   }

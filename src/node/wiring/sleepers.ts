@@ -1,4 +1,5 @@
 /** Lets votes and auctions invite agents that may be asleep. */
+import { isAwaited } from '../../agents/sleep/held-up.ts';
 import { kindOfId } from '../../agents/sleep/kinds.ts';
 import { kindKey } from '../../agents/supervision/entries.ts';
 import { startSuffix } from '../../base/access/owned-ids.ts';
@@ -21,7 +22,8 @@ const longestPauseMs = 10_000;
 const idempotencyKey = '\t0000000000000000';
 
 const lacksMethod = (error: unknown): boolean => isQuorateError(error) && error.data['reason'] === 'no-such-method';
-const waitsForHome = (error: unknown): boolean => isQuorateError(error, 'NOT_DELIVERED') && 'home' in error.data;
+/** Health reports an absent home or host. */
+const waitsForHost = (error: unknown): boolean => isQuorateError(error, 'NOT_DELIVERED') && isAwaited(error.data);
 const isTooLate = (error: unknown): boolean =>
   isQuorateError(error, 'HANDLER_FAILED') && ['NOT_FOUND', 'NOT_PERMITTED'].includes(`${error.data['code']}`);
 
@@ -42,6 +44,7 @@ export function sleepersOver<Custom>(
   const has: Sleepers['has'] = (agent) => messaging.sendQueues.waker?.mayWake(agent) === true;
   return (home) => ({
     has,
+    learn: (agent) => messaging.unheard?.learn(agent),
     mayBeElsewhere: (agent) => has(agent) && homes().known(agent)?.name !== home,
     async isHostOf(agent, within) {
       const kind = kindOfId(agent);
@@ -70,7 +73,7 @@ export function sleepersOver<Custom>(
               `Agents of the kind '${kind}' are invited to ${to}, but their definition has no ${to}. They answer once it has.`,
             );
             await whenSettled(untilAborted(deploy.promise, signal));
-          } else if (tries === 0 && !waitsForHome(error))
+          } else if (tries === 0 && !waitsForHost(error))
             onError(error, `inviting agent '${agent}' to ${to} in '${id}'`);
         }
         await delay(clock, backoffDelay(tries, firstPauseMs, longestPauseMs), signal);

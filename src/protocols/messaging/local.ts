@@ -37,6 +37,14 @@ import { type AgentLocator, type Located, Router } from './router.ts';
 import type { SendQueues } from './send-queues.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
 
+/** Finds out whether an id is that of a sleeping agent, although this node has heard of no host of its kind. */
+export interface UnheardKinds {
+  /** Resolves when the waker knows, however long that takes. Returns undefined if it knows already. Never rejects. */
+  learn(agent: AgentId): Promise<void> | undefined;
+  /** Like `learn`, but only in durable work. Other messages need no validators. */
+  learnInRun(agent: AgentId): Promise<void> | undefined;
+}
+
 export interface LocalMessagingOptions extends Runtime {
   readonly self: NodeId;
   readonly registry: AgentLocator;
@@ -88,6 +96,7 @@ export class LocalMessaging implements Messaging {
   readonly #finder: AgentFinder;
   readonly managed: ManagedAgents;
   readonly sendQueues: SendQueues;
+  unheard: UnheardKinds | undefined;
 
   constructor(options: LocalMessagingOptions) {
     this.self = options.self;
@@ -294,7 +303,7 @@ export class LocalMessaging implements Messaging {
     } catch (error) {
       return Promise.reject(error);
     }
-    if (this.seek !== undefined && lookedUpAt === undefined) {
+    if (lookedUpAt === undefined && this.#needsLookup(target)) {
       return this.#afterLookup(target, options, (at) => this.#callNow(scope, target, message, options, at));
     }
     this.router.budget.onCall();
@@ -334,7 +343,7 @@ export class LocalMessaging implements Messaging {
     const target = defensiveCopy(givenTarget);
     const options = copyOptions(givenOptions);
     const message = lookedUpAt === undefined ? copyPayload(given) : given;
-    if (this.seek !== undefined && lookedUpAt === undefined) {
+    if (lookedUpAt === undefined && this.#needsLookup(target)) {
       return this.#afterLookup(target, options, (at) => this.#castNow(scope, target, message, options, at));
     }
     // A cast outlives the call in which it is made, so it does not inherit that call's deadline.
@@ -362,7 +371,7 @@ export class LocalMessaging implements Messaging {
         this.router.openStream<Item>(scope, target, message, withTrace(options, trace) ?? {}),
       );
     };
-    if (this.seek === undefined) return { [Symbol.asyncIterator]: open };
+    if (!this.#needsLookup(target)) return { [Symbol.asyncIterator]: open };
     const seekAndOpen = () => this.#afterLookup(target, options, async () => open());
     return { [Symbol.asyncIterator]: () => openedLater(seekAndOpen) };
   }
@@ -387,10 +396,15 @@ export class LocalMessaging implements Messaging {
     return send(beganAt);
   }
 
+  #needsLookup(target: AgentId | Criteria): boolean {
+    return this.seek !== undefined || (typeof target === 'string' && this.unheard?.learnInRun(target) !== undefined);
+  }
+
   #seek(target: AgentId | Criteria): Promise<void> | undefined {
     if (typeof target !== 'string') return this.seek?.(target);
     const seek = (): Promise<void> | undefined => (this.sendQueues.takes(target) ? undefined : this.seek?.(target));
-    return this.sendQueues.waker?.learn?.(target)?.then(seek) ?? seek();
+    const learning = this.sendQueues.waker?.learn?.(target) ?? this.unheard?.learnInRun(target);
+    return learning?.then(seek) ?? seek();
   }
 
   // Hooks for remote agents. `ClusterMessaging` overrides them.

@@ -78,6 +78,8 @@ export const newId = ({ rng }: Pick<Store, 'rng'>): string => Buffer.from(rng.by
 /** The agents that may be asleep, and that a message wakes. */
 export interface Sleepers {
   has(agent: AgentId): boolean;
+  /** Resolves when `has` also goes by what the validators store. Returns undefined if it need not ask. Never rejects. */
+  learn(agent: AgentId): Promise<void> | undefined;
   /** Whether the agent may live in another home than this store's, which then cannot tell who speaks for it. */
   mayBeElsewhere(agent: AgentId): boolean;
   /** Resolves with whether this node hosts the agent's kind in the agent's home. Rejects as queries do. */

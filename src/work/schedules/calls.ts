@@ -10,6 +10,7 @@ import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { maxBackoffMs, queuesPage, taskStates } from '../../protocols/coordination/primitives/tasks/commands.ts';
@@ -219,6 +220,8 @@ export class AgentCaller {
     const isBusy = this.#calls.size >= this.#workers && this.#workers < maxWorkers;
     if (isBusy && this.#working !== undefined) void this.#context.run(this.#work, this);
     try {
+      const learning = this.#parts.store.sleepers?.learn(agent);
+      if (learning !== undefined) await untilAborted(learning, signal);
       const reply = await this.#parts.messaging.call(agent, message, {
         ...given,
         ...(isAlarm ? { from: senderOfAlarm(task.key) } : { idempotencyKey: task.key }),

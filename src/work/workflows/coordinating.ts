@@ -9,7 +9,7 @@ import { checkCall, checked, invalid, oneOf } from '../../base/checks/arguments.
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { noNode } from '../../base/identity/node-id.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
-import { firstOf } from '../../base/runtime/waiting.ts';
+import { firstOf, untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import * as auctions from '../../protocols/coordination/primitives/auctions/answers.ts';
 import { auctionNames, locateBidder } from '../../protocols/coordination/primitives/auctions/ordered-auctions.ts';
@@ -31,7 +31,14 @@ import {
   openingOf,
   proposeNames,
 } from '../../protocols/coordination/primitives/proposals/terms.ts';
-import { idOf, invite, isAway, requireHost, roams } from '../../protocols/coordination/primitives/voices.ts';
+import {
+  idOf,
+  invite,
+  isAway,
+  learnKinds,
+  requireHost,
+  roams,
+} from '../../protocols/coordination/primitives/voices.ts';
 import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
 import type { InScope } from '../../protocols/store/options.ts';
 import { givenName, parseReply, type Store } from '../../protocols/store/store.ts';
@@ -257,7 +264,11 @@ export class Coordinator implements Coordinating {
       return delegate(this, label, { what, name, options }, { signal }).outcome<Certificate>(`outcome of ${name}`);
     const idAt = (call: number): string =>
       this.#place(chosen ?? `${name.slice(0, 64).toWellFormed()}-${this.hashOf(call, label).slice(0, 16)}`, scope).id;
-    const wait = this.hold(label, { command: (call) => command(idAt(call)), errorOf }, { signal });
+    const check: Claim['check'] = async (within) => {
+      const learning = learnKinds(store, agents);
+      if (learning !== undefined) await untilAborted(learning, within.signal);
+    };
+    const wait = this.hold(label, { check, command: (call) => command(idAt(call)), errorOf }, { signal });
     const inviting = this.whileOpen(wait, `invite to ${name}`, (over) =>
       invite(store, agents, to, idAt(wait.call), over),
     );

@@ -58,13 +58,13 @@ export function sleeping(until: unknown): Delay {
   });
 }
 
-/** The `reason` with which a step says that it waits for an agent of another home. */
+/** The `reason` with which a step says that it waits for an agent of another home, or for its host. */
 export const heldUp = 'held-up';
 
 export function retrying({ name, tries, at }: { name: string; tries: number; at: number }, error: Thrown): Delay {
   if (error.data?.['reason'] === heldUp)
     return delay(
-      'home',
+      error.data['hosts'] === 0 && !('home' in error.data) ? 'host' : 'home',
       `Its step '${name}' waits: ${sentence(error.message.slice(0, maxErrorLength).toWellFormed())}`,
     );
   const why = sentence(explainThrown(error).slice(0, maxErrorLength).toWellFormed());

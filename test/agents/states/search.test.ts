@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { AgentSearch } from '../../../src/agents/search/agent-search.ts';
-import { encodeDescription, MetadataRule } from '../../../src/agents/search/metadata.ts';
+import { encodeDescription } from '../../../src/agents/search/metadata.ts';
 import { AgentRecords } from '../../../src/agents/states/agent-records.ts';
 import { postings } from '../../../src/agents/states/listing-rows.ts';
 import { StatesReducer } from '../../../src/agents/states/reducer.ts';
@@ -62,9 +62,8 @@ function scene(format?: number) {
     client,
     search,
     async describe() {
-      const rule = new MetadataRule('', undefined, undefined, [1, undefined]);
       for (const [of, fields] of Object.entries(kinds))
-        await client.submit({ kind: 'states.describe', of, edition: 1, description: encodeDescription(fields, rule) });
+        await client.submit({ kind: 'states.describe', of, edition: 1, description: encodeDescription(fields) });
     },
     async save(kind: Kind, key: string, custom: Metadata, zone = 'default') {
       const metadata = [1, encodeMetadata(custom)] as const;

@@ -1,7 +1,9 @@
 /** Who may vote, bid and arrive for a participant. A plain agent lives on one node. A stored one moves, as people do. */
 import * as v from 'valibot';
+import { whenSettled } from '../../../base/catching.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { type NodeId, noNode } from '../../../base/identity/node-id.ts';
+import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { type CommandContext, knownNode, personPrefix, type Voice } from '../../store/declare.ts';
 import type { OrderingOptions } from '../../store/options.ts';
@@ -32,6 +34,12 @@ export function idOf(invitee: Invitee): AgentId {
 /** Whether a participant may be on any node, or on none. */
 export const roams = (store: Store, id: string): boolean =>
   typeof id === 'string' && (isPerson(id) ? store.locate(id) === undefined : store.sleepers?.has(id) === true);
+
+/** Resolves when `roams` also knows the participants whose hosts this node has not heard of, if there are any. */
+export function learnKinds({ sleepers }: Store, ids: readonly string[]): Promise<unknown> | undefined {
+  const learning = ids.flatMap((id) => (typeof id === 'string' && !isPerson(id) && sleepers?.learn(id)) || []);
+  return learning.length === 0 ? undefined : Promise.all(learning);
+}
 
 /** Returns the node to name for a participant, as far as this one knows it. */
 export const nodeOf = (store: Store, id: string): NodeId | undefined =>
@@ -67,12 +75,18 @@ export async function requireHost(store: Store, id: string, agent: AgentId, opti
 
 /** Invites those of the participants that may be asleep. Resolves when each has it, or `signal` aborts. */
 export async function invite(
-  { sleepers }: Store,
+  store: Store,
   agents: readonly AgentId[],
   to: 'vote' | 'bid',
   id: string,
   signal: AbortSignal,
 ): Promise<void> {
-  // Node.js warns of many listeners on one signal.
-  await Promise.all(agents.map((one) => sleepers?.has(one) && sleepers.invite(one, to, id, AbortSignal.any([signal]))));
+  const inviteOne = async (agent: AgentId): Promise<void> => {
+    // Node.js warns of many listeners on one signal.
+    const over = AbortSignal.any([signal]);
+    const learning = learnKinds(store, [agent]);
+    if (learning !== undefined) await whenSettled(untilAborted(learning, over));
+    if (store.sleepers?.has(agent)) await store.sleepers.invite(agent, to, id, over);
+  };
+  await Promise.all(agents.map(inviteOne));
 }

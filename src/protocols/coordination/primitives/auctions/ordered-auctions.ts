@@ -6,11 +6,11 @@ import { refuseUnknown } from '../../../../base/checks/known-names.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { noNode } from '../../../../base/identity/node-id.ts';
 import { OwnContext } from '../../../../base/runtime/own-context.ts';
-import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
+import { Deadline, firstOf, untilAborted, within } from '../../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import { namesIn, newId, orderingArguments, type Store } from '../../../store/store.ts';
-import { idOf, invite, nodeOf, roams } from '../voices.ts';
+import { idOf, invite, learnKinds, nodeOf, roams } from '../voices.ts';
 import { configFrom, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionOptions, AuctionState, AuctionSummary, Auctions, BidAnswer, Bidder } from './auctions.ts';
 import { AutomaticBidder } from './automatic-bidder.ts';
@@ -60,11 +60,14 @@ export class OrderedAuctions implements Auctions {
     refuseUnknown('auction', options, auctionNames);
     const { id = newId(this.#store), bidders } = options;
     requireId(id);
+    const { signal, timeoutMs } = options;
+    const { clock, client } = this.#store;
+    const learning = learnKinds(this.#store, bidders?.map(idOf) ?? []);
+    if (learning !== undefined) await untilAborted(within(clock, client.timeoutOf(timeoutMs), learning), signal);
     const terms = configFrom(
       options,
       bidders?.map((bidder) => locateBidder(this.#store, idOf(bidder))),
     );
-    const { signal, timeoutMs } = options;
     const view = viewFrom(await this.#store.client.repeat({ kind: 'auction.open', id, terms }, { signal, timeoutMs }));
     void this.#invite(view).catch(ignoring('STOPPED'));
     return this.#handle(view);

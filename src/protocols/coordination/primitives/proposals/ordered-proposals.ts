@@ -7,6 +7,7 @@ import { refuseUnknown } from '../../../../base/checks/known-names.ts';
 import { type Current, current } from '../../../../base/deprecated.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
+import { untilAborted, within } from '../../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import {
   checkNames,
@@ -17,7 +18,7 @@ import {
   type Store,
   waitingOptions,
 } from '../../../store/store.ts';
-import { invite, isAway } from '../voices.ts';
+import { invite, isAway, learnKinds } from '../voices.ts';
 import { decisionTopic, type OpenCommand, type ProposalRecord, readRecord } from './commands.ts';
 import { type Decided, toDecided, toProposal } from './decisions.ts';
 import type { Decision, Proposal, Proposals, ProposeOptions, Voter } from './proposals.ts';
@@ -43,7 +44,12 @@ export class OrderedProposals implements Proposals {
     signal?.throwIfAborted();
     const deadlineMs = this.#store.client.timeoutOf(options.deadlineMs);
     const id = options.id ?? newId(this.#store);
-    const command = openingOf(this.#store, checkTerms({ ...options, id, deadlineMs }));
+    const terms = checkTerms({ ...options, id, deadlineMs });
+    const unplaced = terms.participants.flatMap(({ agent, node }) => (node === undefined ? agent : []));
+    const learning = learnKinds(this.#store, unplaced);
+    const patienceMs = Math.min(deadlineMs, this.#store.timeoutMs);
+    if (learning !== undefined) await untilAborted(within(this.#store.clock, patienceMs, learning), signal);
+    const command = openingOf(this.#store, terms);
     const work = (): Work => ({ name: 'propose', kind: 'producer', details: { 'quorate.proposal': id } });
     return during(this.#store.telemetry, work, (trace) =>
       this.#propose(trace === undefined ? command : { ...command, trace: trace.traceparent }, signal),
