@@ -2,10 +2,12 @@
 
 import asyncio
 import json
+from contextlib import suppress
 from itertools import count
 
 import pytest
 from websockets.asyncio.server import serve
+from websockets.exceptions import ConnectionClosed
 
 import quorate
 
@@ -27,6 +29,18 @@ async def test_leaves_a_hung_node(node):
         await socket.wait_closed()
 
     async with serve(hang, "127.0.0.1", 0) as hung, quorate.connect([url_of(hung), node.url], token=node.token) as mesh:
+        assert len(await mesh.agents.find("echo")) == 1
+
+
+async def test_leaves_a_node_that_is_cut_off(node):
+    async def beat(socket):
+        with suppress(ConnectionClosed):
+            await socket.send(json.dumps({**json.loads(READY), "cutOff": True}))
+            while True:
+                await socket.send(json.dumps({"type": "heartbeat", "cutOff": True}))
+                await asyncio.sleep(0.01)
+
+    async with serve(beat, "127.0.0.1", 0) as cut, quorate.connect([url_of(cut), node.url], token=node.token) as mesh:
         assert len(await mesh.agents.find("echo")) == 1
 
 

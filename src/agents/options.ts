@@ -24,6 +24,9 @@ export interface AgentKindOptions<State = Value, View = unknown>
    *   Sleeping and waking neither lose nor repeat a message.
    * - A wake takes one commit. `placement` and `requires` apply each time. The default strategy is `keyed`, so an agent
    *   tends to wake where it was.
+   * - A busy agent of `defineAgent` moves between two actions if it would now wake on a host that has joined since, at
+   *   least 5 s ago. It stays during `keepAwake` or a streamed reply, as the last agent of its node, and if its kind has
+   *   both a `home` and a `placement` with `strategy`, `near` or `spread`.
    * - If its process exits, an awake agent wakes elsewhere within 2 s of having a quorum, even without a message. Casts
    *   in its mailbox are lost.
    * - Without a quorum or a host, a message to a sleeping agent fails with `NOT_DELIVERED` at its timeout. An awake
@@ -162,6 +165,8 @@ export interface AgentKindOptions<State = Value, View = unknown>
    *
    * @remarks
    * If the calls use up this time, `[Symbol.asyncDispose]` is still called, but not awaited.
+   *
+   * An agent with durable methods answers queries and stores new calls while it finishes its running steps for a move.
    */
   readonly stopTimeoutMs?: number;
   /**

@@ -265,7 +265,7 @@ export interface TakingPart {
  * After a lost connection, reads are sent again, streams continue, and watches skip to the latest state. Durable calls,
  * `workflows.start`, and `tasks.add` without `replace` complete, and happen once. Another write gets its stored answer,
  * or runs if it had not arrived, or fails with `UNKNOWN_OUTCOME` if its node died in the middle of it. Plain calls and
- * streamed replies fail with `UNKNOWN_OUTCOME`, and never run twice.
+ * streamed replies fail with `UNKNOWN_OUTCOME`, and never run twice, unless the call is in its kind's `retryQueries`.
  */
 export interface Client extends TakingPart, Disposable {
   readonly phase: ClientPhase;

@@ -38,7 +38,7 @@ export interface Reply {
   readonly error?: Problem;
 }
 
-type Frame = Ready | Reply | { readonly type: 'mark' };
+type Frame = Ready | Reply | { readonly type: 'mark' } | { readonly type: 'heartbeat'; readonly cutOff?: true };
 type Timer = ReturnType<typeof setTimeout> | undefined;
 
 /** The token function gets this long to answer, and the node as long again for its first frame. */
@@ -279,6 +279,7 @@ export class Connection {
   #receive(frame: Frame | undefined): void {
     if (frame?.type === undefined) this.#lose('has another protocol');
     else if (frame.type === 'ready') this.#begin(frame);
+    else if (frame.type === 'heartbeat') this.#lookout?.onHeard(frame.cutOff === true);
     else if (frame.type === 'mark') this.#uplink?.onMark();
     else if (frame.id !== undefined) this.receivers.get(frame.id)?.(frame);
     else if (frame.error) this.#refused(frame.error);

@@ -4,6 +4,7 @@ import { type AddressInfo, createConnection, createServer, type Socket } from 'n
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { defineAgent } from '../../src/index.ts';
+import { simulateMesh } from '../../src/testing.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { plain, serve, served } from './served.ts';
 
@@ -73,6 +74,20 @@ it.each(['another address', 'the same address'])('leaves a hung node for one at 
   ]);
   expect(await ada.total()).toBe(2);
   await pollUntil(() => other.gateway.connections === 1);
+});
+
+it('leaves a node that is cut off from its quorum', async () => {
+  await using sim = await simulateMesh({ nodes: 2, validators: 1 });
+  const [validator, member] = sim.nodes;
+  const token = 'the-token-of-both-gateways';
+  const cut = await serve(member, { ...options, token });
+  const other = await serve(validator, { ...options, token });
+  await member.coordination.map('prices').set('tea', 3);
+  using client = connect([cut.url, other.url], { token });
+  await new Promise(client.onStatus);
+  sim.partition([member]);
+  await pollUntil(() => cut.gateway.connections === 0);
+  expect(await client.map('prices').get('tea')).toMatchObject({ value: 3 });
 });
 
 it('waits for its only node, and loses no call', async () => {

@@ -111,6 +111,8 @@ class Line:
                 self.terms = frame
                 self._accepted_at, answer = self._renewals.popleft()
                 answer.set()
+            elif frame["type"] == "heartbeat":
+                self._lookout.on_heard(is_cut_off="cutOff" in frame)
             elif frame["type"] == "mark":
                 self._uplink.on_mark(monotonic())
                 self._has_frames.set()

@@ -1,7 +1,7 @@
 """Finds another node while a client's own is silent (docs/protocol/clients.md).
 
 Silence alone cannot tell a hung node from a busy one or from a bad link. So the client keeps its line until another
-gateway has answered a new one, and its own has not.
+gateway has answered a new one, and its own has not. A node that says that it is cut off counts as silent.
 """
 
 import asyncio
@@ -24,7 +24,12 @@ Result = TypeVar("Result")
 ATTEMPT_SECONDS = 10
 _FIRST_PULSE_MS = 2000  # Until a node has stated its own.
 # In quarters of a pulse. Beats and not time, so that a process that was frozen first reads what has arrived.
-_SCOUT, _LEAVE, _AGAIN = 7, 9, 10
+_SCOUT, _LEAVE, _LONGEST_PAUSE = 7, 9, 80
+
+
+def _is_round(beat: int) -> bool:
+    """Rounds become rarer, so that scouts do not keep a struggling mesh down."""
+    return beat in (_SCOUT, _LEAVE, 20, 40) or beat % _LONGEST_PAUSE == 0
 
 
 @dataclass
@@ -54,10 +59,20 @@ class Lookout:
         self._token = token
         self._terms = terms
         self._silent_beats = 0
+        self._is_cut_off = False
         self._scouts: list[asyncio.Task[None]] = []
         self._found: list[tuple[int, Greeting]] = []
 
-    def on_heard(self) -> None:
+    def on_heard(self, *, is_cut_off: bool | None = None) -> None:
+        """Call it for each message. Only some say whether the node is cut off."""
+        if is_cut_off is not None:
+            self._is_cut_off = is_cut_off
+        if self._is_cut_off:  # Such a node has had its time already, so the next beat sends scouts.
+            self._silent_beats = max(self._silent_beats, _SCOUT - 1)
+        else:
+            self._recall()
+
+    def _recall(self) -> None:
         self._silent_beats = 0
         while self._scouts:
             self._scouts.pop().cancel()
@@ -78,11 +93,11 @@ class Lookout:
                     ahead, greeting = self._found.pop()
                     self._dialer.skip(ahead)
                     return greeting
-                if self._silent_beats == _SCOUT or self._silent_beats % _AGAIN == _LEAVE:
+                if _is_round(self._silent_beats):
                     # Behind a load balancer, the client's own address leads to other nodes too.
                     self._scouts += [asyncio.create_task(self._scout(ahead)) for ahead in (0, next(others))]
         finally:
-            self.on_heard()
+            self._recall()
             if task.cancel():
                 await asyncio.wait([task])
 
@@ -91,8 +106,8 @@ class Lookout:
         with suppress(OSError, ValueError, WebSocketException, QuorateError):
             token = self._token()
             greeting = await greeted(self._dialer.scout(token, ahead), token)
-            if greeting.first.get("type") != "ready":
+            if greeting.first.get("type") != "ready" or greeting.first.get("cutOff"):
                 return greeting.socket.transport.abort()
             self._found.append((ahead, greeting))
             if "gateway" in self._terms and greeting.first.get("gateway") == self._terms["gateway"]:
-                self.on_heard()
+                self.on_heard(is_cut_off=False)

@@ -16,6 +16,7 @@ import type { Replies } from '../http/replies.ts';
 import { inputOfFields, operationAt, parsed } from '../http/routes.ts';
 import { problemFor, Runner } from '../http/runner.ts';
 import { HeapShare } from '../web/heap-share.ts';
+import { cutOffCheck } from './cut-off.ts';
 import { accountOf, type Line, leaving, malformed, type Protocol, type Speaker } from './line.ts';
 import type { GatewaySettings } from './options.ts';
 
@@ -25,6 +26,7 @@ interface Shared {
   readonly runner: Runner;
   /** Tells a client whether two connections lead here. Unlike the node's id, it reveals nothing. */
   readonly gateway: string;
+  readonly isCutOff: () => boolean;
 }
 
 interface OpenRequest {
@@ -99,7 +101,8 @@ function readSignal(data: Buffer): v.InferOutput<typeof signalFrame> {
 }
 
 export function requestProtocol(mesh: Mesh, settings: GatewaySettings): Protocol {
-  const shared = { mesh, settings, runner: new Runner(mesh, settings), gateway: randomUUID() };
+  const isCutOff = cutOffCheck(mesh, settings.pulseMs / 4);
+  const shared = { mesh, settings, runner: new Runner(mesh, settings), gateway: randomUUID(), isCutOff };
   return {
     name: 'quorate.v1',
     farewell: (error) => writeValue({ type: 'error', error }),
@@ -166,7 +169,7 @@ class Requests implements Speaker {
   }
 
   onHeartbeat(): void {
-    this.#line.send('{"type":"heartbeat"}');
+    this.#line.send(this.#shared.isCutOff() ? '{"type":"heartbeat","cutOff":true}' : '{"type":"heartbeat"}');
   }
 
   #onPulse(): void {
@@ -208,6 +211,7 @@ class Requests implements Speaker {
       JSON.stringify({
         type: 'ready',
         ...token,
+        ...(this.#shared.isCutOff() && { cutOff: true }),
         gateway,
         heartbeatMs,
         pulseMs,
