@@ -144,18 +144,6 @@ export async function shrink(deployment: Deployment, host: Host, how: Ending): P
   host.machine.losePower();
   const rest = deployment.hosts.filter((other) => other !== host);
   editList(deployment, rest);
-  // With two hosts, the third seat stays empty. With four, a spare takes it.
-  if (rest.length === 3) await removeAbsentValidator(deployment);
-}
-
-async function removeAbsentValidator(deployment: Deployment): Promise<void> {
-  await untilWhole(deployment);
-  const { host, mesh, process } = validatorIn(validatingHosts(deployment)[0]!);
-  const { validators, present } = mesh!.coordination.status();
-  const absent = validators.find((id) => !present.includes(id));
-  if (absent === undefined || validators.length < 4) return;
-  deployment.does(`remove the validator of ${deployment.record.hostOf(absent)} on ${host.name}`);
-  await process.run(() => mesh!.coordination.validators.remove(absent));
 }
 
 /** Returns the process whose node is the validator of a host. */

@@ -46,7 +46,7 @@ export class Contract implements Workload {
   run({ mesh, name }: Client): void {
     const { belongs } = this.#d.hosts.find((host) => host.name === name)!;
     mesh.agents.host(kindOf(belongs === undefined ? 'rooted' : 'zoned'));
-    if (belongs?.home !== undefined) mesh.agents.host(kindOf('spread'));
+    if (belongs?.mode !== 'hybrid') mesh.agents.host(kindOf('spread'));
     if (belongs === undefined) defineWorkflow(mesh, 'errand');
     defineWorkflow(mesh, 'chore');
   }

@@ -70,21 +70,20 @@ export const events = {
     await act.startAll(d, shuffled(d.rng, d.hosts), pick(d.rng, [0, 1_000, 10_000]));
   },
 
-  /** A site or shard goes dark, and another home may restart in the same moment. */
+  /** Each site and shard goes dark in turn, and another home restarts in the same moment. */
   async 'dark-home'(d, { contract }) {
-    const dark = pick(
-      d.rng,
-      d.homes.filter((home) => home !== ''),
-    );
-    const others = d.homes.filter((home) => home !== dark);
-    const restarted = pick(d.rng, [[], d.hostsOf(''), d.hostsOf(pick(d.rng, others))]);
-    await act.endAll(d, d.hostsOf(dark), 'power');
-    await act.endAll(d, restarted, ending(d));
-    await d.sleep(restartMs);
-    await act.startAll(d, restarted);
-    await d.sleep(15_000);
-    await contract.checkServing(others, `'${dark}' is dark`);
-    await act.startAll(d, d.hostsOf(dark));
+    for (const dark of d.homes.filter((home) => home !== '')) {
+      const others = d.homes.filter((home) => home !== dark);
+      const restarted = d.hostsOf(pick(d.rng, others));
+      await act.endAll(d, d.hostsOf(dark), pick(d.rng, ['kill', 'power']));
+      await act.endAll(d, restarted, ending(d));
+      await d.sleep(restartMs);
+      await act.startAll(d, restarted);
+      await d.sleep(15_000);
+      await contract.checkServing(others, `'${dark}' is dark`);
+      await act.startAll(d, d.hostsOf(dark));
+      await untilReady(d, d.hosts);
+    }
   },
 
   async 'dark-root'(d, { contract }) {

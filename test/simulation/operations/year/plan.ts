@@ -17,7 +17,7 @@ const scenesPerEvent = 8;
 
 /** The numbers of hosts. Each has a home that tolerates a crash. */
 const estates = [
-  { root: 3, shard: 1 },
+  { root: 3, shard: 0 },
   { root: 3, shard: 3 },
   { root: 1, shard: 3 },
 ];
@@ -37,7 +37,7 @@ async function live(d: Deployment, names: readonly EventName[]): Promise<void> {
   record.say(`The root has ${estate.root} hosts, the shard 'east' ${estate.shard}, and the site 'shop' the last`);
   const workloads = { contract: new Contract(d), probe: new Probe(d, 3) };
   for (const [name, workload] of Object.entries(workloads)) load.add(name, workload);
-  load.homes.names.add('east').add('shop');
+  for (const home of d.homes) if (home !== '') load.homes.names.add(home);
   void watchMargins(d);
   await found(d);
   for (const name of shuffled(rng, names)) {
