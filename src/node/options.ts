@@ -370,7 +370,8 @@ export interface CoordinationOptions {
    * Members become validators automatically until there are this many. Candidates are members with the role `validator`
    * that have run for a while. They also replace validators that are permanently gone. This needs `changes: 'trust'` on
    * all validators, and members that trust each other. With 1, only the machine that created the mesh decides. In
-   * `hybrid` mode, the number applies to the zone.
+   * `hybrid` mode, the number applies to the zone. There are fewer if more would let the outage of one zone or home
+   * stop the group.
    * @defaultValue 4, one for each machine, or 3 in `hybrid` mode. It is 0 (off) if you list the validators
    */
   readonly promoteUpTo?: number;

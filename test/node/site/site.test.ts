@@ -196,3 +196,14 @@ it('gives a kept seat in `joined` back to its node', async () => {
   await kept.release();
   expect(await again).toMatchObject({ dataDir: first, validatorDir: first });
 });
+
+it('a process that has begun to stop is no heir of the validator', async () => {
+  const holder = await start('shop');
+  const other = await start('shop');
+  expect(await seatOf(holder).isLast()).toBe(false);
+  await other.stopping();
+  expect(await seatOf(holder).isLast()).toBe(true);
+  await other.close();
+  await start('shop');
+  expect(await seatOf(holder).isLast()).toBe(false);
+});
