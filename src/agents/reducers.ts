@@ -13,6 +13,7 @@ import { SchedulesReducer } from '../work/schedules/reducer.ts';
 import { schedules } from '../work/schedules/store.ts';
 import { StreamsReducer } from '../work/streams/reducer.ts';
 import { heads } from '../work/streams/store.ts';
+import { InviteesReducer } from '../work/workflows/journal/invitees.ts';
 import type { HomesIn } from '../work/workflows/journal/reclaims.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
@@ -59,5 +60,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new EndingsReducer(guard),
     new StandInsReducer(homesIn),
     new HomesReducer(),
+    new InviteesReducer(),
   ];
 }

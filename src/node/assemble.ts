@@ -48,6 +48,7 @@ import { confirmAlarm } from '../work/schedules/ringing.ts';
 import { HomeStreams } from '../work/streams/home-streams.ts';
 import type { FlowServices } from '../work/workflows/flow-services.ts';
 import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
+import { ShardWork } from '../work/workflows/shard-work.ts';
 import { defineStandIn } from '../work/workflows/stand-in.ts';
 import { StandInReconciler } from '../work/workflows/stand-in-reconciler.ts';
 import type { MemberParts } from './access/members.ts';
@@ -55,6 +56,7 @@ import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
 import { agentsOver } from './wiring/agents.ts';
+import { connectHomes } from './wiring/between-homes.ts';
 import { watchHomes } from './wiring/homes.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
 import { revealWhileNamed } from './wiring/ownership.ts';
@@ -330,9 +332,16 @@ export async function assemble<Custom>(
   platform.keep(() => supervised.namedValues());
   // Stopped before messaging, so that agents can move to other nodes while calls still work.
   lifecycle.add('agents', () => supervised.close());
-  lifecycle.add('tasks and workflows', async () => {
-    await Promise.all([coordination.drain(), workflows.stop()]);
+  const shardWork = new ShardWork({
+    homes,
+    entries: stores.entries,
+    worker: workflows.root.worker,
+    storeOf: runStoreOf,
   });
+  lifecycle.add('tasks and workflows', async () => {
+    await Promise.all([coordination.drain(), workflows.stop(), shardWork.stop()]);
+  });
+  connectHomes(of('coordination'), homes, coordination.groups);
   const scheduleDrivers = fireSchedules(of('coordination'), homes, messaging, stores.entries);
   const homeDirectory = watchHomes(of('coordination'), {
     homes,

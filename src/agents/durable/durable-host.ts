@@ -240,19 +240,15 @@ export class AgentRunner {
   /** Returns undefined unless the call is an invitation. Resolves with the id of its run. */
   acceptInvitation(call: DurableCall): Promise<string> | undefined {
     const { homes, handler, memory, record } = this.#parts;
-    const { agent, method, message, trace, beganAt } = call;
-    return invitationFor(findMethod(handler, method), homes, message)?.then(
-      async ({ key, attends, content, home, longestMs }) => {
-        await this.committing;
-        const id = runIdOf(agent, method, key);
-        const elsewhere = home === record.store.home ? undefined : ([home, longestMs] as const);
-        const input = encodeInput('An invitation', { content, state: memory.stored, elsewhere } satisfies InvitedInput);
-        await this.#enqueue(() =>
-          this.#startRun(id, input, { method, trace, beganAt, isKeyless: true }, elsewhere ? undefined : attends),
-        );
-        return id;
-      },
-    );
+    const { method, trace, beganAt } = call;
+    return invitationFor(findMethod(handler, method), call, homes, record.store)?.then(async (run) => {
+      await this.committing;
+      const input = encodeInput('An invitation', { ...run.input, state: memory.stored } satisfies InvitedInput);
+      await this.#enqueue(() =>
+        this.#startRun(run.id, input, { method, trace, beganAt, isKeyless: true }, run.attends),
+      );
+      return run.id;
+    });
   }
 
   /** A call in the `lane` of its subject does not wait for those of other subjects. */

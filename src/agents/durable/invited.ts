@@ -6,14 +6,18 @@
 
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
+import { runIdOf } from '../../base/access/owned-ids.ts';
 import { checked } from '../../base/checks/arguments.ts';
-import type { AgentId, Value } from '../../base/value.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Value } from '../../base/value.ts';
+import type { DurableCall } from '../../protocols/messaging/durable-calls.ts';
 import type { MethodHandler } from '../../protocols/messaging/messaging.ts';
-import { givenName, type Store } from '../../protocols/store/store.ts';
+import { givenName, type Sent, type Store } from '../../protocols/store/store.ts';
 import type { Homes } from '../../work/homes/homes.ts';
 import { rootName } from '../../work/homes/names.ts';
 import { partsOfFlow } from '../../work/workflows/flow.ts';
 import {
+  type Answering,
   answerAuction,
   answerProposal,
   fetchAuction,
@@ -31,6 +35,8 @@ export interface InvitedInput {
   readonly content: unknown;
   /** Set if the vote or auction is in another home than the agent: that home, and how long it can last. */
   readonly elsewhere?: readonly [home: string, longestMs: number] | undefined;
+  /** As in `Answering`. */
+  readonly isInvitee?: boolean;
   /** The agent's state, as it is stored. */
   readonly state: Value;
 }
@@ -40,13 +46,9 @@ export type Invited = (flow: MeshFlow, question: Value, invitation: object) => u
 
 function invited<Content>(
   fetch: Fetch,
-  answer: (
-    parts: ReturnType<typeof partsOfFlow> & { agent: AgentId },
-    content: Content,
-    flow: MeshFlow,
-  ) => Promise<unknown>,
+  answer: (parts: Answering, content: Content, flow: MeshFlow) => Promise<unknown>,
 ): MethodHandler {
-  const method = durable((flow, { content, state, elsewhere }: InvitedInput) => {
+  const method = durable((flow, { content, state, elsewhere, isInvitee = false }: InvitedInput) => {
     const draft = drafts.getStore() as Draft;
     draft.memory.showOnly(draft, state);
     const { coordinator, store: own } = partsOfFlow(flow);
@@ -54,8 +56,8 @@ function invited<Content>(
     // A dry run has no services, but begins no step either.
     const other = home === undefined ? undefined : coordinator.tenure.run.store.services?.homes.at(home).store;
     const store = other ?? { ...own, home: home ?? own.home };
-    const answering = answer({ coordinator, store, agent: draft.memory.id }, content as Content, flow);
-    // Only the agent's own home can end the run when the decision has fallen.
+    const answering = answer({ coordinator, store, agent: draft.memory.id, isInvitee }, content as Content, flow);
+    // The deadline must also end the run while the other home is cut off.
     return longestMs === undefined ? answering : flow.race([answering, flow.sleep(longestMs)]);
   });
   return Object.assign(method, { [fetching]: fetch }) as MethodHandler;
@@ -87,18 +89,40 @@ const messageSchema = v.union(
   'must be the id of a vote or auction',
 );
 
-/** Returns undefined unless the method answers invitations. The key is short enough for the id of a run. */
+/** The run that answers an invitation. */
+interface InvitedRun {
+  readonly id: string;
+  readonly input: Omit<InvitedInput, 'state'>;
+  /** The field of `journal.start`. */
+  readonly attends: Sent | undefined;
+}
+
+/** Returns undefined unless the method answers invitations. `own` is the store of the agent. */
 export function invitationFor(
   method: unknown,
+  call: DurableCall,
   homes: Homes,
-  message: unknown,
-): Promise<Invitation & { readonly home: string }> | undefined {
+  own: Store,
+): Promise<InvitedRun> | undefined {
   const fetch = (method as { [fetching]?: Fetch } | undefined)?.[fetching];
   if (fetch === undefined) return undefined;
-  const { id, home } = checked(v.object({ id: messageSchema }), { id: message }).id;
-  return fetch(homes.at(home).store, id).then((found) => ({
-    ...found,
-    home,
-    key: hash('sha256', home + found.key, 'hex').slice(0, 32),
-  }));
+  const { id, home } = checked(v.object({ id: messageSchema }), { id: call.message }).id;
+  return fetch(homes.at(home).store, id).then((invitation) => runFor(invitation, call, own));
+}
+
+async function runFor(invitation: Invitation, { agent, method }: DurableCall, own: Store): Promise<InvitedRun> {
+  const { key, of, content, attends, longestMs } = invitation;
+  // The hash is short enough for the id of a run.
+  const id = runIdOf(agent, method, hash('sha256', of.home + key, 'hex').slice(0, 32));
+  if (of.home === own.home) return { id, input: { content }, attends };
+  if (!invitation.awaits(agent)) {
+    const text = `Agent '${agent}' cannot take part in '${of.id}', which is over or does not name it. Invite it to another.`;
+    throw new QuorateError('NOT_PERMITTED', text, { id: of.id, agent });
+  }
+  const isInvitee = await own.client.supports('invitees');
+  return {
+    id,
+    input: { content, elsewhere: [of.home, longestMs], isInvitee },
+    attends: isInvitee ? { kind: 'invitees.add', id, of } : undefined,
+  };
 }

@@ -15,6 +15,7 @@ import { alarmsPrefix, isAlarm } from '../../work/schedules/alarm-names.ts';
 import { alarmsQueue, type ScheduleCommand } from '../../work/schedules/commands.ts';
 import type { StreamCommand } from '../../work/streams/commands.ts';
 import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
+import type { InviteeCommand } from '../../work/workflows/journal/invitees.ts';
 import { agentOf, findRun } from '../../work/workflows/journal/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
 import { closed, homeRules, isElsewhere } from '../homes/rows.ts';
@@ -41,6 +42,7 @@ type Guarded =
   | DocumentCommand
   | HostsCommand
   | IndexCommand
+  | InviteeCommand
   | JournalCommand
   | NameCommand
   | ScheduleCommand
@@ -166,6 +168,10 @@ const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>>
   'journal.attend': open,
   'journal.share': open,
   'journal.leave': open,
+
+  'invitees.add': open,
+  'invitees.free': byRun,
+  'invitees.answer': (command, sender) => unlessValidator(sender, byRun(command, sender)),
 
   'schedules.set': bySchedule,
   'schedules.pause': bySchedule,

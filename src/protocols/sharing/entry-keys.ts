@@ -34,6 +34,7 @@ export const entryKeys = {
   unwakeable: single('unwakeable'),
   hasHostRules: single('hosts'),
   homes: family('homes/'),
+  workflows: single('workflows'),
   filterVersion: single('filter'),
   deliveryNote: family('sent '),
   receipt: family('applied '),

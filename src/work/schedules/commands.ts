@@ -208,6 +208,10 @@ export const dueTopic = 'schedules/due';
 export const blockedTopic = 'schedules/blocked';
 /** Says that a call was added to `callsQueue`. */
 export const callsTopic = 'schedules/calls';
+/** The names of the queues of zones begin with this. */
+export const zoneQueues = 'zone/';
+/** Has an event when a tick has added a task to such a queue. */
+export const zoneTicksTopic = 'schedules/zones';
 /**
  * With true, the same for `alarmsQueue`. With false, says that the list of failed alarms has changed. With the key of a
  * task, says that its call was withdrawn.

@@ -5,7 +5,16 @@ import { type Answer, done } from '../../protocols/store/declare.ts';
 import { hasOpenRun, noteCall } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
 import { noteRing } from './alarm-subjects.ts';
-import { alarmsTopic, callsTopic, maxBacklog, type Plan, refused, type Span } from './commands.ts';
+import {
+  alarmsTopic,
+  callsTopic,
+  maxBacklog,
+  type Plan,
+  refused,
+  type Span,
+  zoneQueues,
+  zoneTicksTopic,
+} from './commands.ts';
 import { noteStarted, startedUntil } from './corrections.ts';
 import { idOf, inputs, openWork, type PastTick, type Schedule, type Work } from './store.ts';
 import { cancelCommand, queueOf, startCommand } from './targets.ts';
@@ -114,6 +123,7 @@ export function start(
   if (isAlarm(schedule.name)) noteCall(context, schedule, work[1], id);
   noteRing(context, schedule, work[1], id);
   if (target.kind === 'agent') context.emit(isAlarm(schedule.name) ? alarmsTopic : callsTopic, true);
+  if (context.features.zoneTicks && work[2]?.startsWith(zoneQueues)) context.emit(zoneTicksTopic, true);
   schedule.open = [...schedule.open, work].slice(-maxOpen);
   schedule.counts.started += 1;
   remember(schedule, [what, work, context.date]);

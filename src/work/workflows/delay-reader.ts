@@ -27,6 +27,7 @@ const maxDepth = 4;
 
 export class DelayReader {
   readonly #client: CommandClient;
+  readonly #home: string | undefined;
   readonly #agents: AgentFacts | undefined;
   readonly #options: ReadOptions | undefined;
   readonly #heads: ReadonlyMap<string, Head>;
@@ -35,11 +36,12 @@ export class DelayReader {
 
   /** `heads` are those that the caller has read. */
   constructor(
-    parts: { readonly client: CommandClient; readonly agents?: AgentFacts },
+    parts: { readonly client: CommandClient; readonly home?: string; readonly agents?: AgentFacts },
     heads: readonly Head[],
     options: ReadOptions | undefined,
   ) {
     this.#client = parts.client;
+    this.#home = parts.home;
     this.#agents = parts.agents;
     this.#options = options;
     this.#heads = new Map(heads.map((head) => [head.id, head]));
@@ -98,7 +100,7 @@ export class DelayReader {
       const names = ranges.length
         ? [workflow]
         : parseReply(definedSchema, await this.#query({ kind: 'journal.defined' }));
-      return delays.unserved(head, names, ranges);
+      return delays.unserved(head, names, ranges, this.#home);
     });
   }
 

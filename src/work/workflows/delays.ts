@@ -2,6 +2,7 @@
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { limitedForMs } from '../../base/errors.ts';
 import { explainThrown, reviveThrown, type Thrown } from '../../base/thrown.ts';
+import { rootName } from '../homes/names.ts';
 import type { RunDelay } from './workflows.ts';
 
 export type Delay = RunDelay & { readonly message: string };
@@ -95,15 +96,17 @@ export function unserved(
   { workflow, version }: { readonly workflow: string; readonly version?: number | undefined },
   names: readonly string[],
   ranges: readonly (readonly [since: number, latest: number])[],
+  home = rootName,
 ): Delay {
+  const node = home === rootName ? 'node' : `node of the home '${home}'`;
   if (!names.includes(workflow)) {
-    const text = `No live node defines workflow '${workflow}'${didYouMean(workflow, names)}. Start a process that defines it, or cancel the run.`;
+    const text = `No live ${node} defines workflow '${workflow}'${didYouMean(workflow, names)}. Start a process that defines it, or cancel the run.`;
     return delay('host', text, broken);
   }
   if (version !== undefined && !ranges.some(([since, latest]) => since <= version && version <= latest)) {
     const others = ranges.map(([since, latest]) => (since === latest ? since : `${since} to ${latest}`)).join(', ');
-    const text = `No live node defines version ${version} of workflow '${workflow}'${others ? `, only ${others}` : ''}. Define that version, or let a later one continue its runs with 'since'.`;
+    const text = `No live ${node} defines version ${version} of workflow '${workflow}'${others ? `, only ${others}` : ''}. Define that version, or let a later one continue its runs with 'since'.`;
     return delay('host', text, broken);
   }
-  return delay('host', `No node that defines workflow '${workflow}' has taken the run yet.`, broken);
+  return delay('host', `No ${node} that defines workflow '${workflow}' has taken the run yet.`, broken);
 }

@@ -229,6 +229,7 @@ export class Execution implements RunControl {
       journal: this.#journal,
       tenure: this.tenure,
       awaited: this.children.awaited,
+      owesNote: this.#jobs.unnotedChildren.size > 0,
       isEnding: this.#isClosed || this.#ending.aborted,
     });
   }

@@ -30,7 +30,7 @@ export class HomeWorkflows implements Workflows {
     this.#homes = homes;
     // A durable call starts its children in its own home, so this node offers its workflows there too.
     this.#all = new PerHome(
-      (home) => new MeshWorkflows(storeOf(home), warn, home === homes.own ? this.root.worker : undefined),
+      (home) => new MeshWorkflows(storeOf(home), warn, home === homes.own ? { beside: this.root.worker } : {}),
     );
     this.root = this.at(homes.root);
     const { own } = homes;

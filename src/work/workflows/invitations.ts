@@ -20,25 +20,31 @@ import { toProposal } from '../../protocols/coordination/primitives/proposals/de
 import type { Ballot, Proposal } from '../../protocols/coordination/primitives/proposals/proposals.ts';
 import { requireRecord } from '../../protocols/coordination/primitives/proposals/queries.ts';
 import { castBallot, checkBallot } from '../../protocols/coordination/primitives/proposals/voters.ts';
-import type { Sent, Store } from '../../protocols/store/store.ts';
-import { resendForever } from './claims.ts';
+import { type Sent, type Store, unwrap } from '../../protocols/store/store.ts';
+import { type Claim, resendForever } from './claims.ts';
 import type { Coordinator } from './coordinating.ts';
+import type { Invitee } from './journal/invitees.ts';
 
 /** An invitation that the validators have. */
 export interface Invitation<Content = unknown> {
   /** The same for each copy of the message. */
   readonly key: string;
   readonly attends: Sent;
+  readonly of: Invitee['of'];
+  /** Whether an agent can still take part. In the agent's own home, `attends` decides that. */
+  awaits(agent: AgentId): boolean;
   /** The longest time for which it can stay open. */
   readonly longestMs: number;
   readonly content: Content;
 }
 
-interface Answering {
+export interface Answering {
   /** The store that has the vote or auction. */
   readonly store: Store;
   readonly coordinator: Coordinator;
   readonly agent: AgentId;
+  /** The run has a row in `journal/invitees.ts`. */
+  readonly isInvitee: boolean;
 }
 
 export async function fetchProposal(store: Store, id: string): Promise<Invitation<ProposalRecord>> {
@@ -46,6 +52,8 @@ export async function fetchProposal(store: Store, id: string): Promise<Invitatio
   return {
     key: `${content.openedAt} ${id}`,
     attends: { kind: 'proposals.attend', id } as Sent,
+    of: { home: store.home, id },
+    awaits: (agent) => content.state === 'open' && content.participants.some((one) => one.agent === agent),
     longestMs: content.deadlineAt - content.openedAt,
     content,
   };
@@ -57,6 +65,9 @@ export async function fetchAuction(store: Store, id: string): Promise<Invitation
   return {
     key: `${opening}`,
     attends: { kind: 'auction.attend', id, opening } as Sent,
+    of: { home: store.home, id, opening },
+    awaits: (agent) =>
+      content.phase === 'bidding' && (content.terms.bidders?.some((one) => one.agent === agent) ?? true),
     longestMs: longestMs(content.terms),
     content,
   };
@@ -68,15 +79,23 @@ const isTooLate = (error: unknown): boolean =>
   (isQuorateError(error, 'NOT_PERMITTED') &&
     ['decided', 'voted-already', 'bidding-is-over'].includes(`${error.data['reason']}`));
 
+/** Call it before the agent's last word. That may end the vote or auction, which must not cancel this run. */
+async function excuse({ coordinator, isInvitee }: Answering, signal: AbortSignal): Promise<void> {
+  const { store, id } = coordinator.tenure.run;
+  if (isInvitee) unwrap(await store.client.repeat({ kind: 'invitees.free', id }, { ...resendForever, signal }));
+}
+
 /** An agent whose code throws rejects, so that nobody waits for it until the deadline. */
 export async function answerProposal(
-  { store, coordinator, agent }: Answering,
+  answering: Answering,
   record: ProposalRecord,
   decide: (proposal: Proposal) => unknown,
 ): Promise<Ballot> {
+  const { store, coordinator, agent } = answering;
   const cast = (ballot: Ballot): Promise<void> =>
     coordinator.step('cast the vote', async (signal) => {
       const casting = (one: Ballot) => castBallot(store, record.id, agent, one, { ...resendForever, signal });
+      await excuse(answering, signal);
       await casting(ballot)
         .catch((error: unknown) => {
           if (!isQuorateError(error, 'PAYLOAD_TOO_LARGE') && !isQuorateError(error, 'UNSUPPORTED_VALUE')) throw error;
@@ -113,10 +132,11 @@ function mostIn(result: unknown): number | undefined {
  * every member could read the amount there.
  */
 export async function answerAuction(
-  { store, coordinator, agent }: Answering,
+  answering: Answering,
   view: AuctionView,
   value: (auction: AuctionState) => unknown,
 ): Promise<void> {
+  const { store, coordinator, agent } = answering;
   const { id, opening, terms } = view;
   const bidding = { id, opening, agent };
   const bid = async (amount: number, signal: AbortSignal): Promise<void> => {
@@ -128,6 +148,7 @@ export async function answerAuction(
   };
   const finish = (amount?: number): Promise<void> =>
     coordinator.step(amount === undefined ? 'stop bidding' : 'place the bid', async (signal) => {
+      await excuse(answering, signal);
       if (amount !== undefined) await bid(amount, signal);
       const answer = await store.client.repeat({ kind: 'auction.pass', ...bidding }, { ...resendForever, signal });
       if (!answer.ok && answer.code !== 'NOT_FOUND') accepted(answer, errorMessages);
@@ -143,14 +164,9 @@ export async function answerAuction(
   if (isTooLow || (terms.mechanism !== 'english' && terms.mechanism !== 'dutch')) {
     return finish(isTooLow ? undefined : most);
   }
-  const [limit, command] = [most as number, { kind: 'auction.await', ...bidding, most }];
+  const limit = most as number;
   for (;;) {
-    const claim = { command: () => command, errorOf: (refusal: never) => refusalError(refusal, errorMessages) };
-    const turn =
-      store.home === coordinator.store.home
-        ? coordinator.hold(`auction ${id}`, claim).outcome
-        : coordinator.step('wait for its turn', (signal) => turnIn(store, bidding, limit, signal));
-    const minimum = await turn.catch(ignoring(isTooLate));
+    const minimum = await nextTurn(answering, { ...bidding, most: limit }).catch(ignoring(isTooLate));
     if (typeof minimum !== 'number' || minimum > limit) break;
     const amount = terms.mechanism === 'dutch' ? limit : Math.min(limit, Math.floor(minimum * (1 + raise)));
     await coordinator.step('place the bid', (signal) => bid(amount, signal));
@@ -158,22 +174,37 @@ export async function answerAuction(
   await finish();
 }
 
-/** Like `auction.await`, for a run in another home. Resolves with the lowest useful bid, or with null at the end. */
-async function turnIn(
+type Bidding = Pick<AuctionView, 'id' | 'opening'> & Pick<Invitee, 'agent' | 'most'>;
+
+/** Resolves with the lowest useful bid, or with no number once bidding is over. */
+function nextTurn({ store, coordinator, isInvitee }: Answering, bidding: Bidding): Promise<unknown> {
+  const { id, opening, agent, most } = bidding;
+  const hold = (command: ReturnType<Claim['command']>): Promise<unknown> => {
+    const errorOf: Claim['errorOf'] = (refusal) => refusalError(refusal, errorMessages);
+    return coordinator.hold(`auction ${id}`, { command: () => command, errorOf }).outcome;
+  };
+  if (store.home === coordinator.store.home) return hold({ kind: 'auction.await', ...bidding });
+  const of = { home: store.home, id, opening };
+  if (isInvitee) return hold({ kind: 'invitees.add', id: coordinator.tenure.run.id, agent, of, most });
+  // An invitation from format 8 has no row, so its agent stays awake.
+  return coordinator.step('wait for its turn', (signal) =>
+    store.client.until({ topic: topics.auction(id), signal, read: (within) => readTurn(store, bidding, within) }),
+  );
+}
+
+/** The lowest useful bid, null once it is too late to take part, or undefined while there is nothing to do. */
+export type Turn = number | null | undefined;
+
+/** Reads what `auction.await` would answer. A bidder without `most` waits only for the end. */
+export async function readTurn(
   store: Store,
-  { id, opening, agent }: Pick<AuctionView, 'id' | 'opening'> & { readonly agent: AgentId },
-  most: number,
+  { id, opening, agent, most }: Bidding,
   signal: AbortSignal,
-): Promise<number | null> {
-  return store.client.until({
-    topic: topics.auction(id),
-    signal,
-    async read(within) {
-      const answer = await store.client.query({ kind: 'auction.inspect', id, opening } as Sent, { signal: within });
-      if (!answer.ok && answer.code === 'NOT_FOUND') return null;
-      const { phase, terms, minimum, bids } = viewFrom(answer);
-      if (phase !== 'bidding') return null;
-      return (terms.mechanism === 'dutch' ? minimum <= most : bids.at(-1)?.agent !== agent) ? minimum : undefined;
-    },
-  });
+): Promise<Turn> {
+  const answer = await store.client.query({ kind: 'auction.inspect', id, opening } as Sent, { signal });
+  if (!answer.ok && answer.code === 'NOT_FOUND') return null;
+  const { phase, terms, minimum, bids } = viewFrom(answer);
+  if (phase !== 'bidding') return null;
+  if (most === undefined) return undefined;
+  return (terms.mechanism === 'dutch' ? minimum <= most : bids.at(-1)?.agent !== agent) ? minimum : undefined;
 }

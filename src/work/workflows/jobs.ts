@@ -48,6 +48,8 @@ interface JobsParts {
 
 export class Jobs {
   readonly undos = new Map<number, Undo>();
+  /** The calls of the children whose notes are not due yet. */
+  readonly unnotedChildren = new Set<number>();
   readonly #run: RunParts;
   readonly #parts: JobsParts;
   readonly #tenure: Tenure;
@@ -111,10 +113,12 @@ export class Jobs {
     let since: number | undefined;
     const elapsedMs = (): number => Math.round(clock.now() - (since ?? 0));
     const note = (): void => {
+      this.unnotedChildren.delete(call);
       if (!unwanted.aborted) void this.note(call, name, { ...shown, agoMs: elapsedMs() });
     };
     const onBegin: Job['onBegin'] = () => {
       if (since === undefined && !isUndo) slowSteps.watch(note);
+      if (isChild && !isUndo && !calls.isShown(call, name)) this.unnotedChildren.add(call);
       since ??= clock.now();
       if (isChild && isUndo) isolation.onChild();
       return isChild ? undefined : isolation.onAttempt(call, name, isUndo);
@@ -128,6 +132,7 @@ export class Jobs {
       return { kind, value, tries, error, tookMs, note: isDue ? note : undefined };
     } finally {
       slowSteps.forget(note);
+      this.unnotedChildren.delete(call);
     }
   }
 

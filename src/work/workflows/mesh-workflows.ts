@@ -24,7 +24,7 @@ import type { MeshFlow } from './mesh-flow.ts';
 import { type HandleParts, runHandle } from './run-handle.ts';
 import { RunReader } from './run-reader.ts';
 import { hasHome, type RunStore, untilStored } from './tenure.ts';
-import { WorkflowWorker } from './workflow-worker.ts';
+import { type WorkerParts, WorkflowWorker } from './workflow-worker.ts';
 import type {
   ListRunsOptions,
   StartRunOptions,
@@ -60,13 +60,17 @@ export class MeshWorkflows implements Workflows {
   /** The number in the last id that was generated. */
   #lastId: number | undefined;
 
-  constructor(store: Store, warn: (message: string) => void = () => undefined, beside?: WorkflowWorker) {
+  constructor(
+    store: Store,
+    warn: (message: string) => void = () => undefined,
+    role: Pick<WorkerParts, 'beside' | 'guest'> = {},
+  ) {
     const stopping = new AbortController();
     this.#store = store;
     this.worker = new WorkflowWorker({
       store,
       stopping,
-      beside,
+      ...role,
       startChild: (child, parent, signal) =>
         this.#start(child, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true }, parent),
     });

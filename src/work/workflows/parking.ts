@@ -17,6 +17,8 @@ export interface ParkingParts {
   readonly tenure: Tenure;
   /** The ids of the children that the run waits for. */
   readonly awaited: ReadonlySet<string>;
+  /** A child is noted after a second. If the run left before, its steps would not list that child. */
+  readonly owesNote: boolean;
   /** The code has returned, or the run is being undone. */
   readonly isEnding: boolean;
 }
@@ -39,7 +41,8 @@ export class Parking {
 
   /** Whether the code has reacted to every entry, and has written all its own. */
   get #isLevel(): boolean {
-    const { delivery, journal } = this.#parts;
+    const { delivery, journal, owesNote } = this.#parts;
+    if (owesNote) return false;
     return delivery.now > 0 && !delivery.isBusy && delivery.count === journal.entries.length && !journal.written();
   }
 

@@ -16,6 +16,8 @@ export interface RegistrationParts {
   readonly store: Store;
   readonly stopping: AbortSignal;
   readonly served: () => readonly Definition[];
+  /** Returns the kinds for whose agents a guest works. */
+  readonly kinds?: () => readonly string[];
   /** Returns the most runs of a definition that this node takes. */
   readonly limitOf: (definition: Definition) => number;
   /** Called when a lease is acquired, and when it has ended. */
@@ -132,6 +134,7 @@ export class WorkerRegistration {
       ),
       name: nameOf(self).slice(0, maxNodeName),
       spare: this.#offered,
+      ...(this.#parts.kinds && { kinds: this.#parts.kinds() }),
       ...(client.isKnownToSupport('backlogs') && { limits: served.map(this.#parts.limitOf) }),
       ...(named.length > 0 && { namedKeys: named }),
     };

@@ -21,7 +21,7 @@ import { type Assignment, OwnedRuns, type OwnedRunsParts } from './owned-runs.ts
 import { Rescue } from './rescue.ts';
 import { Room } from './room.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
-import { leaseMs, WorkerRegistration } from './worker-registration.ts';
+import { leaseMs, type RegistrationParts, WorkerRegistration } from './worker-registration.ts';
 import { WorkflowReplayer } from './workflow-replayer.ts';
 import type { WorkflowOptions } from './workflows.ts';
 
@@ -31,6 +31,8 @@ export interface WorkerParts {
   readonly stopping: AbortController;
   /** This node's worker for another home, whose definitions and slots this one shares. */
   readonly beside?: WorkflowWorker | undefined;
+  /** Set in a shard to which this node does not belong (`shard-work.ts`). */
+  readonly guest?: Required<Pick<RegistrationParts, 'kinds' | 'served'>>;
   readonly startChild: (
     child: Child,
     parent: readonly [id: string, token: number],
@@ -58,11 +60,13 @@ export class WorkflowWorker {
   audit: Audit | undefined;
   /** The definitions are only collected for dry runs, so this node takes no runs. */
   isCollecting = false;
+  /** Called when a definition is added or removed. */
+  onDefinitions: (() => void) | undefined;
   readonly #rescue: Rescue;
   readonly #parts: WorkerParts;
   readonly #definitions: Definitions;
   /** All that share the definitions, this one among them. */
-  readonly #workers: WorkflowWorker[];
+  readonly #workers: Set<WorkflowWorker>;
   readonly #loadSharing: LoadSharing;
   readonly #registration: WorkerRegistration;
   readonly #outcomes = new UnwrittenOutcomes();
@@ -87,8 +91,8 @@ export class WorkflowWorker {
     this.#turns = new Turns(store.clock);
     this.#slowSteps = new SlowSteps(store.clock, stopping);
     const { beside } = parts;
-    this.#workers = beside === undefined ? [] : beside.#workers;
-    this.#workers.push(this);
+    this.#workers = beside === undefined ? new Set() : beside.#workers;
+    this.#workers.add(this);
     this.#loadSharing = new LoadSharing({
       store,
       stopping,
@@ -110,7 +114,8 @@ export class WorkflowWorker {
     this.#registration = new WorkerRegistration({
       store,
       stopping,
-      served: () => (this.#isLeaving || (beside ?? this).isCollecting ? [] : this.#definitions.all),
+      ...parts.guest,
+      served: () => this.served,
       limitOf: (definition) => {
         const room = this.#roomOf(definition);
         room.watch();
@@ -128,6 +133,26 @@ export class WorkflowWorker {
     if (this.#definitions.all.length > 0) this.#onDefined([]);
   }
 
+  get isLeaving(): boolean {
+    return this.#isLeaving;
+  }
+
+  /** The definitions whose runs this worker takes. */
+  get served(): readonly Definition[] {
+    const { beside, guest } = this.#parts;
+    if (this.#isLeaving || (beside ?? this).isCollecting) return [];
+    return guest?.served() ?? this.#definitions.all;
+  }
+
+  /** Tells the validators what a guest serves now, and hands over its other runs once their steps have ended. */
+  async review(): Promise<void> {
+    if (this.#isLeaving) return;
+    this.#announced = this.#registration.announce();
+    await this.#announced;
+    const unserved = new Set(this.#definitions.all).difference(new Set(this.served));
+    await Promise.all(unserved.values().map((definition) => this.#retire(definition)));
+  }
+
   /** Returns the version, and the function that removes the definition. */
   define(name: string, code: Definition['code'], options: WorkflowOptions): readonly [number, () => Promise<void>] {
     const [definition, replaced] = this.#definitions.add(name, code, options);
@@ -135,13 +160,14 @@ export class WorkflowWorker {
     let retired: Promise<unknown> | undefined;
     const dispose = async (): Promise<void> => {
       if (this.#definitions.remove(definition) && !this.#isLeaving)
-        retired = Promise.all(this.#workers.map((worker) => worker.#onRemoved(definition)));
+        retired = Promise.all(this.#workers.values().map((worker) => worker.#onRemoved(definition)));
       await retired;
     };
     return [definition.version, dispose];
   }
 
   #onDefined(replaced: readonly Definition[]): void {
+    this.onDefinitions?.();
     this.#announced = this.#registration.announce();
     // A run that is resumed earlier would go to another node.
     if (this.#owned !== undefined) void this.#announced.then(() => this.#rescue.look());
@@ -149,6 +175,7 @@ export class WorkflowWorker {
   }
 
   #onRemoved(definition: Definition): Promise<unknown> {
+    this.onDefinitions?.();
     this.#announced = this.#registration.announce();
     return Promise.all([this.#announced, this.#retire(definition)]);
   }
@@ -193,6 +220,7 @@ export class WorkflowWorker {
       await this.#drain();
     }
     stopping.abort(stopped());
+    this.#workers.delete(this);
     this.#ofAgents?.stop();
     this.#registration.end();
     if (this.#registration.hasBegun) {

@@ -78,6 +78,12 @@ export const featureFormats = {
   dates: 9,
   /** A restored group grants no lock until it knows the holders, and a home keeps the requests of its stand-ins. */
   reclaims: 9,
+  /** A run that votes or bids in another home goes on beside its agent's calls, and is told of the end. */
+  invitees: 9,
+  /** A worker from outside a shard gets only the children of spread agents. */
+  guestWorkers: 9,
+  /** A tick for the queue of a zone has an event. */
+  zoneTicks: 9,
   /** A forgotten home is closed, and never listed again. */
   closedHomes: 9,
   /** When space is short, ended work with an idempotency key is forgotten last. */

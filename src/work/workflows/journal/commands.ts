@@ -142,6 +142,8 @@ const appendCommand = v.strictObject({
 });
 
 /** The most frequent commands come first, because the variants are tried in order. */
+const addsInvitee = since(9, v.literal('invitees.add'));
+
 export const journalCommands = v.variant('kind', [
   appendCommand,
   v.strictObject({
@@ -176,7 +178,10 @@ export const journalCommands = v.variant('kind', [
     /** For a durable method with a subject: it may overtake the calls of other subjects (`turns.ts`). */
     takesTurns: since(8, flag),
     /** For an invitation: the command that checks it, and has the run cancelled once nobody needs its answer. */
-    attends: since(8, v.optional(v.looseObject({ kind: v.picklist(['proposals.attend', 'auction.attend']) }))),
+    attends: since(
+      8,
+      v.optional(v.looseObject({ kind: v.union([v.picklist(['proposals.attend', 'auction.attend']), addsInvitee]) })),
+    ),
   }),
   /** Begins a wait that takes something with this command. The answer is the length of the journal. */
   v.strictObject({
@@ -187,13 +192,9 @@ export const journalCommands = v.variant('kind', [
     name: label,
     timeoutMs: v.optional(whole(0, 2 ** 48)),
     command: v.looseObject({
-      kind: v.picklist([
-        'grant.hold',
-        'barrier.hold',
-        'proposals.open',
-        'auction.open',
-        'auction.await',
-        'standIns.hold',
+      kind: v.union([
+        v.picklist(['grant.hold', 'barrier.hold', 'proposals.open', 'auction.open', 'auction.await', 'standIns.hold']),
+        addsInvitee,
       ]),
       id: name,
     }),
@@ -222,6 +223,8 @@ export const journalCommands = v.variant('kind', [
     spare: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
     /** The indexes of the items of `serves` whose new runs get keys from the names of their steps. */
     namedKeys: since(8, v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed)))),
+    /** The node is a guest, and takes only the runs whose ids are below these kinds. */
+    kinds: since(9, v.optional(v.array(name))),
     /** For each item of `serves`, the most runs of one version that the node takes. */
     limits: since(9, v.optional(v.pipe(v.array(whole(1)), v.maxLength(maxServed)))),
   }),

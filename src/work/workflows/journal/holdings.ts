@@ -17,7 +17,7 @@ import { payerOf, type Run } from './run.ts';
 import { calls, doubts, holdings, part } from './tables.ts';
 
 /** These leave nothing to free once they are answered. */
-const endWithAnswer: ReadonlySet<string> = new Set(['barrier.hold', 'auction.await']);
+const endWithAnswer: ReadonlySet<string> = new Set(['barrier.hold', 'auction.await', 'invitees.add']);
 
 export function hold(
   change: Change,

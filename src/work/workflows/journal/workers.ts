@@ -2,10 +2,10 @@
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Payer, RowReader, Rows } from '../../../protocols/store/declare.ts';
-import { hostsOf } from '../../host-rules.ts';
+import { hostsOf, kindAbove } from '../../host-rules.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import { isSame, type Run } from './run.ts';
-import { loads, type Offer, offers, type Served, served, spare, workers } from './tables.ts';
+import { guests, loads, type Offer, offers, type Served, served, spare, workers } from './tables.ts';
 
 export interface Worker {
   readonly node: NodeId;
@@ -39,6 +39,7 @@ export const asWorker = (node: NodeId): Payer => ({ node, name: '' });
 interface Candidate {
   readonly worker: Worker;
   readonly offers: readonly Offer[];
+  readonly kinds: readonly string[] | undefined;
 }
 
 export interface Choice {
@@ -83,12 +84,20 @@ export class Workers {
 
   remove(node: NodeId): void {
     this.serve(node, []);
+    this.confine(node, undefined);
     this.#held.delete(node);
     this.#rows.delete(workers, [node]);
   }
 
   servedBy(node: NodeId): readonly Served[] {
     return this.#rows.get(served, [node]) ?? [];
+  }
+
+  /** Gives a node only the runs below these kinds, or any. */
+  confine(node: NodeId, kinds: readonly string[] | undefined): void {
+    if (isSame(kinds, this.#rows.get(guests, [node]))) return;
+    if (kinds === undefined) this.#rows.delete(guests, [node]);
+    else this.#rows.put(guests, [node], kinds, asWorker(node));
   }
 
   /** Replaces what a node serves. */
@@ -114,7 +123,10 @@ export class Workers {
     // The results of a child go into its agent's state, so only those who may host the agent execute it.
     const hosts = hostsOf(this.#rows, run.forAgent ?? '') ?? hostsOf(this.#rows, run.id);
     const able = this.#candidatesFor(run.workflow).filter(
-      ({ worker }) => levelOfWorker(worker) >= levelOfRun(run) && hosts?.includes(worker.node) !== false,
+      ({ worker, kinds }) =>
+        levelOfWorker(worker) >= levelOfRun(run) &&
+        kinds?.includes(kindAbove(run.id)) !== false &&
+        hosts?.includes(worker.node) !== false,
     );
     const version = run.version || firstVersion(able, run);
     let best: Choice | undefined;
@@ -165,7 +177,8 @@ export class Workers {
     const found: Candidate[] = [];
     for (const [[, node], all] of this.#rows.range(offers, [workflow])) {
       const valid = all.filter(([since, latest]) => since <= latest);
-      if (valid.length > 0) found.push({ worker: this.get(node) as Worker, offers: valid });
+      if (valid.length > 0)
+        found.push({ worker: this.get(node) as Worker, offers: valid, kinds: this.#rows.get(guests, [node]) });
     }
     this.#candidates.set(workflow, found);
     return found;

@@ -1,0 +1,117 @@
+/**
+ * The child of a spread agent is stored in the agent's shard, but any node may define its workflow. So the nodes of each
+ * home announce what they define, and another node works there as a *guest* for those of its workflows that they lack.
+ * Where all nodes run the same code, nobody is a guest.
+ */
+import { hash } from 'node:crypto';
+import * as v from 'valibot';
+import { reportUnless } from '../../base/catching.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { isExpected, type Store } from '../../protocols/store/store.ts';
+import type { Home, Homes } from '../homes/homes.ts';
+import type { Definition } from './definitions.ts';
+import { MeshWorkflows } from './mesh-workflows.ts';
+import type { WorkflowWorker } from './workflow-worker.ts';
+
+/** A process defines its workflows a moment after its node has started. Milliseconds. */
+const settleMs = 1_000;
+/** How soon a node asks again whether a shard admits guests. Milliseconds. */
+const againMs = 5_000;
+
+const entrySchema = v.object({ home: v.string(), defines: v.array(v.string()) });
+
+/** The names themselves might not fit into an entry. */
+const digestOf = ({ name, since, version }: Definition): string =>
+  hash('sha256', `${since} ${version} ${name}`, 'base64url').slice(0, 11);
+
+interface ShardWorkParts {
+  readonly homes: Homes;
+  readonly entries: SharedEntries;
+  /** This node's worker in the root. */
+  readonly worker: WorkflowWorker;
+  readonly storeOf: (home: Home) => Store;
+}
+
+export class ShardWork {
+  readonly #parts: ShardWorkParts;
+  /** By the name of the shard. */
+  readonly #guests = new Map<string, WorkflowWorker>();
+  readonly #alarm: Alarm;
+  #isStopped = false;
+
+  constructor(parts: ShardWorkParts) {
+    const { homes, entries, worker } = parts;
+    this.#parts = parts;
+    this.#alarm = new Alarm(worker.store.clock, () => this.#update());
+    const onChange = (): void => {
+      if (this.#spreadKinds().length === 0 || this.#isStopped) return;
+      this.#announce();
+      this.#updateIn(settleMs);
+    };
+    worker.onDefinitions = onChange;
+    homes.onChange(onChange);
+    entries.onKey(entryKeys.workflows, () => this.#updateIn(settleMs));
+    onChange();
+  }
+
+  /** Lets running steps finish, and hands the runs over to other nodes. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#alarm.cancel();
+    await Promise.all(this.#guests.values().map((guest) => guest.stop()));
+  }
+
+  #updateIn(ms: number): void {
+    if (!this.#isStopped) this.#alarm.setBy(this.#parts.worker.store.clock.now() + ms);
+  }
+
+  #spreadKinds(): string[] {
+    const { homes } = this.#parts;
+    return [...homes.kinds()].filter((kind) => homes.ruleOf(kind) === 'spread');
+  }
+
+  #announce(): void {
+    const { homes, entries, worker } = this.#parts;
+    if (homes.own !== undefined)
+      entries.set(entryKeys.workflows, { home: homes.own.name, defines: worker.served.map(digestOf) });
+  }
+
+  /** Returns this node's definitions that no live node of a shard has. A shard that is down lacks nothing. */
+  #lackedBy(shard: string): readonly Definition[] {
+    const { homes, entries, worker } = this.#parts;
+    const all = [...entries.of(entryKeys.workflows).values()].filter((entry) => v.is(entrySchema, entry));
+    const nodes = all.filter(({ home }) => home === shard);
+    if (nodes.length === 0 || homes.isForgotten(shard)) return [];
+    const defined = new Set(nodes.flatMap(({ defines }) => defines));
+    return worker.served.filter((definition) => !defined.has(digestOf(definition)));
+  }
+
+  #update(): void {
+    const { homes, worker } = this.#parts;
+    const report = reportUnless(worker.store.onError, 'offering workflows to a shard', isExpected);
+    for (const [name, guest] of this.#guests) this.#review(name, guest).catch(report);
+    for (const { name, isEdge } of homes.listed()) {
+      if (isEdge || this.#guests.has(name) || this.#lackedBy(name).length === 0) continue;
+      this.#updateIn(againMs);
+      this.#join(homes.at(name)).catch(report);
+    }
+  }
+
+  async #join(shard: Home): Promise<void> {
+    const { worker, storeOf } = this.#parts;
+    const admitsGuests = await shard.store.client.supports('guestWorkers');
+    if (!admitsGuests || this.#isStopped || this.#guests.has(shard.name)) return;
+    const guest = { kinds: () => this.#spreadKinds(), served: () => this.#lackedBy(shard.name) };
+    this.#guests.set(shard.name, new MeshWorkflows(storeOf(shard), undefined, { beside: worker, guest }).worker);
+  }
+
+  async #review(shard: string, guest: WorkflowWorker): Promise<void> {
+    await guest.review();
+    if (guest.isLeaving || guest.served.length > 0) return;
+    await guest.stop();
+    this.#guests.delete(shard);
+    this.#updateIn(settleMs);
+  }
+}
