@@ -46,6 +46,8 @@ it('starts only the children that it is granted', async () => {
   const { id } = await worker.next('run');
   await worker.send({ type: 'turn', id, calls: [{ type: 'child', call: 0, name: 'own', options: {} }] });
   expect((await worker.next('outcome')).error.code).toBe('NOT_PERMITTED');
+  await worker.send({ type: 'turn', id, calls: [{ type: 'child', call: 0, name: 'parent', options: { id: 'any' } }] });
+  expect((await worker.next('outcome')).error.code).toBe('NOT_PERMITTED');
 });
 
 it('coordinates only within its grant, and as its own run', async () => {
@@ -59,6 +61,8 @@ it('coordinates only within its grant, and as its own run', async () => {
     { type: 'propose', name: 'p', options: { participants: people, proposal: 1, id: 'chosen' } },
     { type: 'auction', name: 'a', options: { bidders: [{ id: 'own' }] } },
     { type: 'arrive', name: 'gate', options: {} },
+    { type: 'arrive', name: 'door', options: { scope: 'zone' } },
+    { type: 'lock', name: 'queue', options: { scope: 'zone' } },
     ...['lock', 'semaphore'].map((type) => ({ type, name: 'gpu', options: {} })),
     ...['get', 'suggest', 'report'].map((type) => ({ type, name: 'heat', score: 1 })),
   ];

@@ -58,6 +58,7 @@ export function attacksOn({ kind, node, call, child, token }: Target): (readonly
       ...['approve', 'signal'].map((what) => ({ kind: 'journal.tell', id: run, what, name: 'pay', value })),
       ...['cancel', 'pause', 'resume', 'undo'].map((what) => ({ kind: 'journal.tell', id: run, what })),
       { kind: 'journal.delete', id: run },
+      { kind: 'invitees.free', id: run },
       { kind: 'journal.rerun', id: run, as: 'other', reused: 0 },
     ]),
     { kind: 'journal.rerun', id: 'other', as: `${id}/add:next`, reused: 0 },
@@ -89,6 +90,7 @@ export function attacksOn({ kind, node, call, child, token }: Target): (readonly
     ]),
   ];
   const ofValidators: Attack[] = [
+    { kind: 'invitees.answer', id: call, call: [token, -1] },
     { kind: 'schedules.fire', name: alarm, version: token },
     { kind: 'schedules.stall', name: alarm, version: token, code: 'X', message: '' },
     { kind: 'tasks.take', ...taker, waitMs: 0 },

@@ -3,11 +3,17 @@ import type { HostOptions } from '../../../src/index.ts';
 
 export type KindOptions = Pick<HostOptions, 'home' | 'hosts'>;
 
+export interface Setting extends KindOptions {
+  /** The mesh is one process, which is in every home. */
+  readonly isAlone?: boolean;
+}
+
 const kinds = {
+  "with `home: 'zone'`, in a mesh": ({ home, isAlone }) => home === 'zone' && !isAlone,
   'with `hosts`': ({ hosts }) => hosts !== undefined,
   'with a `home`': ({ home }) => home !== undefined,
   "without `home: 'zone'`": ({ home }) => home !== 'zone',
-} satisfies Record<string, (options: KindOptions) => boolean>;
+} satisfies Record<string, (setting: Setting) => boolean>;
 
 export interface Difference {
   readonly clause: string;
@@ -15,6 +21,8 @@ export interface Difference {
   readonly instead: string;
   /** The clause must fail with this, so a row cannot outlive its difference. */
   readonly failure: RegExp;
+  /** Shortens a wait that is expected to have no end. */
+  readonly patienceMs?: number;
 }
 
 export const differences: readonly Difference[] = [
@@ -29,6 +37,14 @@ export const differences: readonly Difference[] = [
     kind: 'with `hosts`',
     instead: 'It waits until one of those nodes defines it',
     failure: /is waiting: .*errand/,
+    patienceMs: 20_000,
+  },
+  {
+    clause: 'A child runs on any node that defines its workflow',
+    kind: "with `home: 'zone'`, in a mesh",
+    instead: 'It waits until a node of its home defines it',
+    failure: /is waiting: .*errand/,
+    patienceMs: 20_000,
   },
   {
     clause: 'A child can have any id',
@@ -44,5 +60,5 @@ export const differences: readonly Difference[] = [
   },
 ];
 
-export const differenceOf = (clause: string, options: KindOptions): Difference | undefined =>
-  differences.find((row) => row.clause === clause && kinds[row.kind](options));
+export const differenceOf = (clause: string, setting: Setting): Difference | undefined =>
+  differences.find((row) => row.clause === clause && kinds[row.kind](setting));

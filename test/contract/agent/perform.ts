@@ -37,15 +37,17 @@ export async function perform({
   const over = Promise.all(chosen.map(({ ready }) => ready.promise)).then(fault);
 
   const running = chosen.map(async ({ title, clause, ready }, index) => {
+    const difference = differenceOf(title, venue.setting);
     const stage: Stage = {
       ...venue,
+      patienceMs: difference?.patienceMs ?? venue.patienceMs,
       async interlude(idle) {
         if (interlude === 'sleep') await eventually(venue, () => awakeAmong(venue, idle), []);
         ready.resolve();
         if (fault !== undefined) await over;
       },
     };
-    const breach = await breachOf(clause(new Scene(stage, `scene-${index}`)), differenceOf(title, venue.options));
+    const breach = await breachOf(clause(new Scene(stage, `scene-${index}`)), difference);
     if (breach !== undefined) breaches[title] = breach;
     ready.resolve();
   });

@@ -2,13 +2,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { createMesh, type Logger, type Mesh } from '../../../src/index.ts';
 import { type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
-import type { KindOptions } from './differences.ts';
+import type { KindOptions, Setting } from './differences.ts';
 import { defineWorkflow, type Member, member } from './member.ts';
 import type { Stage } from './scene.ts';
 
 /** A running mesh in which the kind has its hosts. */
 export interface Venue extends Omit<Stage, 'interlude'>, AsyncDisposable {
-  readonly options: KindOptions;
+  readonly setting: Setting;
   /** What can happen here, by name, besides nothing and a sleep. */
   readonly faults: Readonly<Record<string, () => Promise<void>>>;
 }
@@ -36,7 +36,7 @@ const oneProcess =
     defineWorkflow(mesh, 'errand');
     return {
       kind,
-      options,
+      setting: { ...options, isAlone: true },
       keyOf: keysOf(options),
       ask: (operation) => operation(mesh),
       pause,
@@ -71,7 +71,7 @@ const simulated =
     await sim.advance(8_000);
     return {
       kind,
-      options,
+      setting: options,
       keyOf: keysOf(options),
       ask: (operation) => operation(sim.nodes[0] as Mesh),
       askStranger: (operation) => operation(sim.nodes[1] as Mesh),

@@ -66,7 +66,7 @@ const hostedByPython =
     };
     return {
       kind: member('member', options),
-      options,
+      setting: options,
       keyOf: (name) => (options.home === 'zone' ? `east/${name}` : name),
       ask: (operation) => operation(caller),
       pause: (ms) => sim.advance(ms),

@@ -82,17 +82,14 @@ describe('a lock of the mesh that a run in a home takes', () => {
     expect((await waiting).token).toBeGreaterThan(token);
   });
 
-  it.each(['cancel', 'delete'])('is freed by %s, and a run that gives up waiting never gets it', async (end) => {
-    const hasty: Script = (flow) => flow.lock('gpu', { timeoutMs: 5_000 });
-    const once: Script = (flow) => flow.lock('gpu', { wait: false });
-    await using all = await chain({ hold, hasty, once });
+  it('is refused to a run that does not wait, and leaves no stand-in behind', async () => {
+    await using all = await chain({ hold, once: (flow) => flow.lock('gpu', { wait: false }) });
     const run = await all.till('1').act.start('hold');
     await all.sim.advance(1_000);
-    await expect(all.till('2').act('hasty')).rejects.toMatchObject({ cause: { code: 'TIMED_OUT' } });
-    await expect(all.till('3').act('once')).rejects.toMatchObject({ cause: { code: 'TIMED_OUT' } });
-    await (end === 'cancel' ? run.cancel() : all.sim.nodes[1].agents.delete('till/shop/1'));
+    await expect(all.till('2').act('once')).rejects.toMatchObject({ cause: { code: 'TIMED_OUT' } });
+    await run.cancel();
     await all.sim.advance(1_000);
-    expect([await all.isFree('gpu'), await all.office.workflows.list({ open: true })]).toEqual([true, []]);
+    expect(await all.office.workflows.list({ open: true })).toEqual([]);
   });
 
   it.each(['forgets its home', 'cancels its stand-in'])(
@@ -223,12 +220,6 @@ it.each(['clerk', 'till'] as const)('a %s cannot take the lock of another zone',
   await expect(all[kind]('1').act('take')).rejects.toThrow(kind === 'till' ? 'another zone' : 'has no zone');
 });
 
-it('agents of two homes meet at a barrier', async () => {
-  const participants = ['clerk/1', 'till/shop/1'];
-  await using all = await chain({ meet: async (flow) => (await flow.arrive('day', { participants })).arrived });
-  expect(await Promise.all([all.clerk('1').act('meet'), all.till('1').act('meet')])).toEqual([2, 2]);
-});
-
 it("a site's own vote and auction take in an agent of the office", async () => {
   const [scope, team] = ['zone', ['clerk/600', 'till/shop/500']] as const;
   const chair: Script = async (flow) => {
@@ -246,25 +237,54 @@ it("a site's own vote and auction take in an agent of the office", async () => {
   expect(await all.till('1').act('chair')).toEqual([2, 'clerk/600', 500]);
 });
 
-it('a voter in another home stops waiting for its person at the deadline', async () => {
+it('a voter whose home is cut off stops waiting for its person at the deadline', async () => {
   await using all = await chain({});
   const asking = all.office.coordination.propose({ participants: ['till/shop/slow'], proposal: 1, deadlineMs: 20_000 });
+  await all.sim.advance(2_000);
+  all.sim.partition([all.sim.nodes[1]]);
   expect((await asking).outcome).toBe('expired');
 
   await all.sim.advance(5_000);
   expect(await all.sim.nodes[1].workflows.list({ agent: 'till/shop/slow' })).toMatchObject([{ state: 'done' }]);
 });
 
-it('a child with a chosen id stays in the home of its parent', async () => {
-  const child =
-    (id: string): Script =>
-    (flow) =>
-      flow.child('wrap', 1, { id });
-  await using all = await chain({ own: child('till/shop/parcel'), other: child('parcel') });
-  all.sim.nodes[1].workflows.define('wrap', () => 'wrapped');
-  expect(await all.till('1').act('own')).toBe('wrapped');
-  await expect(all.till('1').act('other')).rejects.toThrow("must begin with 'till/shop/'");
-  await expect(all.clerk('1').act('own')).rejects.toThrow('names another home');
+it('a voter hears of the decision after a cut, and an agent that is not named is not asked', async () => {
+  await using all = await chain({});
+  const { sim, office } = all;
+  const participants = ['till/shop/slow', { subject: 'ada' }];
+  const asking = office.coordination.propose({
+    id: 'p',
+    participants,
+    proposal: 1,
+    rule: 'unanimous',
+    deadlineMs: day,
+  });
+  await sim.advance(5_000);
+  await expect(office.call('till/shop/1', 'p', { method: '$vote.start' })).rejects.toThrow('does not name it');
+  sim.partition([sim.nodes[1]]);
+  await office.coordination.vote('p', { as: 'subject:ada', accept: false });
+  await asking;
+  await sim.advance(60_000);
+  sim.heal();
+  await sim.advance(30_000);
+  expect(await office.workflows.list({ agent: 'till/shop/slow' })).toMatchObject([{ state: 'cancelled' }]);
+});
+
+it("an agent of the office is dismissed from a site's own vote", async () => {
+  const participants = ['clerk/slow'];
+  await using all = await chain({
+    chair: (flow) => flow.propose('plan', { scope: 'zone', participants, proposal: 1 }),
+  });
+  const run = await all.till('1').act.start('chair');
+  await all.sim.advance(5_000);
+  await run.cancel();
+  await all.sim.advance(5_000);
+  expect(await all.office.workflows.list({ agent: 'clerk/slow' })).toMatchObject([{ state: 'cancelled' }]);
+});
+
+it('a child of the root cannot have an id of a home', async () => {
+  await using all = await chain({ wrap: (flow) => flow.child('wrap', 1, { id: 'till/shop/parcel' }) });
+  await expect(all.clerk('1').act('wrap')).rejects.toThrow('names another home');
 });
 
 it('an agent that a spread kind has left in the root keeps its children with any id', async () => {

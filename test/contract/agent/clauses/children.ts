@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
-import type { Clauses } from '../scene.ts';
+import { type Clauses, eventually } from '../scene.ts';
 
 export const children: Clauses = {
-  async 'A child returns its result to its parent'({ ada, interlude }) {
+  async 'A child returns its result to its parent, whose steps list it'({ stage, ada, interlude }) {
     const run = await ada.start(['child', 'chore', [['wait'], ['child', 'chore', [['say', 7]]]]], ['add', 1]);
     const child = await run.child();
     await child.waitsFor('event');
     await interlude(ada);
+    await eventually(stage, async () => (await run.ask((handle) => handle.steps()))[0]?.child, child.id);
     await child.go();
     assert.deepEqual(await run.result(), [[[7]]]);
     assert.equal(await ada.total(), 1);

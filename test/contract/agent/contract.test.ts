@@ -1,0 +1,29 @@
+/** The contract of agents in each placement. `python/tests/test_contract.py` has those of Python. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { clauses } from './clauses.ts';
+import { differences } from './differences.ts';
+import { perform } from './perform.ts';
+import { placements } from './placements.ts';
+
+/** Every tier runs these. The other pairs are large. */
+const usual = ['process sleep', 'cluster blackout', 'zone sleep', 'zone crash', 'spread restart', 'hosts crash'];
+
+describe.each(Object.entries(placements))('%s', (name, placement) => {
+  // A single process keeps everything in memory, so only its code can be replaced.
+  const faults = name.startsWith('process') ? ['restart'] : ['restart', 'crash', 'blackout'];
+  for (const interlude of ['nothing', 'sleep', ...faults]) {
+    const tags = usual.includes(`${name} ${interlude}`) ? [] : ['large'];
+    test(`keeps the contract across ${interlude}`, { tags }, async () => {
+      expect(await perform({ placement, interlude })).toEqual({});
+    });
+  }
+});
+
+test('the guide shows the table of differences', () => {
+  const guide = readFileSync(new URL('../../../docs/guide/guarantees.md', import.meta.url), 'utf8');
+  const section = guide.split('\n## ').find((text) => text.startsWith('Where an agent lives')) ?? '';
+  const rows = section.split('\n').filter((line) => line.startsWith('|'));
+  expect(rows.slice(2)).toEqual(differences.map(({ clause, kind, instead }) => `| ${clause} | ${kind} | ${instead} |`));
+  expect(differences.filter(({ clause }) => !(clause in clauses))).toEqual([]);
+});
