@@ -2,8 +2,8 @@
  * The steady probe. Each of twelve users has an agent in the root, and a connection to one node. A quarter of the agents
  * are always in a model call. Users send queries at a fixed rate, whatever becomes of them, and the others also actions.
  *
- * The connection is a model of the client's: it ends with its node or after five silent seconds, and open requests are
- * then sent through another node. Any error that a connected user gets is a failure, as is a wait of over five seconds.
+ * The connection is a model of the client's. It ends with its node, or when that has been silent or without a quorum for
+ * five seconds. Open requests then go through another node. Any error is a failure, as is a wait of over five seconds.
  */
 import { defineAgent } from '../../../../src/index.ts';
 import type { Deployment } from '../deployment.ts';
@@ -18,18 +18,14 @@ const modelCallMs = 30_000;
 const longestWaitMs = 5_000;
 const silenceMs = 5_000;
 const reconnectMs = 500;
-const lookMs = 100;
-
-const definition = {
-  name: 'assistant',
-  state: { notes: 0 },
-  queries: { read: () => true },
-};
+const lookMs = 250;
 
 const assistantWith = (options: object) =>
   defineAgent({
-    ...definition,
+    name: 'assistant',
     ...options,
+    state: { notes: 0 },
+    queries: { read: ({ state }) => state.notes },
     actions: {
       think: ({ flow }) => flow.step('model', () => current().sleep(modelCallMs)),
       note: ({ state }) => ++state.notes,
@@ -90,10 +86,14 @@ class User {
     }
   }
 
-  async #untilClosed({ process, signal, host }: Program): Promise<void> {
+  async #untilClosed({ process, signal, host, mesh }: Program): Promise<void> {
+    const hasQuorum = (): boolean => {
+      const { present, quorum } = mesh!.coordination.status();
+      return present.length >= quorum;
+    };
     const isReset = (): boolean => signal.aborted || (!process.isAlive && host.machine.isOn);
     for (let silentMs = 0; silentMs < silenceMs && !isReset() && this.#goesOn(); await this.#d.sleep(lookMs)) {
-      silentMs = process.isAlive && !process.isPaused ? 0 : silentMs + lookMs;
+      silentMs = process.isAlive && !process.isPaused && hasQuorum() ? 0 : silentMs + lookMs;
     }
     this.#connection = this.#goesOn() ? this.#connect() : new Promise(() => undefined);
   }
