@@ -17,7 +17,8 @@ from quorate._line import Line
 
 LEFT_OUT = {
     "They run the mesh, which the command does.": """
-        status outbox members members/end homes/forget homes/unset watch storage monitors limits/resume
+        status outbox members members/end homes/close homes/open homes/forget homes/unset
+        watch storage monitors limits/resume
         validators/list validators/add validators/remove validators/replace
         tasks/pause tasks/resume tasks/groups tasks/limit""",
     "They show an operator what goes on.": """

@@ -23,6 +23,12 @@ it('show a home, change its validators, and say what to do when it is gone', asy
   const out = async (line: string, name?: string) => (await quorate(line, name)).out;
 
   expect(await out('homes')).toMatch(/^eu +up +paris +1 .* of .*till \(1\)$/m);
+  expect(await out('homes close eu')).toBe('New keys no longer go to eu.\n');
+  expect(await out('homes')).toMatch(/^eu +up, closed /m);
+  expect((await quorate('homes close ue')).err).toContain("no shard 'ue'");
+  await out('homes open eu');
+  expect(await out('homes')).not.toContain('closed');
+  expect((await run('homes', 'close', '', '--node', 'office')).out).toContain('root');
   expect(await out('storage --home eu')).toMatch(/agents +till/);
   expect((await quorate('storage --home ue')).err).toContain("knows no home 'ue'");
   expect((await quorate('validators add rome --home eu')).err).toContain('Run this on each of: paris');

@@ -27,6 +27,7 @@ class Home:
     validators: list[str]
     present: list[str]
     storage: HomeStorage | None
+    is_closed: bool = False
 
 
 class Homes:

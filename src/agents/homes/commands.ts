@@ -26,8 +26,8 @@ export const homeName = /^[\w.-]{1,64}$/;
 
 /** Has an event when a rule or the list of homes has changed. */
 export const changedTopic = 'homes/changed';
-/** Has an event in a home when it is closed. */
-export const closedTopic = 'homes/closed';
+/** Has an event in a home when it is dissolved. */
+export const dissolvedTopic = 'homes/dissolved';
 /** Has an event, whose key is the hash of a unit, when that has been pinned. */
 export const pinnedTopic = 'homes/pinned';
 
@@ -72,6 +72,8 @@ export const homesCommands = v.variant('kind', [
   }),
   /** With `origin`, a late or repeated command spares a group that has taken the name since. */
   v.strictObject({ kind: v.literal('homes.forget'), home, origin: since(9, v.optional(origin)) }),
+  /** Closes a shard or the root to new keys, or opens it again. */
+  since(9, v.strictObject({ kind: v.literal('homes.close'), home: homeOrRoot, isClosed: v.boolean() })),
   /** Says whether the sender's home keeps agents of a kind whose rule `zone` the root has refused. */
   v.strictObject({ kind: v.literal('homes.strand'), home, of: kind, isStranded: v.boolean() }),
   /** Pins a unit to `home`, unless it has a home already. Answered with a `grant`. */
@@ -80,8 +82,8 @@ export const homesCommands = v.variant('kind', [
   // To a home.
   v.strictObject({ kind: v.literal('homes.fence'), term: whole(1) }),
   v.strictObject({ kind: v.literal('homes.settle'), unit }),
-  /** A validator reports that the root has forgotten this group. Answered with whether the group is closed now. */
-  since(9, v.strictObject({ kind: v.literal('homes.close'), home })),
+  /** A validator reports that the root has forgotten this group. Answered with whether the group is dissolved now. */
+  since(9, v.strictObject({ kind: v.literal('homes.dissolve'), home })),
 ]);
 export type HomesCommand = v.InferOutput<typeof homesCommands>;
 export type CommandOf<Verb extends string> = Extract<HomesCommand, { kind: `homes.${Verb}` }>;
@@ -98,7 +100,7 @@ export const homesQueries = v.variant('kind', [
   // To a home.
   v.strictObject({ kind: v.literal('homes.has'), hash: hashed }),
   v.strictObject({ kind: v.literal('homes.units'), after: whole() }),
-  since(9, v.strictObject({ kind: v.literal('homes.isClosed') })),
+  since(9, v.strictObject({ kind: v.literal('homes.isDissolved') })),
 ]);
 export type HomesQuery = v.InferOutput<typeof homesQueries>;
 
@@ -126,6 +128,7 @@ export const homesPage = v.optional(
     version: whole(),
     rules: v.array(v.tuple([v.string(), rule])),
     homes: v.array(listing),
+    closed: v.optional(v.array(v.string())),
     next: v.optional(v.string()),
   }),
 );

@@ -42,6 +42,8 @@ export class Directory {
   term: number | undefined;
   rules: ReadonlyMap<string, HomeRule> = new Map();
   homes: ReadonlyMap<string, Listing> = new Map();
+  /** The homes that are closed to new keys. */
+  closed: ReadonlySet<string> = new Set();
   /** For each kind whose rule `zone` the root has refused, the homes that keep agents of it. */
   stranded: ReadonlyMap<string, readonly string[]> = new Map();
   /** Why the root lists no further home. */
@@ -136,6 +138,7 @@ export class Directory {
     this.rules = new Map(first.rules);
     for (const kind of this.rules.keys()) this.#unset.delete(kind);
     this.homes = new Map(read.flatMap((page) => page?.homes ?? []).map((listing) => [listing.name, listing]));
+    this.closed = new Set(read.flatMap((page) => page?.closed ?? []));
     const stranded = new Map<string, string[]>();
     for (const { name, stranded: kinds } of this.homes.values())
       for (const kind of kinds) stranded.set(kind, [...(stranded.get(kind) ?? []), name]);

@@ -1,5 +1,5 @@
 /**
- * Lists this node's home in the root, hands a restored root the pins that it has lost, and closes a home that the root
+ * Lists this node's home in the root, hands a restored root the pins that it has lost, and dissolves a home that the root
  * has forgotten. Any node of the home may.
  */
 
@@ -7,7 +7,7 @@ import * as v from 'valibot';
 import { messageOf } from '../../base/errors.ts';
 import { type Following, isExpected, parseReply, type Sent } from '../../protocols/store/store.ts';
 import type { Home } from '../../work/homes/homes.ts';
-import { accepted, closedTopic, pageSize, refusalError, unitsPage } from './commands.ts';
+import { accepted, dissolvedTopic, pageSize, refusalError, unitsPage } from './commands.ts';
 import { type Directory, readMs } from './directory.ts';
 
 export interface EnrolmentParts {
@@ -18,8 +18,8 @@ export interface EnrolmentParts {
   readonly directory: Directory;
   /** The home's group was restored, and may lack units. */
   readonly onRestored: () => void;
-  /** The home's group is closed. It is called at each look. */
-  readonly onClosed: () => void;
+  /** The home's group is dissolved. It is called at each look. */
+  readonly onDissolved: () => void;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -43,7 +43,7 @@ export class Enrolment {
   }
 
   /** Returns why the home's group will never serve again, and what to do. */
-  get closure(): string | undefined {
+  get dissolution(): string | undefined {
     const { root, own, directory } = this.#parts;
     const listing = directory.homes.get(own.name);
     // A root without `closedHomes` takes a site back.
@@ -55,7 +55,7 @@ export class Enrolment {
 
   /** Returns why the home's group must not serve. */
   get obstacle(): string | undefined {
-    return this.closure ?? this.#otherGroup();
+    return this.dissolution ?? this.#otherGroup();
   }
 
   #otherGroup(): string | undefined {
@@ -72,10 +72,10 @@ export class Enrolment {
     const { own, onError } = this.#parts;
     this.#following?.read();
     this.#following ??= own.store.client.follow({
-      topics: [closedTopic],
+      topics: [dissolvedTopic],
       everyMs: readMs,
       read: async (signal) => {
-        await this.#closeIfForgotten(signal);
+        await this.#dissolveIfForgotten(signal);
         await this.#enrol(signal);
       },
       onError: (error) => isExpected(error) || onError(error, `listing the home '${own.name}'`),
@@ -87,26 +87,27 @@ export class Enrolment {
   }
 
   /** The home's own row tells the nodes that cannot reach the root, also after a restart. */
-  async #closeIfForgotten(signal: AbortSignal): Promise<void> {
-    const { root, own, directory, onClosed } = this.#parts;
-    const canClose = ({ store }: Home): Promise<boolean> => store.client.supports('closedHomes', { signal });
+  async #dissolveIfForgotten(signal: AbortSignal): Promise<void> {
+    const { root, own, directory, onDissolved } = this.#parts;
+    const canDissolve = ({ store }: Home): Promise<boolean> => store.client.supports('closedHomes', { signal });
     const confirms = async (group: Home, query: Sent): Promise<boolean> =>
-      (await canClose(group)) && parseReply(v.boolean(), accepted(await group.store.client.query(query, { signal })));
+      (await canDissolve(group)) &&
+      parseReply(v.boolean(), accepted(await group.store.client.query(query, { signal })));
     const origin = originOf(own);
     if (this.#forgotten !== origin) this.#forgotten = undefined;
     const isReplaced = { kind: 'homes.isReplaced', origin };
-    if (!this.closure && this.#otherGroup() && (await confirms(root, isReplaced))) this.#forgotten = origin;
-    if (!(await confirms(own, { kind: 'homes.isClosed' }))) {
-      if (!(await canClose(own)) || this.closure === undefined) return;
-      // Only validators are heard. The event of the closing leads here again.
-      await own.store.client.repeat({ kind: 'homes.close', home: own.name }, { signal });
+    if (!this.dissolution && this.#otherGroup() && (await confirms(root, isReplaced))) this.#forgotten = origin;
+    if (!(await confirms(own, { kind: 'homes.isDissolved' }))) {
+      if (!(await canDissolve(own)) || this.dissolution === undefined) return;
+      // Only validators are heard. The event of the dissolution leads here again.
+      await own.store.client.repeat({ kind: 'homes.dissolve', home: own.name }, { signal });
       return;
     }
     this.#forgotten = originOf(own);
-    onClosed();
+    onDissolved();
     // A restored root may list the home again, and would wait for it.
     const listing = directory.homes.get(own.name);
-    if (listing?.isForgotten === false && listing.origin === this.#forgotten && (await canClose(root)))
+    if (listing?.isForgotten === false && listing.origin === this.#forgotten && (await canDissolve(root)))
       accepted(
         await root.store.client.repeat({ kind: 'homes.forget', home: own.name, origin: listing.origin }, { signal }),
       );
@@ -139,7 +140,7 @@ export class Enrolment {
       this.problem = !answer.ok && answer.code === 'LIMIT_EXCEEDED' ? messageOf(refusalError(answer, {})) : undefined;
       if (!answer.ok && answer.data['reason'] === 'forgotten') {
         this.#forgotten = enrolment.origin;
-        return this.#closeIfForgotten(signal);
+        return this.#dissolveIfForgotten(signal);
       }
       // The list says the other reasons, and a change of it leads here again.
       if (!answer.ok) return this.problem === undefined ? directory.read() : undefined;

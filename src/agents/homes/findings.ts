@@ -6,7 +6,7 @@ import type { KnownHomes } from './known-homes.ts';
 const check = 'home rules';
 
 export const homesFindings = (homes: KnownHomes): Finding[] =>
-  worstOf([...ofOwnHome(homes), ...ofStranded(homes), ...ofDefinitions(homes), ...ofRoot(homes)]);
+  worstOf([...ofOwnHome(homes), ...ofStranded(homes), ...ofDefinitions(homes), ...ofRoot(homes), ...ofClosed(homes)]);
 
 /** An obstacle is a reason, and then the advice. */
 function failed(what: string, obstacle: string): Finding {
@@ -37,6 +37,14 @@ function* ofDefinitions(homes: KnownHomes): Generator<Finding> {
       const advice = `Its agents stay in their homes. Add home: '${rule}' to the definition. If no home has any, 'quorate homes unset ${kind}' removes the rule.`;
       yield warn(check, `the kind '${kind}' has home: '${rule}', and this node's code says none`, advice);
     }
+  }
+}
+
+function* ofClosed(homes: KnownHomes): Generator<Finding> {
+  const advice = "Start a host in another shard, or run 'quorate homes open NAME'.";
+  for (const kind of homes.kinds()) {
+    if (homes.isClosedEverywhere(kind))
+      yield fail(check, `the kind '${kind}' takes no new keys: all homes of its hosts are closed`, advice);
   }
 }
 

@@ -24,8 +24,9 @@ import { accepted, hashOfUnit, homeName, otherRuleAdvice, pinnedTopic } from './
 import { Directory, readMs } from './directory.ts';
 import { Enrolment, originOf } from './enrolment.ts';
 import { type Fact, Facts } from './facts.ts';
+import type { Delay } from './new-keys.ts';
 import { PinCache } from './pin-cache.ts';
-import { type Delay, hasQuorum, Pins } from './pins.ts';
+import { hasQuorum, Pins } from './pins.ts';
 import { hasUsed } from './usage.ts';
 
 export interface KnownHomesParts {
@@ -94,9 +95,9 @@ export class KnownHomes implements Homes {
     this.#cache = cache;
     this.directory = directory;
     const onRestored = (): void => cache.drop(own?.name ?? rootName);
-    const onClosed = (): void => groups.yieldOwn?.();
+    const onDissolved = (): void => groups.yieldOwn?.();
     this.enrolment =
-      own && new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onClosed, onError });
+      own && new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onDissolved, onError });
     const hosting = (kind: string): Set<string> => this.#homesOfHosts(kind);
     this.#pins = new Pins({ groups, directory, cache, facts: this.#facts, hosting });
   }
@@ -350,8 +351,8 @@ export class KnownHomes implements Homes {
   }
 
   closureOf(id: string): string | undefined {
-    const closure = this.enrolment?.closure;
-    return closure !== undefined && this.known(id) === this.own ? closure : undefined;
+    const dissolution = this.enrolment?.dissolution;
+    return dissolution !== undefined && this.known(id) === this.own ? dissolution : undefined;
   }
 
   conflictOf(kind: string): string | undefined {
@@ -399,6 +400,26 @@ export class KnownHomes implements Homes {
 
   isForgotten(name: string): boolean {
     return this.directory.homes.get(name)?.isForgotten === true;
+  }
+
+  isClosed(name: string): boolean {
+    return this.directory.closed.has(name);
+  }
+
+  /** Whether all homes that could take the new keys of a spread kind are closed. */
+  isClosedEverywhere(kind: string): boolean {
+    const candidates = this.ruleOf(kind) === 'spread' ? this.#pins.candidatesOf(kind) : [];
+    return candidates.length > 0 && candidates.every((name) => this.isClosed(name));
+  }
+
+  async setClosed(name: string, isClosed: boolean, options?: OrderingOptions): Promise<void> {
+    const NOT_FOUND = (): string =>
+      `The mesh lists no shard '${name}'. Only the root and the homes of cluster nodes take spread keys, once a kind has a home. 'quorate homes' names them.`;
+    if (this.isAlone || (name !== rootName && !homeName.test(name)))
+      throw new QuorateError('NOT_FOUND', NOT_FOUND(), { home: name });
+    const command = { kind: 'homes.close', home: name, isClosed };
+    accepted(await this.root.store.client.repeat(command, options), { NOT_FOUND });
+    await this.directory.caughtUp(options);
   }
 
   async forget(name: string, options?: OrderingOptions): Promise<void> {

@@ -14,8 +14,8 @@ import { rootName, unitOf } from '../../work/homes/names.ts';
 import { kindAbove } from '../../work/host-rules.ts';
 import { accepted, grant, hashOfUnit, location } from './commands.ts';
 import type { Directory } from './directory.ts';
-import { originOf } from './enrolment.ts';
 import type { Facts } from './facts.ts';
+import { askMs, type Delay, NewKeys, ranked } from './new-keys.ts';
 import type { PinCache } from './pin-cache.ts';
 
 export interface PinsParts {
@@ -27,24 +27,17 @@ export interface PinsParts {
   readonly hosting: (kind: string) => ReadonlySet<string>;
 }
 
-/** The answer has to wait. */
-export interface Delay {
-  readonly why: string;
-}
-
 interface Search {
   /** The home of the name, if it has one. */
   readonly home?: string | undefined;
   /** Nothing more is needed before a write. */
   readonly isSettled?: boolean;
-  /** Where a new unit would go. */
-  readonly choice?: string | undefined;
+  /** Where a new unit may go. */
+  readonly candidates?: readonly string[];
   /** Why the root may be wrong. */
   readonly doubt?: string | undefined;
 }
 
-/** A shard that has not answered by then is passed over. Milliseconds. */
-const askMs = 2_000;
 /** How long running nodes may take to find a restored root. Milliseconds. */
 const rejoinMs = 30_000;
 
@@ -58,9 +51,11 @@ const startOf = (name: string): string => name.slice(0, 100).toWellFormed();
 
 export class Pins {
   readonly #parts: PinsParts;
+  readonly #newKeys: NewKeys;
 
   constructor(parts: PinsParts) {
     this.#parts = parts;
+    this.#newKeys = new NewKeys(parts.groups, parts.directory);
   }
 
   /** Resolves with the name of the home, or with undefined if there is none. */
@@ -72,13 +67,15 @@ export class Pins {
   async settle(name: string, options: OrderingOptions): Promise<string | Delay> {
     const { groups, directory, cache } = this.#parts;
     const kind = kindAbove(name);
-    const { home: found, isSettled, choice, doubt } = await this.#search(name, options);
+    const { home: found, isSettled, candidates = [], doubt } = await this.#search(name, options);
     if (isSettled) return found as string;
     const why = doubt ?? this.#doubtOf(kind);
     if (why !== undefined) return { why };
-    if ((found ?? choice) === undefined)
-      return { why: `no live node hosts the kind '${kind}' in a home that is listed and has a quorum` };
-    const command = { kind: 'homes.pin', term: directory.term, name: startOf(name), home: found ?? choice };
+    // The root may be restored during the choice, and must then refuse the pin.
+    const { term } = directory;
+    const choice = found ?? (await this.#newKeys.choose(name, candidates, options.signal));
+    if (typeof choice !== 'string') return choice;
+    const command = { kind: 'homes.pin', term, name: startOf(name), home: choice };
     const pinned = await groups.root.store.client.repeat(command, options);
     if (!pinned.ok && pinned.code === 'STALE_TOKEN') return this.#behind('the list of homes has changed');
     const { home, number } = parseReply(grant, accepted(pinned));
@@ -107,8 +104,8 @@ export class Pins {
       cache.set(name, home);
       return { home, isSettled: true };
     };
-    const { choice, has } = await this.#askHashed(name, options);
-    if (has) return settledIn(choice as string);
+    const { keeper, candidates } = await this.#askHashed(name, options);
+    if (keeper !== undefined) return settledIn(keeper);
 
     const isRootDown = !hasQuorum(groups.root);
     let shard = isRootDown ? await this.#askAll(name, options) : undefined;
@@ -138,7 +135,7 @@ export class Pins {
           ? 'this node has not read the list of homes yet'
           : this.#doubtOf(kindAbove(name));
     shard = doubt === undefined ? undefined : await this.#askAll(name, options);
-    return shard === undefined ? { home, choice, doubt } : settledIn(shard);
+    return shard === undefined ? { home, candidates, doubt } : settledIn(shard);
   }
 
   /** Returns why the root, as last read, may lack pins of a kind. */
@@ -159,30 +156,32 @@ export class Pins {
     return ownerOf(unitOf(name), this.#usable(this.#parts.hosting(kindAbove(name))));
   }
 
-  #usable(homes: Iterable<string>): string[] {
-    return [...homes].filter((home) => home === rootName || this.#parts.facts.of('shard').has(home));
-  }
-
-  /** Goes through the homes of the kind's hosts in the order of their hashes, until one answers. */
-  async #askHashed(name: string, options: OrderingOptions): Promise<{ choice?: string; has?: boolean }> {
-    const { groups, directory, hosting } = this.#parts;
-    const hosts = [...hosting(kindAbove(name))];
-    const left = new Set(this.#usable(hosts));
+  /** Returns the homes whose agents of a kind would have a live host. */
+  candidatesOf(kind: string): string[] {
+    const { directory, hosting } = this.#parts;
+    const hosts = [...hosting(kind)];
     const isEdge = (home: string): boolean => {
       const listing = directory.homes.get(home);
       return listing?.origin !== undefined && !listing.isShard;
     };
     // Agents of the root run anywhere.
-    if (hosts.length > 0 && hosts.every(isEdge)) return { choice: rootName };
-    for (let choice = ownerOf(unitOf(name), left); choice !== undefined; choice = ownerOf(unitOf(name), left)) {
-      if (choice === rootName) return { choice };
-      const has = await this.#has(choice, name, options);
-      if (has && this.#isTrusted(choice)) return { choice, has };
-      const [home, origin] = [groups.at(choice), directory.homes.get(choice)?.origin];
-      if (has !== undefined && hasQuorum(home) && originOf(home) === origin) return { choice };
-      left.delete(choice);
+    return hosts.length > 0 && hosts.every(isEdge) ? [rootName] : this.#usable(hosts);
+  }
+
+  #usable(homes: Iterable<string>): string[] {
+    return [...homes].filter((home) => home === rootName || this.#parts.facts.of('shard').has(home));
+  }
+
+  /** Goes through the homes of the kind's hosts in the order of their hashes, until one answers. A silent one is no candidate. */
+  async #askHashed(name: string, options: OrderingOptions): Promise<{ keeper?: string; candidates: string[] }> {
+    const left = new Set(this.candidatesOf(kindAbove(name)));
+    for (const home of ranked(name, left)) {
+      const has = home !== rootName && (await this.#has(home, name, options));
+      if (has && this.#isTrusted(home)) return { keeper: home, candidates: [] };
+      if (has !== undefined) break;
+      left.delete(home);
     }
-    return {};
+    return { candidates: [...left] };
   }
 
   /** A home with conflicts has units that the root has pinned elsewhere. */

@@ -8,7 +8,7 @@
  *
  * Invariants:
  * - A rule never changes, and only a validator removes it. No kind has both a rule and `hosts`.
- * - A group that was forgotten is never listed again, and one that is closed stays so.
+ * - A group that was forgotten is never listed again, and one that is dissolved stays so.
  * - The root grants nothing while a shard owes it units. Otherwise it has a pin for each unit of each listed shard.
  * - So a unit is settled in one home at most.
  */
@@ -27,7 +27,7 @@ import { hostsOfKind, kindAbove } from '../../work/host-rules.ts';
 import {
   type CommandOf,
   changedTopic,
-  closedTopic,
+  dissolvedTopic,
   type HomesCommand,
   type HomesQuery,
   hashOfUnit,
@@ -41,7 +41,17 @@ import {
   refused,
   tooMany,
 } from './commands.ts';
-import { closed, hasUnit, homeRules, keptOfKind, listings, pinOf, pins, stranded, unsetRules } from './rows.ts';
+import {
+  closed as dissolved,
+  hasUnit,
+  homeRules,
+  keptOfKind,
+  listings,
+  pinOf,
+  pins,
+  stranded,
+  unsetRules,
+} from './rows.ts';
 
 interface Head {
   readonly term: number;
@@ -58,9 +68,11 @@ const head = table<[], Head>('homes.head');
 const debts = table<[home: string], number>('homes.debt');
 /** The forgotten groups whose listing another group has taken. */
 const replaced = table<[origin: string]>('homes.replaced');
+/** The homes that an operator has closed to new keys. The root may be one. */
+const closed = table<[home: string]>('homes.closed');
 // In a home.
 const fence = table<[], number>('homes.fence');
-const closers = table<[validator: NodeId]>('homes.closer');
+const dissolvers = table<[validator: NodeId]>('homes.dissolver');
 const units = table<[hash: string]>('homes.unit');
 const unitsByGrant = table<[grant: number], readonly [kind: string, hash: string]>('homes.settled');
 
@@ -75,7 +87,7 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
 
   quotaClassOf({ kind }: HomesCommand): QuotaClass {
     if (kind === 'homes.pin' || kind === 'homes.settle') return 'new';
-    return kind === 'homes.forget' || kind === 'homes.fence' || kind === 'homes.close' ? 'end' : 'open';
+    return kind === 'homes.forget' || kind === 'homes.fence' || kind === 'homes.dissolve' ? 'end' : 'open';
   }
 
   apply(command: HomesCommand, context: RowCommandContext): Answer {
@@ -90,6 +102,8 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         return enrol(command, context);
       case 'homes.forget':
         return forget(command, context);
+      case 'homes.close':
+        return close(command, context);
       case 'homes.strand':
         return strand(command, context);
       case 'homes.pin':
@@ -99,8 +113,8 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         return done();
       case 'homes.settle':
         return settle(command, context);
-      case 'homes.close':
-        return close(command, context);
+      case 'homes.dissolve':
+        return dissolve(command, context);
     }
   }
 
@@ -118,8 +132,8 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         return refusalOf({ ...query, isRecalled: false }, rows) ?? done();
       case 'homes.isReplaced':
         return done(rows.has(replaced, [query.origin]));
-      case 'homes.isClosed':
-        return done(rows.has(closed, []));
+      case 'homes.isDissolved':
+        return done(rows.has(dissolved, []));
       case 'homes.has':
         return done(rows.has(units, [query.hash]));
       case 'homes.units': {
@@ -285,15 +299,15 @@ function wasForgotten({ home, origin, units }: CommandOf<'enrol'>, { rows, featu
   return rows.has(replaced, [origin]) || (row?.isForgotten === true && (row.origin === origin || units.length > 0));
 }
 
-/** The guard refuses the commands of a closed group. The root has this reducer too, so one liar must not be enough. */
-function close({ home }: CommandOf<'close'>, { rows, emit, client, validators }: RowCommandContext): Answer {
+/** The guard refuses the commands of a dissolved group. The root has this reducer too, so one liar must not be enough. */
+function dissolve({ home }: CommandOf<'dissolve'>, { rows, emit, client, validators }: RowCommandContext): Answer {
   if (!validators.includes(client)) return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
-  rows.put(closers, [client], true, ofMesh);
-  if (validators.filter((one) => rows.has(closers, [one])).length > maxFaulty(validators.length)) {
-    rows.put(closed, [], home, ofMesh);
-    emit(closedTopic, true);
+  rows.put(dissolvers, [client], true, ofMesh);
+  if (validators.filter((one) => rows.has(dissolvers, [one])).length > maxFaulty(validators.length)) {
+    rows.put(dissolved, [], home, ofMesh);
+    emit(dissolvedTopic, true);
   }
-  return done(rows.has(closed, []));
+  return done(rows.has(dissolved, []));
 }
 
 /** The row stays, or a node that remembers the home would mention it again. */
@@ -304,8 +318,23 @@ function forget({ home, origin }: CommandOf<'forget'>, context: RowContext): Ans
   if (before.isForgotten || (origin ?? before.origin) !== before.origin) return done();
   rows.put(listings, [home], { ...before, isForgotten: true }, ofMesh);
   rows.delete(debts, [home]);
+  if (rows.has(closed, [home])) rows.delete(closed, [home]);
   for (const kind of kindsStranded(rows, home)) rows.delete(stranded, [home, kind]);
   return changed(context, { homes: -1 }) ?? done();
+}
+
+function close({ home, isClosed }: CommandOf<'close'>, context: RowContext): Answer {
+  const { rows } = context;
+  if (!takesSpread(rows, home)) return refused('NOT_FOUND', { home });
+  if (rows.has(closed, [home]) === isClosed) return done();
+  if (isClosed) rows.put(closed, [home], true, ofMesh);
+  else rows.delete(closed, [home]);
+  return changed(context) ?? done();
+}
+
+function takesSpread(rows: RowReader, home: string): boolean {
+  const listing = rows.get(listings, [home]);
+  return home === rootName || (listing?.isShard === true && !listing.isForgotten);
 }
 
 /** The sender has mentioned all shards that it knows of in `term`. */
@@ -318,9 +347,8 @@ function pin({ term, name, home: wanted }: CommandOf<'pin'>, context: RowCommand
   const [pinned] = pinOf(rows, kind, hash) ?? [];
   const isOld = pinned === undefined && hasUnit(rows, name);
   const home = pinned ?? (isOld ? rootName : wanted);
-  if (home === undefined) return behind;
-  const listing = rows.get(listings, [home]);
-  if (home !== rootName && (listing?.isShard !== true || listing.isForgotten)) return behind;
+  if (home === undefined || !takesSpread(rows, home)) return behind;
+  if (pinned === undefined && !isOld && rows.has(closed, [home])) return behind;
 
   const before = headOf(context);
   const number = before.last + 1;
@@ -358,5 +386,7 @@ function page({ version: known, after }: HomesQuery & { kind: 'homes.page' }, ro
     })),
   ];
   const rules = after === undefined ? [...rows.range(homeRules, []).map(([[kind], rule]) => [kind, rule])] : [];
-  return { term, version, rules, homes, next: homes.length === pageSize ? homes.at(-1)?.name : undefined };
+  const next = homes.length === pageSize ? homes.at(-1)?.name : undefined;
+  const closedOnes = [rootName, ...homes.map(({ name }) => name)].filter((name) => rows.has(closed, [name]));
+  return { term, version, rules, homes, next, ...(closedOnes.length > 0 && { closed: closedOnes }) };
 }

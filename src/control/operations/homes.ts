@@ -18,6 +18,11 @@ interface AskedHome extends HomeStatus {
 
 export const homeOption = option('--home <name>', "act on the validators of this home (default: the root's)", text);
 
+const shardInput = {
+  name: argument('<name>', "the name of the shard, or '' for the root", text),
+  timeoutMs: timeout(),
+};
+
 /** Each home that is asked needs connections to its validators. */
 const askedAtOnce = 16;
 const maxNamed = 3;
@@ -59,6 +64,28 @@ export const homes: readonly Operation[] = [
     summary: "return the name of the home that keeps an agent; the root is ''",
     input: { agent: argument('<agent>', 'the id of the agent', text), timeoutMs: timeout() },
     run: (mesh, { agent, ...options }, { signal }) => mesh.homes.of(agent, { ...options, signal }),
+  }),
+  operation({
+    name: 'homes close',
+    access: 'administration',
+    summary: 'give a shard no new spread keys; its agents go on',
+    input: shardInput,
+    async run(mesh, { name, ...options }, { signal }) {
+      await mesh.homes.close(name, { ...options, signal });
+      return { closed: name };
+    },
+    text: ({ closed }) => `New keys no longer go to ${homeInWords(closed)}.\n`,
+  }),
+  operation({
+    name: 'homes open',
+    access: 'administration',
+    summary: 'let a closed shard take new spread keys again',
+    input: shardInput,
+    async run(mesh, { name, ...options }, { signal }) {
+      await mesh.homes.open(name, { ...options, signal });
+      return { opened: name };
+    },
+    text: ({ opened }) => `New keys go to ${homeInWords(opened)} again.\n`,
   }),
   operation({
     name: 'homes forget',

@@ -114,6 +114,7 @@ export interface HomeRow {
   readonly name: string;
   readonly isOwn: boolean;
   readonly isEdge: boolean;
+  readonly isClosed?: boolean;
   readonly state: string;
   readonly validators: readonly string[];
   readonly present: readonly string[];

@@ -50,8 +50,10 @@ export function absenceInWords(absent: readonly string[] = []): string | undefin
   return `without ${named.join(', ')}${absent.length > 3 ? ` and ${absent.length - 3} more` : ''}, which did not answer`;
 }
 
-export const stateOfHome = ({ state, isEdge }: { readonly state: string; readonly isEdge: boolean }): string =>
-  state === 'noQuorum' ? 'no quorum' : state === 'absent' && isEdge ? 'offline' : state;
+export function stateOfHome({ state, isEdge, isClosed }: Pick<HomeRow, 'state' | 'isEdge' | 'isClosed'>): string {
+  const words = state === 'noQuorum' ? 'no quorum' : state === 'absent' && isEdge ? 'offline' : state;
+  return isClosed ? `${words}, closed` : words;
+}
 
 /** Counts all agents, and returns those that no row of `kinds` stands for. */
 export function censusOf({ agents, kinds = [] }: Overview): { readonly total: number; readonly others: AgentRow[] } {

@@ -42,7 +42,7 @@ const ofArguments = v.object({
   ...orderingOptions,
 });
 
-const forgetArguments = v.object({ name: v.string('must be the name of a home'), ...orderingOptions });
+const nameArguments = v.object({ name: v.string('must be the name of a home'), ...orderingOptions });
 const unsetArguments = v.object({ kind: v.string('must be the name of a kind'), ...orderingOptions });
 
 const stateOf = ({ present, quorum }: Seats): HomeStatus['state'] =>
@@ -74,6 +74,7 @@ export class HomeDirectory implements MeshHomes {
       name: rootName,
       isOwn: own === undefined,
       isEdge: false,
+      isClosed: this.#parts.homes.isClosed(rootName),
       state: stateOf(status),
       validators,
       present,
@@ -106,8 +107,18 @@ export class HomeDirectory implements MeshHomes {
     return (await this.#parts.homes[settle ? 'settle' : 'find'](id, options)).name;
   }
 
+  async close(name: string, options?: OrderingOptions): Promise<void> {
+    checkCall('close', nameArguments, options, { name });
+    await this.#parts.homes.setClosed(name, true, options);
+  }
+
+  async open(name: string, options?: OrderingOptions): Promise<void> {
+    checkCall('open', nameArguments, options, { name });
+    await this.#parts.homes.setClosed(name, false, options);
+  }
+
   async forget(name: string, options?: OrderingOptions): Promise<void> {
-    checkCall('forget', forgetArguments, options, { name });
+    checkCall('forget', nameArguments, options, { name });
     await this.#parts.homes.forget(name, options);
   }
 
@@ -167,6 +178,7 @@ export class HomeDirectory implements MeshHomes {
       name,
       isOwn: own !== undefined,
       isEdge,
+      isClosed: homes.isClosed(name),
       state,
       validators,
       present,

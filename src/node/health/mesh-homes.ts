@@ -23,8 +23,15 @@ export interface MeshHomes {
    */
   of(id: string, options?: OrderingOptions & { readonly settle?: boolean | undefined }): Promise<string>;
   /**
+   * Closes a shard, or with `''` the root, to new `spread` keys. The keys that it has go on as before. Rejects with
+   * `NOT_FOUND` for any other name, and with `WRONG_VERSION` while a validator of the root runs 0.3.0.
+   */
+  close(name: string, options?: OrderingOptions): Promise<void>;
+  /** Lets a closed home take new keys again. Rejects as `close` does. */
+  open(name: string, options?: OrderingOptions): Promise<void>;
+  /**
    * Gives up a home that is gone for good, so that health and listings no longer wait for it. Its agents are lost,
-   * and its `spread` keys begin anew in other homes. If it returns, it is closed as soon as it reaches the root, and
+   * and its `spread` keys begin anew in other homes. If it returns, it dissolves as soon as it reaches the root, and
    * stores nothing more. Rejects with `CONFLICT` while its validators run, and `NOT_FOUND`.
    */
   forget(name: string, options?: OrderingOptions): Promise<void>;
@@ -55,6 +62,8 @@ export interface HomeStatus {
   readonly isOwn: boolean;
   /** Whether it is a site of `hybrid` nodes, which is made to be offline at times. */
   readonly isEdge: boolean;
+  /** Whether an operator has closed it to new `spread` keys. */
+  readonly isClosed: boolean;
   /**
    * - `up`: a quorum of its validators is present.
    * - `noQuorum`: too few are, so its agents do not answer.

@@ -24,6 +24,7 @@ import { groupMemory } from '../files/validator-files.ts';
 import { ClusterPlatform } from '../modes/cluster.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly, MeshParts } from '../parts.ts';
+import { requireOwnHome } from './own-home.ts';
 import { realHost } from './real-host.ts';
 import { holdsIdentity, openSite, type Seat, type Site, type SiteOptions } from './site.ts';
 import { shareKeysBeside } from './site-keys.ts';
@@ -61,6 +62,7 @@ export async function assembleOnSite<Custom>(
   const keys = readEncryptionKeys(options.encryptionKey);
   // A wrong key is refused before the site or a lock is written.
   if (options.dataDir !== undefined) await readDirectoryKey(options.dataDir, keys);
+  await requireOwnHome(options);
   const state = stateDirectory(options.dataDir);
   // A validator with an in-memory log forgets its votes when it ends, so its identity must not be reused.
   const isForgetful = !options.coordination.durable && options.dataDir === undefined;

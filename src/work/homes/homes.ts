@@ -76,6 +76,9 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
    * `NOT_FOUND`, and with `CONFLICT` while its validators run.
    */
   forget(name: string, options?: OrderingOptions): Promise<void>;
+  /** As `MeshHomes.close` and `open`. */
+  setClosed(name: string, isClosed: boolean, options?: OrderingOptions): Promise<void>;
+  isClosed(name: string): boolean;
   /** As `MeshHomes.unset`. */
   unset(kind: string, options?: OrderingOptions): Promise<boolean>;
   /** Whether the root has said that the home was given up. */

@@ -362,7 +362,7 @@ export interface RunDelay {
    * - `home`: a step calls an agent whose home cannot be reached, or cannot wake it, or `flow.find` waits for a
    *   home. The step goes on by itself.
    * - `queued`: a durable call waits for an earlier call of its agent.
-   * - `host`: no live node defines its workflow in its version, or its agent's kind.
+   * - `host`: no live node defines its workflow in its version, its agent's kind, or that of an agent that a step calls.
    * - `agent`: its agent is about to wake, or cannot.
    * - `paused`, `stuck`: as its state.
    */

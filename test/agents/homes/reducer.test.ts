@@ -169,6 +169,26 @@ describe('a pin', () => {
     expect(root.take('chat/a')).toEqual(otherHome);
   });
 
+  it('is new only in a home that is open, in any order of closing and pinning', () => {
+    const step = fc.tuple(fc.constantFrom('', 'eu', 'us'), fc.oneof(fc.boolean(), fc.nat(5)));
+    const property = fc.property(fc.array(step, { minLength: 10 }), (steps) => {
+      const { root } = mesh();
+      const closed = new Set<string>();
+      const pinned = new Map<number, string>();
+      for (const [home, what] of steps) {
+        if (typeof what === 'boolean') {
+          root.send({ kind: 'homes.close', home, isClosed: what });
+          closed[what ? 'add' : 'delete'](home);
+          continue;
+        }
+        if (!pinned.has(what) && !closed.has(home)) pinned.set(what, home);
+        expect(root.pin(`chat/${what}`, home)[0].home).toBe(pinned.get(what));
+      }
+      expect(new Set(root.restored().page.closed)).toEqual(closed);
+    });
+    fc.assert(property, { numRuns: runs(50) });
+  });
+
   it('of a lost root does not settle after the rebuild, which reads only what the backup lacks', () => {
     const { root: lost, eu, us } = mesh();
     eu.settle('chat/old', lost.pin('chat/old', 'eu')[0]);
@@ -246,9 +266,9 @@ describe('a forgotten group', () => {
       expect(root.send(command)).toEqual([undefined]);
   });
 
-  it('is closed by more validators than may lie, and stays so after a restore', () => {
+  it('is dissolved by more validators than may lie, and stays so after a restore', () => {
     const home = new Group();
-    const answers = ['a', 'v', 'v', 'w'].map((client) => home.send({ kind: 'homes.close', home: 'eu' }, client)[0]);
+    const answers = ['a', 'v', 'v', 'w'].map((client) => home.send({ kind: 'homes.dissolve', home: 'eu' }, client)[0]);
     expect(answers).toEqual(['NOT_PERMITTED', false, false, true]);
     expect(home.restored().take('chat/a')).toEqual(['NO_VALIDATORS', { reason: 'home-closed', home: 'eu' }]);
   });

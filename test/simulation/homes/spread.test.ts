@@ -57,6 +57,55 @@ it('gives new keys to the other homes while one is down', async () => {
   expect(new Set(await homesOf(caller, keys(8)))).toEqual(new Set(['eu']));
 });
 
+it('gives a closed shard no new keys, keeps its agents, and says when all are closed', async () => {
+  await using rig = await twoShards();
+  const { sim, root, caller } = rig;
+  await root.homes.close('eu');
+  await add(caller, keys(8));
+  expect(new Set(await homesOf(caller, keys(8)))).toEqual(new Set(['us']));
+  await root.homes.close('us');
+  await sim.advance(60_000);
+  expect(caller.homes.list().map(({ isClosed }) => isClosed)).toEqual([false, true, true]);
+  expect(caller.health().findings.map(({ found }) => found)).toContainEqual(expect.stringContaining('no new keys'));
+  expect(await add(caller, ['k0', 'k0/below'])).toEqual([2, 1]);
+  await expect(add(caller, ['new'])).rejects.toThrow('closed to new keys');
+  const waiting = add(caller, ['new']);
+  await root.homes.open('eu');
+  expect([await waiting, await homesOf(caller, ['new'])]).toEqual([[1], ['eu']]);
+});
+
+it('gives a full shard no new keys, and pins none while all are full', async () => {
+  const small = { home: 'eu', coordination: { quotaBytes: 1024 * 1024 } };
+  await using sim = await simulateMesh({ nodes: [{}, small, { home: 'us' }], validators: 1 });
+  const [root, eu, us] = sim.nodes;
+  await eu.agents.host(chat).get('old').add();
+  const ballast = eu.homes.at('eu').coordination.map('zone/eu/ballast');
+  const fill = async (): Promise<void> => {
+    for (const key of keys(60)) await ballast.set(key, key.padEnd(20_000));
+  };
+  await expect(fill()).rejects.toMatchObject({ code: 'LIMIT_EXCEEDED' });
+  await expect(add(root, ['k0'])).rejects.toThrow("the storage of the home 'eu' is full");
+  us.agents.host(chat);
+  await sim.advance(5_000);
+  await add(root, keys(10));
+  expect(new Set(await homesOf(root, keys(10)))).toEqual(new Set(['us']));
+  for (const key of keys(30)) await ballast.delete(key);
+  await add(root, keys(10, 'later'));
+  expect(await homesOf(root, keys(10, 'later'))).toContain('eu');
+});
+
+it('gives no new keys to a shard that has just lost its quorum', async () => {
+  const inUs = { home: 'us' };
+  await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }, inUs, inUs, inUs], validators: 1 });
+  const [, eu, us, ...others] = sim.nodes;
+  for (const host of [eu, us]) host.agents.host(chat);
+  await sim.advance(60_000);
+  expect(us.homes.list().at(-1)?.quorum).toBe(2);
+  sim.partition(others);
+  await add(us, keys(8));
+  expect(new Set(await homesOf(eu, keys(8)))).toEqual(new Set(['eu']));
+});
+
 it('sends the root no command for a read, or for an agent that exists', async () => {
   await using rig = await twoShards();
   const { sim, root, eu, caller } = rig;

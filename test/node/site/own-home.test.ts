@@ -1,0 +1,34 @@
+import { cp, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import type { MeshOptions } from '../../../src/index.ts';
+import { directory, node } from '../../mesh/mesh-nodes.ts';
+
+async function usedBy(options: MeshOptions): Promise<string> {
+  const dataDir = await directory();
+  const mesh = await node({ ...options, dataDir, coordination: { zoneValidators: ['self'] } });
+  await mesh.coordination.map('stock', { scope: 'zone' }).set('tea', 1);
+  await mesh.stop();
+  return dataDir;
+}
+
+it.each(['cluster', 'hybrid'] as const)("a %s node's directory refuses another home, and stays whole", async (mode) => {
+  const dataDir = await usedBy({ mode, home: 'eu' });
+  const before = await readdir(dataDir);
+  await expect(node({ mode, dataDir, home: 'EU' })).rejects.toMatchObject({
+    code: 'DATA_DIR_UNUSABLE',
+    message: expect.stringContaining("belongs to the home 'eu', not to 'EU'"),
+  });
+  expect(await readdir(dataDir)).toEqual(before);
+  const mesh = await node({ mode, dataDir, home: 'eu', coordination: { zoneValidators: ['self'] } });
+  expect((await mesh.coordination.map('stock', { scope: 'zone' }).get('tea'))?.value).toBe(1);
+});
+
+it('a directory in which a release has left two homes opens for each, and without one', async () => {
+  const dataDir = await usedBy({ home: 'eu' });
+  await cp(join(await usedBy({ home: 'us' }), 'home-us', 'validators'), join(dataDir, 'home-us', 'validators'));
+  for (const options of [{ home: 'eu' }, { home: 'us' }, {}]) {
+    await using mesh = await node({ dataDir, ...options });
+    expect(mesh.status().home).toBe(options.home);
+  }
+});
