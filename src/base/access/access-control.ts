@@ -34,6 +34,7 @@ export interface Access extends Subjects {
    * Checks a token, for routes of your own. Rejects with `NOT_PERMITTED`, whose `data.reason` is `token`, `expired`,
    * `revoked` or `not-a-host`, and with `NO_QUORUM` if this node has not been able to learn of revocations for 30 s.
    * So a hybrid node without its link accepts only the tokens that its home has signed, and none of an identity provider.
+   * The option `mirrorAccess` lifts that.
    */
   verify(token: string): Promise<Principal>;
   /**
@@ -49,6 +50,8 @@ export interface Access extends Subjects {
    *
    * To end them during the cut, call this on a node of that home. For a token of the home, that is enough. For a
    * subject, it ends the home's tokens, and then rejects because the others remain: repeat it when the link is back.
+   *
+   * **A home with `mirrorAccess` must answer.** Otherwise this takes effect elsewhere, and rejects with `NO_QUORUM`.
    *
    * **An identity provider goes on issuing tokens,** so use `ban` to keep a user out. If its clock is ahead, the mesh
    * measures that, and its earlier tokens end all the same. If it dates tokens in the past, new ones are refused until
