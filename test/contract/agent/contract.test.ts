@@ -11,7 +11,7 @@ const usual = ['process sleep', 'cluster blackout', 'zone sleep', 'zone crash', 
 
 describe.each(Object.entries(placements))('%s', (name, placement) => {
   // A single process keeps everything in memory, so only its code can be replaced.
-  const faults = name.startsWith('process') ? ['restart'] : ['restart', 'crash', 'blackout'];
+  const faults = name.startsWith('process') ? ['restart'] : ['restart', 'crash', 'cut', 'blackout'];
   for (const interlude of ['nothing', 'sleep', ...faults]) {
     const tags = usual.includes(`${name} ${interlude}`) ? [] : ['large'];
     test(`keeps the contract across ${interlude}`, { tags }, async () => {

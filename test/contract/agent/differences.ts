@@ -11,7 +11,7 @@ export interface Setting extends KindOptions {
 const kinds = {
   "with `home: 'zone'`, in a mesh": ({ home, isAlone }) => home === 'zone' && !isAlone,
   'with `hosts`': ({ hosts }) => hosts !== undefined,
-  'with a `home`': ({ home }) => home !== undefined,
+  "with `home: 'zone'`, or spread in a mesh": ({ home, isAlone }) => home === 'zone' || (home === 'spread' && !isAlone),
   "without `home: 'zone'`": ({ home }) => home !== 'zone',
 } satisfies Record<string, (setting: Setting) => boolean>;
 
@@ -48,7 +48,7 @@ export const differences: readonly Difference[] = [
   },
   {
     clause: 'A child can have any id',
-    kind: 'with a `home`',
+    kind: "with `home: 'zone'`, or spread in a mesh",
     instead: "Its id must begin like the agent's",
     failure: /must begin with/,
   },

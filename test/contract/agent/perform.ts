@@ -34,7 +34,9 @@ export async function perform({
     .filter(([title]) => title.includes(only))
     .map(([title, clause]) => ({ title, clause, ready: Promise.withResolvers<void>() }));
   assert(chosen.length > 0, `No clause has the text '${only}'.`);
-  const over = Promise.all(chosen.map(({ ready }) => ready.promise)).then(fault);
+  const over = Promise.all(chosen.map(({ ready }) => ready.promise))
+    .then(fault)
+    .then(venue.recovered);
 
   const running = chosen.map(async ({ title, clause, ready }, index) => {
     const difference = differenceOf(title, venue.setting);

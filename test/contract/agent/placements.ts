@@ -4,13 +4,15 @@ import { createMesh, type Logger, type Mesh } from '../../../src/index.ts';
 import { type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
 import type { KindOptions, Setting } from './differences.ts';
 import { defineWorkflow, type Member, member } from './member.ts';
-import type { Stage } from './scene.ts';
+import { eventually, type Stage } from './scene.ts';
 
 /** A running mesh in which the kind has its hosts. */
 export interface Venue extends Omit<Stage, 'interlude'>, AsyncDisposable {
   readonly setting: Setting;
   /** What can happen here, by name, besides nothing and a sleep. */
   readonly faults: Readonly<Record<string, () => Promise<void>>>;
+  /** Resolves when the nodes know that a fault is over. Until then, a read may fail at once. */
+  readonly recovered?: () => Promise<void>;
 }
 
 export type Placement = (logger: Logger, seed: number) => Promise<Venue>;
@@ -31,7 +33,7 @@ const oneProcess =
   (options: KindOptions): Placement =>
   async (logger) => {
     const mesh = await createMesh({ logger });
-    const kind = member('member', { ...options, idleMs });
+    const kind = member('member', { ...options, idleMs, stopTimeoutMs: 1_000 });
     let hosted = host(mesh, kind);
     defineWorkflow(mesh, 'errand');
     return {
@@ -67,6 +69,9 @@ const simulated =
     const restart = async (meshes: readonly Mesh[]): Promise<void> => {
       for (const mesh of meshes) deploy(await sim.restart(mesh));
     };
+    const waiting = { pause: (ms: number) => sim.advance(ms), patienceMs: 60_000 };
+    const absentHomes = async (): Promise<string[]> =>
+      sim.nodes.flatMap(({ homes }) => homes.list().flatMap(({ name, state }) => (state === 'up' ? [] : [name])));
     sim.nodes.forEach(deploy);
     await sim.advance(8_000);
     return {
@@ -75,13 +80,18 @@ const simulated =
       keyOf: keysOf(options),
       ask: (operation) => operation(sim.nodes[0] as Mesh),
       askStranger: (operation) => operation(sim.nodes[1] as Mesh),
-      pause: (ms) => sim.advance(ms),
-      patienceMs: 60_000,
+      ...waiting,
+      recovered: () => eventually(waiting, absentHomes, []),
       faults: {
         restart: () => restart(sim.nodes.slice(1)),
         async crash() {
           for (const mesh of sim.nodes.slice(1)) sim.crash(mesh);
           await restart(sim.nodes.slice(1));
+        },
+        async cut() {
+          sim.partition(sim.nodes.slice(2));
+          await sim.advance(40_000);
+          sim.heal();
         },
         /** The hosts lose power first, and come back last. */
         async blackout() {
@@ -105,5 +115,6 @@ export const placements = {
   cluster: simulated([{}, {}], () => ({})),
   zone: simulated([{ mode: 'hybrid', zone: 'east' }, { home: 'west' }], () => ({ home: 'zone' })),
   spread: simulated([{ home: 'east' }, { home: 'west' }], () => ({ home: 'spread' })),
+  'shard-of-three': simulated([{ home: 'east' }, { home: 'east' }, { home: 'east' }], () => ({ home: 'spread' })),
   hosts: simulated([{}, {}], (hosts) => ({ hosts })),
 } satisfies Record<string, Placement>;
