@@ -18,6 +18,7 @@ it('a refusal by an earlier host does not make messages wait for the calls to a 
   });
   queues.waker = {
     mayWake: () => true,
+    isRepeatable: () => false,
     timeoutOf: () => undefined,
     addressOf: () => ({ node: first!, claim: 1 }),
     find: async () => ({ node: later.shift()!, claim: 1 }),
