@@ -69,8 +69,18 @@ export function sqliteResultOf(error: unknown): number | undefined {
   return code === 'ERR_SQLITE_ERROR' ? sqliteMessages.find(([start]) => start.test(message))?.[1] : undefined;
 }
 
-/** Returns the size at which the heap ends the process. Bun has no V8, and so no such limit. */
-export const heapLimitBytes = (): number =>
-  'bun' in process.versions
-    ? Number.POSITIVE_INFINITY
-    : process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit;
+const heapStatistics = () => process.getBuiltinModule('node:v8').getHeapStatistics();
+let heapLimit: number | undefined;
+
+/** Returns the size of lasting objects at which the process ends. Bun has no V8, and so no such limit. */
+export function heapLimitBytes(): number {
+  if (process.versions['bun'] !== undefined) return Number.POSITIVE_INFINITY;
+  if (heapLimit !== undefined) return heapLimit;
+  // V8's own figure includes the young generation, which does not shrink with this flag.
+  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
+  const megabytes = /.*--max.old.space.size=([1-9]\d*)/.exec(flags)?.[1];
+  heapLimit = megabytes === undefined ? heapStatistics().heap_size_limit : Number(megabytes) * 2 ** 20;
+  return heapLimit;
+}
+
+export const heapUsedBytes = (): number => heapStatistics().used_heap_size;

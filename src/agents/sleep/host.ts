@@ -5,6 +5,7 @@ import { keepNewest } from '../../base/collections/newest.ts';
 import { encodeInOrder } from '../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { fillsHeap } from '../../base/load/heap.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { firstOf, untilAborted } from '../../base/runtime/waiting.ts';
@@ -90,6 +91,8 @@ interface Activation {
 /** Above this part of `maxAgentsPerNode`, a batch of agents falls asleep early. */
 const fullShare = 0.9;
 const batchShare = 0.05;
+/** The shares of the heap up to which agents wake. Stored work leaves room for the agents that its steps call. */
+const heapShares = { forStoredWork: 0.5, forMessages: 0.7 };
 /** The shortest interval between two searches for idle agents. Milliseconds. */
 const searchMs = 20;
 /** The pause before a registration is tried again. Milliseconds. */
@@ -213,7 +216,7 @@ export class Host {
     const conflict = homes.closureOf(id) ?? homes.strandingOf(id) ?? homes.conflictOf(kind.config.name);
     if (conflict !== undefined) return { is: 'refused', why: conflict, isConflict: true };
     if (request.hasChoice && homes.root.store.load?.isBusy) return refused('it is busy');
-    const why = this.#parts.obstacle(id) ?? this.#lackOfRoom(id, kind.config.name);
+    const why = this.#parts.obstacle(id) ?? this.#lackOfRoom(id, kind.config.name) ?? this.#lackOfHeap(request);
     if (why !== undefined) return refused(why);
     const unasked = request.isOrphan ? new AbortController() : undefined;
     const activation = { instance: undefined, ending: undefined, unasked } as Activation;
@@ -392,6 +395,13 @@ export class Host {
     return wanted > maxAgents
       ? `it has ${maxAgents} agents, the most that registry.maxAgentsPerNode allows`
       : undefined;
+  }
+
+  #lackOfHeap({ isOrphan }: WakeRequest): string | undefined {
+    const awake = this.#activations.size;
+    if (!fillsHeap(awake, isOrphan ? heapShares.forStoredWork : heapShares.forMessages)) return undefined;
+    this.#makeRoom(batchShare * awake);
+    return 'its agents fill its heap (add hosts, or raise --max-old-space-size)';
   }
 
   /** Puts the agents to sleep that have been idle longest. Those that are ending already count among them. */

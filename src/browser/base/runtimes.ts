@@ -4,3 +4,4 @@ export const runtimeProblem = (): string | undefined => undefined;
 export const allowUnrefOfChannels = (): void => undefined;
 
 export const heapLimitBytes = (): number => Number.POSITIVE_INFINITY;
+export const heapUsedBytes = (): number => 0;

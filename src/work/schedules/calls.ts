@@ -6,6 +6,7 @@
 import * as v from 'valibot';
 import { runIdOf } from '../../base/access/owned-ids.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { fillsHeap } from '../../base/load/heap.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
@@ -46,6 +47,8 @@ export interface CallerParts {
 /** Each worker begins with a command, so there are few at first. Their number doubles whenever all are busy. */
 const firstWorkers = 16;
 const maxWorkers = 4_096;
+/** Their number stops growing at this share of the heap. The agents that they wake need the rest. */
+const heapShare = 0.1;
 /** After this many attempts, a failing alarm is logged, and a recurring one may give way to its next tick. */
 const quickAttempts = 5;
 /** How often a node that makes calls checks whether any are left, and how soon it repeats a check that failed. */
@@ -217,7 +220,8 @@ export class AgentCaller {
     if (task.failures > 0) this.#retried.add(task.key);
     const called: Called = { agent };
     this.#called.add(called);
-    const isBusy = this.#calls.size >= this.#workers && this.#workers < maxWorkers;
+    const isBusy =
+      this.#calls.size >= this.#workers && this.#workers < maxWorkers && !fillsHeap(this.#workers, heapShare);
     if (isBusy && this.#working !== undefined) void this.#context.run(this.#work, this);
     try {
       const learning = this.#parts.store.sleepers?.learn(agent);
