@@ -16,6 +16,7 @@ import { openDirectory } from '../src/node/backup/read-directory.ts';
 import { validatedIn } from '../src/node/backup/stored-rows.ts';
 import { MemoryChunkStore } from '../src/storage/chunk-store.ts';
 import { RowTree } from '../src/storage/tree/row-tree.ts';
+import { tablesOfRows } from '../test/linearizability/cluster/names.ts';
 import type { NamesSetup } from '../test/linearizability/cluster/names-worker.ts';
 import type { Results } from '../test/linearizability/cluster/protocol.ts';
 import { nextMessage } from '../test/next-message.ts';
@@ -54,15 +55,14 @@ async function start(names: readonly string[]): Promise<void> {
 }
 
 /** Yields the table of each row in a validator's last checkpoint. */
-async function* tablesOfRows(dataDir: string): AsyncGenerator<string> {
+async function* tablesIn(dataDir: string): AsyncGenerator<string> {
   await using data = await openDirectory(dataDir, { purpose: 'backup', onLoss: console.error });
   const store = new MemoryChunkStore();
   for await (const { records } of data.batches) for (const [hash, bytes] of records) store.put(hash, bytes);
   for (const { log } of validatedIn(data.files)) {
     const tree = new RowTree(store);
     tree.open(log.root);
-    for (let row = tree.ceiling(''); row !== undefined; row = tree.ceiling(`${row[0]}\0`))
-      yield row[0].slice(0, row[0].indexOf(' '));
+    yield* tablesOfRows(tree);
   }
 }
 
@@ -77,7 +77,7 @@ async function takeSample(): Promise<Sample> {
     for (const [use, counts] of Object.entries(outcomes))
       for (const [outcome, times] of Object.entries({ ok: 0, ...counts })) add(`${outcome} ${use}`, times);
   }
-  for await (const table of tablesOfRows(join(directory, 'a'))) {
+  for await (const table of tablesIn(join(directory, 'a'))) {
     add(`rows ${table}`, 1);
     add('total rows', 1);
   }

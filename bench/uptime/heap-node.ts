@@ -1,11 +1,18 @@
 /** The process of `heap.ts`. It adds runs to its backlog, and sends its heap in MB once it has come to rest. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { ensureNodeKey } from '../../src/admin.ts';
 import { createMesh } from '../../src/index.ts';
 import { perSecond } from '../harness.ts';
 
 process.on('disconnect', () => process.exit());
 const [dataDir = '', more] = process.argv.slice(2);
-const mesh = await createMesh({ mode: 'cluster', dataDir, discover: false, coordination: { timeoutMs: 120_000 } });
+const validators = [await ensureNodeKey(dataDir)];
+const mesh = await createMesh({
+  mode: 'cluster',
+  dataDir,
+  discover: false,
+  coordination: { validators, timeoutMs: 120_000 },
+});
 const hasBegun = Promise.withResolvers<void>();
 const askModel = (): Promise<void> => {
   hasBegun.resolve();

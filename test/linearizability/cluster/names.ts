@@ -1,9 +1,16 @@
 /** Uses of each part of a mesh under a new name. Each deletes its data, or gives it a short retention. */
 import { connect } from '../../../src/client.ts';
 import { type AgentContext, defineAgent, type Mesh } from '../../../src/index.ts';
+import type { RowTree } from '../../../src/storage/tree/row-tree.ts';
 import { keepMs, kilobyte } from './load.ts';
 
 type Uses = Readonly<Record<string, (name: string) => Promise<unknown>>>;
+
+/** Yields the table of each row. */
+export function* tablesOfRows(tree: RowTree): Generator<string> {
+  for (let row = tree.ceiling(''); row !== undefined; row = tree.ceiling(`${row[0]}\0`))
+    yield row[0].slice(0, row[0].indexOf(' '));
+}
 
 const soon = { timeoutMs: 30_000 };
 

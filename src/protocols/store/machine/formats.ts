@@ -90,6 +90,8 @@ export const featureFormats = {
   keysLast: 9,
   /** A worker takes only so many runs, and can park the run of a workflow. */
   backlogs: 9,
+  /** A map that stays empty leaves no row. */
+  dropsEmptyMaps: 9,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

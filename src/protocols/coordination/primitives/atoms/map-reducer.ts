@@ -6,6 +6,7 @@
 import * as v from 'valibot';
 import { isAnswersMap } from '../../../../base/access/owned-ids.ts';
 import { valueBytes } from '../../../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
 import {
   type Answer,
   bytes,
@@ -18,6 +19,8 @@ import {
   name,
   type QuotaClass,
   type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
   type RowReader,
   type RowReducer,
   type Share,
@@ -58,7 +61,7 @@ const mapQuery = v.variant('kind', [
     after: v.optional(key),
     limit: whole(1, maxPageEntries),
   }),
-  /** The version of the latest change of any entry; 0 before the first. */
+  /** The version of the latest change of any entry; 0 before the first, and once an empty map is forgotten. */
   v.strictObject({ kind: v.literal('map.last'), name }),
 ]);
 
@@ -68,8 +71,11 @@ export type MapQuery = v.InferOutput<typeof mapQuery>;
 type Entry = readonly [bytes: Uint8Array, version: number];
 
 export const entries = table<readonly [map: string, key: string], Entry>('map.entry');
-/** An empty map is kept, so that listeners can verify that they missed nothing. */
+/** An empty map is kept for a while, so that listeners can verify that they missed nothing. */
 export const lastChange = table<[map: string], number>('map.last');
+/** The maps with a deadline, each with the change that had emptied it then. */
+const emptied = table<[map: string], readonly [version: number, node: NodeId]>('map.emptied');
+const keepEmptyMs = 600_000;
 
 export const accessMap = 'quorate/access';
 
@@ -100,7 +106,18 @@ export class MapReducer implements RowReducer<MapCommand, MapQuery> {
     else
       rows.put(entries, [name, key], [value, version], { node: payer.node, name, share: shareIn(name, key, subject) });
     context.emit(topicOf(name), { key, version, previous, ...(value !== undefined && { value }) });
+    if (value === undefined && context.features.dropsEmptyMaps) watchIfEmpty(name, version, payer.node, context);
     return done(value === undefined || version);
+  }
+
+  expire({ key }: RowDeadline, context: RowContext): void {
+    const { rows } = context;
+    const name = String(key);
+    const [version, node] = rows.get(emptied, [name]) as readonly [number, NodeId];
+    const latest = rows.get(lastChange, [name]) ?? 0;
+    rows.delete(emptied, [name]);
+    if (latest === version) rows.delete(lastChange, [name]);
+    else watchIfEmpty(name, latest, node, context);
   }
 
   query(query: MapQuery, rows: RowReader): Answer {
@@ -108,6 +125,12 @@ export class MapReducer implements RowReducer<MapCommand, MapQuery> {
     const last = rows.get(lastChange, [query.name]) ?? 0;
     return done(query.kind === 'map.last' ? last : { last, ...page(rows, query) });
   }
+}
+
+function watchIfEmpty(name: string, version: number, node: NodeId, { rows, schedule, time }: RowContext): void {
+  if (rows.first(entries, [name]) !== undefined || rows.has(emptied, [name])) return;
+  rows.put(emptied, [name], [version, node], { node, name });
+  schedule({ at: time + keepEmptyMs, key: name, kind: 'retention' }, { node, name });
 }
 
 const shareIn = (map: string, key: string, subject: string | undefined): Share | undefined =>

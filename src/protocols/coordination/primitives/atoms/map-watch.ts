@@ -60,10 +60,11 @@ async function* changesFrom<V>(
     for (;;) {
       const { entries, last } = await source.read();
       leftOut.clear();
-      for (const key of yielded.keys()) {
+      for (const [key, version] of yielded) {
         if (entries.has(key)) continue;
         yielded.delete(key);
-        yield { key, version: last, skipped, deleted: true, value: undefined };
+        // A forgotten map has no version, but a deletion still comes after its entry.
+        yield { key, version: last === 0 ? version + 1 : last, skipped, deleted: true, value: undefined };
       }
       for (const [key, { value, version }] of entries) {
         if (yielded.get(key) !== version) yield* written(key, version, value, skipped);
@@ -215,7 +216,7 @@ class MapSource {
     // If a gap arrived meanwhile, keep its mark for the next check.
     if (this.#expected === expected) this.#expected = latest;
     const heard = Math.max(this.#last, this.#waiting.at(-1)?.version ?? 0);
-    // A version below a known one shows that the mesh was restored from a backup.
+    // A version below a known one shows that the mesh was restored from a backup, or has forgotten the empty map.
     if (this.#isRead && (heard < Math.min(expected, latest) || latest < known)) this.#break();
   }
 

@@ -44,6 +44,20 @@ describe('entries and their versions', () => {
     expect(m.ask({ kind: 'map.get', name: 'm', key: 'k' })).toEqual([[bytes('y'), 5]]);
   });
 
+  test('an empty map is forgotten once it has stayed unchanged for ten minutes', () => {
+    const m = new Subject();
+    const lastAt = (minutes: number): unknown => {
+      m.machine.apply(bytes({ kind: 'tick' }), { ...context, seq: minutes, time: minutes * 60_000 });
+      return m.ask({ kind: 'map.last', name: 'm' })[0];
+    };
+    for (const key of ['first', 'second']) {
+      m.set(key, 'x');
+      m.apply({ kind: 'map.delete', name: 'm', key });
+    }
+    expect([9, 11, 22].map(lastAt)).toEqual([4, 4, 0]);
+    expect(m.machine.nextDeadline()).toBeUndefined();
+  });
+
   test('0 means that there is no entry', () => {
     const m = new Subject();
     expect(m.set('k', 'x', 0)).toEqual([1]);

@@ -1,0 +1,32 @@
+import { expect, it, vi } from 'vitest';
+import { encodeValue } from '../../src/base/encoding/codec.ts';
+import { createMesh } from '../../src/index.ts';
+import { CoordinationMachine } from '../../src/protocols/store/machine/machine.ts';
+import { tablesOfRows, usesOfAgents, usesOfCoordination, usesOfWork } from '../linearizability/cluster/names.ts';
+
+const hourMs = 3_600_000;
+
+/** Uses every part of a mesh under so many names, and returns the rows of each table 25 hours later. */
+async function rowsAfter(names: number): Promise<Map<string, string[]>> {
+  using applying = vi.spyOn(CoordinationMachine.prototype, 'apply');
+  const mesh = await createMesh();
+  const uses = Object.entries({ ...usesOfAgents(mesh), ...usesOfWork(mesh), ...usesOfCoordination(mesh) });
+  for (let round = 0; round < names; round++) await Promise.all(uses.map(([part, use]) => use(`${part}-${round}`)));
+  await mesh.stop();
+
+  const machine = applying.mock.contexts.at(-1) as CoordinationMachine;
+  const [, last] = applying.mock.lastCall as Parameters<CoordinationMachine['apply']>;
+  let { seq } = last;
+  for (let time = last.time; time < last.time + 25 * hourMs; time += hourMs / 10)
+    machine.apply(encodeValue({ kind: 'tick' }), { ...last, seq: ++seq, time, date: time });
+  return Map.groupBy(tablesOfRows(machine.tree), (table) => table);
+}
+
+it('a day after its data has gone, a name has left only the marks that documents need, and bits in filters', async () => {
+  const few = await rowsAfter(1);
+  const more = await rowsAfter(3);
+  const grown = [...more]
+    .filter(([table, rows]) => rows.length > (few.get(table)?.length ?? 0))
+    .map(([table]) => table);
+  expect(grown).toEqual(['documents.owner', 'documents.tombstone', 'journal.used', 'states.filter']);
+});
