@@ -90,7 +90,7 @@ it('a home and the root come back from their own archives, each while the other 
   expect(await endRefund(restored, second)).toBe(large);
 });
 
-it('a closed home tells a root whose backup is older that it was forgotten', async () => {
+it('a dissolved home tells a root whose backup is older that it was forgotten', async () => {
   const folder = await directory();
   const path = (name: string): string => join(folder, name);
   const inEurope = { home: 'eu', dataDir: path('eu') };

@@ -18,7 +18,7 @@ import type { JournalCommand } from '../../work/workflows/journal/commands.ts';
 import type { InviteeCommand } from '../../work/workflows/journal/invitees.ts';
 import { agentOf, findRun } from '../../work/workflows/journal/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
-import { closed, homeRules, isElsewhere } from '../homes/rows.ts';
+import { dissolved, homeRules, isElsewhere } from '../homes/rows.ts';
 import { type HostsCommand, refused } from '../ownership/commands.ts';
 import type { IndexCommand, Command as StatesCommand } from '../states/commands.ts';
 
@@ -236,10 +236,10 @@ export const isDecided = (kind: string): boolean =>
 
 /** Returns a refusal if the sender may not give this command, which has passed its reducer's schema. */
 export function guard(command: { readonly kind: string }, sender: GuardContext): Answer | undefined {
-  const home = sender.rows.get(closed, []);
-  // A closed group must still follow upgrades, so that its data stays readable.
+  const home = sender.rows.get(dissolved, []);
+  // A dissolved group must still follow upgrades, so that its data stays readable.
   if (home !== undefined && !/^(storage\.|homes\.|machines\.declare$)/.test(command.kind))
-    return refused('NO_VALIDATORS', { reason: 'home-closed', home });
+    return refused('NO_VALIDATORS', { reason: 'home-dissolved', home });
   const check = checks[command.kind as Guarded['kind']] as Check<typeof command> | undefined;
   if (check === undefined || check === open) return undefined;
   const refusal = sender.rows.first(hostRules, []) === undefined ? undefined : check(command, sender);

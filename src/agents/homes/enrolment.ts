@@ -46,8 +46,8 @@ export class Enrolment {
   get dissolution(): string | undefined {
     const { root, own, directory } = this.#parts;
     const listing = directory.homes.get(own.name);
-    // A root without `closedHomes` takes a site back.
-    const isFinal = listing?.isForgotten && (listing.isShard || root.store.client.isKnownToSupport('closedHomes'));
+    // A root without `dissolvedHomes` takes a site back.
+    const isFinal = listing?.isForgotten && (listing.isShard || root.store.client.isKnownToSupport('dissolvedHomes'));
     const forgotten = this.#forgotten ?? (isFinal ? listing.origin : undefined);
     if (forgotten === undefined || forgotten !== originOf(own)) return undefined;
     return `the home '${own.name}' has been forgotten, so others may have its keys and locks. Copy what you need of its data, and start all its nodes with empty directories`;
@@ -89,7 +89,7 @@ export class Enrolment {
   /** The home's own row tells the nodes that cannot reach the root, also after a restart. */
   async #dissolveIfForgotten(signal: AbortSignal): Promise<void> {
     const { root, own, directory, onDissolved } = this.#parts;
-    const canDissolve = ({ store }: Home): Promise<boolean> => store.client.supports('closedHomes', { signal });
+    const canDissolve = ({ store }: Home): Promise<boolean> => store.client.supports('dissolvedHomes', { signal });
     const confirms = async (group: Home, query: Sent): Promise<boolean> =>
       (await canDissolve(group)) &&
       parseReply(v.boolean(), accepted(await group.store.client.query(query, { signal })));

@@ -350,7 +350,7 @@ export class KnownHomes implements Homes {
     ].join('. ');
   }
 
-  closureOf(id: string): string | undefined {
+  dissolutionOf(id: string): string | undefined {
     const dissolution = this.enrolment?.dissolution;
     return dissolution !== undefined && this.known(id) === this.own ? dissolution : undefined;
   }
@@ -441,7 +441,7 @@ export class KnownHomes implements Homes {
       }
     }
     const { client } = this.root.store;
-    const which = (await client.supports('closedHomes', options)) && { origin: listed };
+    const which = (await client.supports('dissolvedHomes', options)) && { origin: listed };
     accepted(await client.repeat({ kind: 'homes.forget', home: name, ...which }, options), { NOT_FOUND });
     await this.directory.caughtUp(options);
   }

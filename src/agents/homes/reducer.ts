@@ -41,17 +41,7 @@ import {
   refused,
   tooMany,
 } from './commands.ts';
-import {
-  closed as dissolved,
-  hasUnit,
-  homeRules,
-  keptOfKind,
-  listings,
-  pinOf,
-  pins,
-  stranded,
-  unsetRules,
-} from './rows.ts';
+import { dissolved, hasUnit, homeRules, keptOfKind, listings, pinOf, pins, stranded, unsetRules } from './rows.ts';
 
 interface Head {
   readonly term: number;
@@ -258,7 +248,7 @@ function enrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
   if (term !== termOf(rows)) return refused('STALE_TOKEN', { reason: 'behind' });
   const row = rows.get(listings, [home]);
   if (wasForgotten(command, context)) return refused('CONFLICT', { reason: 'forgotten' });
-  if (row?.isForgotten && row.origin !== undefined && context.features.closedHomes)
+  if (row?.isForgotten && row.origin !== undefined && context.features.dissolvedHomes)
     rows.put(replaced, [row.origin], true, ofMesh);
   const before = row?.isForgotten ? undefined : row;
   if ((before?.origin ?? origin) !== origin) return refused('CONFLICT', { reason: 'other-group' });
@@ -294,7 +284,7 @@ function enrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
 /** The keys of a forgotten shard may have new homes by now, and the locks of a site other holders. */
 function wasForgotten({ home, origin, units }: CommandOf<'enrol'>, { rows, features }: RowContext): boolean {
   const row = rows.get(listings, [home]);
-  if (!features.closedHomes) return row?.isForgotten === true && row.isShard && row.origin === origin;
+  if (!features.dissolvedHomes) return row?.isForgotten === true && row.isShard && row.origin === origin;
   // A restored root may have known only the name. A new group has no units.
   return rows.has(replaced, [origin]) || (row?.isForgotten === true && (row.origin === origin || units.length > 0));
 }

@@ -19,7 +19,7 @@ export const pins = table<[hash: string], readonly [home: string, grant: number]
 /** The kinds whose rule a validator has removed, each with the last grant before that. */
 export const unsetRules = table<[kind: string], number>('homes.unset');
 /** Only a home that was forgotten has this row, which holds its name. */
-export const closed = table<[], string>('homes.dissolved');
+export const dissolved = table<[], string>('homes.dissolved');
 
 /** The pins of a forgotten home are void, and so are those from before a rule was removed. */
 export function pinOf(rows: RowReader, kind: string, hash: string): readonly [home: string, grant: number] | undefined {

@@ -44,7 +44,7 @@ export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'host' | 'usage' | 'late' | 'unlisted' | 'lookup'>;
   readonly records: Records;
-  readonly homes: Pick<Homes, 'root' | 'ruleOf' | 'conflictOf' | 'strandingOf' | 'closureOf'>;
+  readonly homes: Pick<Homes, 'root' | 'ruleOf' | 'conflictOf' | 'strandingOf' | 'dissolutionOf'>;
   readonly placer: WakePlacer;
   /** The kinds with `idleMs` that this node hosts. */
   readonly hosted: ReadonlyMap<string, SleepingKind>;
@@ -213,7 +213,7 @@ export class Host {
     const waitMs = (backoff?.until ?? 0) - this.#parts.clock.now();
     if (backoff !== undefined && waitMs > maxWaitMs) return backoff.last;
     const { homes } = this.#parts;
-    const conflict = homes.closureOf(id) ?? homes.strandingOf(id) ?? homes.conflictOf(kind.config.name);
+    const conflict = homes.dissolutionOf(id) ?? homes.strandingOf(id) ?? homes.conflictOf(kind.config.name);
     if (conflict !== undefined) return { is: 'refused', why: conflict, isConflict: true };
     if (request.hasChoice && homes.root.store.load?.isBusy) return refused('it is busy');
     const why = this.#parts.obstacle(id) ?? this.#lackOfRoom(id, kind.config.name) ?? this.#lackOfHeap(request);

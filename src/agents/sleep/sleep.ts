@@ -377,7 +377,7 @@ export class Sleep {
     const awake = new Set([...this.#hosted.keys()].filter((kind) => !this.kinds.sleeps(kind)));
     this.#spreading.noteHosts(this.#hosted.keys());
     for (const id of this.#host.ids()) {
-      if (!this.#parts.rules.allows(this.#self, kindOfId(id)) || this.#parts.homes.closureOf(id) !== undefined)
+      if (!this.#parts.rules.allows(this.#self, kindOfId(id)) || this.#parts.homes.dissolutionOf(id) !== undefined)
         void this.#host.end(id, { why: 'lost' });
       else if (this.#parts.homes.strandingOf(id) !== undefined) void this.#host.end(id, { why: 'leaving' });
       else if ((awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) && this.#needsSpec(id))

@@ -122,7 +122,7 @@ export class HomeFounding<Custom> {
     const key = keyIn(this.#home, validatorsKey);
     const isSilent = ([node]: readonly [NodeId, unknown]): boolean => entries.livenessOf(node) === 'silent';
     const listing = await listingOf(root.store.client, this.#home, this.#stopping.signal);
-    // The silent validators of a forgotten home are closed if they return.
+    // The silent validators of a forgotten home dissolve it if they return.
     const silent = listing?.isForgotten ? [] : [...entries.hiddenOf(key)].filter(isSilent);
     const [validator] = [...entries.of(key), ...silent][0] ?? [];
     if (validator !== undefined)

@@ -51,7 +51,7 @@ export function sleepersOver<Custom>(
       if (entries.own(kindKey(kind)) === undefined) return false;
       const isInKey = homes().ruleOf(kind) === 'zone' && !homes().isAlone;
       const livesIn = isInKey ? zoneIn(agent) : (await homes().find(agent, within)).name;
-      return servedBy(homes()).some(({ name }) => name === livesIn) && homes().closureOf(agent) === undefined;
+      return servedBy(homes()).some(({ name }) => name === livesIn) && homes().dissolutionOf(agent) === undefined;
     },
     async invite(agent, to, id, signal) {
       const kind = kindOfId(agent);

@@ -66,7 +66,7 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   /** Returns why no node may wake an agent, and what to do, if a site may keep a state of it that the root hides. */
   strandingOf(id: string): string | undefined;
   /** Returns why this node must not run an agent, and what to do, if that lives in its own home and this was forgotten. */
-  closureOf(id: string): string | undefined;
+  dissolutionOf(id: string): string | undefined;
   /** Returns why this node may not wake the agents of a kind in a home now. The default is a `zone` kind's own home. */
   obstacle(kind: string, home?: string): string | undefined;
   /** Returns the homes other than the root, also absent ones, by name. It is empty while no kind has a rule. */

@@ -270,7 +270,7 @@ describe('a forgotten group', () => {
     const home = new Group();
     const answers = ['a', 'v', 'v', 'w'].map((client) => home.send({ kind: 'homes.dissolve', home: 'eu' }, client)[0]);
     expect(answers).toEqual(['NOT_PERMITTED', false, false, true]);
-    expect(home.restored().take('chat/a')).toEqual(['NO_VALIDATORS', { reason: 'home-closed', home: 'eu' }]);
+    expect(home.restored().take('chat/a')).toEqual(['NO_VALIDATORS', { reason: 'home-dissolved', home: 'eu' }]);
   });
 });
 

@@ -12,7 +12,7 @@ const homes = {
 } as const;
 const keys = Array.from({ length: 10 }, (_, at) => `b/${at}`);
 const briefly = { timeoutMs: 5_000 };
-const closed = { code: 'NO_VALIDATORS', data: { reason: 'home-closed' } };
+const dissolved = { code: 'NO_VALIDATORS', data: { reason: 'home-dissolved' } };
 const forgotten = expect.objectContaining({ level: 'fail', found: expect.stringContaining('has been forgotten') });
 
 describe.each(Object.entries(homes))('a forgotten %s', (_, { rule, node, size }) => {
@@ -99,7 +99,7 @@ describe.each(Object.entries(homes))('a forgotten %s', (_, { rule, node, size })
     for (const member of members) await member.stop();
     const back = (await Promise.all(members.map((member) => sim.restart(member)))) as [Mesh];
     for (const member of back) member.agents.host(account);
-    await expect(back[0].homes.at('b').coordination.map('zone/b/stock').set('tea', 1)).rejects.toMatchObject(closed);
+    await expect(back[0].homes.at('b').coordination.map('zone/b/stock').set('tea', 1)).rejects.toMatchObject(dissolved);
     await sim.advance(30_000);
     expect(await all.addVia(back[0])).toEqual([rule === 'zone' ? 'CONFLICT' : 'NOT_DELIVERED']);
     expect(back[0].health().findings).toContainEqual(forgotten);

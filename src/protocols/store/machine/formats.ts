@@ -84,8 +84,8 @@ export const featureFormats = {
   guestWorkers: 9,
   /** A tick for the queue of a zone has an event. */
   zoneTicks: 9,
-  /** A forgotten home is closed, and never listed again. */
-  closedHomes: 9,
+  /** A forgotten home is dissolved, and never listed again. */
+  dissolvedHomes: 9,
   /** When space is short, ended work with an idempotency key is forgotten last. */
   keysLast: 9,
   /** A worker takes only so many runs, and can park the run of a workflow. */

@@ -24,7 +24,7 @@ const commonReasons = {
   'not-a-host': ({ kind }: ErrorData) => `this node is not among the hosts of '${kind}'`,
   'other-home': ({ kind }: ErrorData) =>
     `the kind '${kind}' has a home, and this belongs to another group than the root. Run this release, with that kind's home in its definition`,
-  'home-closed': ({ home }: ErrorData) =>
+  'home-dissolved': ({ home }: ErrorData) =>
     `the home '${home}' has been forgotten, and stores nothing more. See 'quorate doctor' on one of its nodes`,
   'client-limit': 'its subject has reached a limit',
   revoked: 'the work of its subject has been ended',
