@@ -44,6 +44,8 @@ export class Deployment {
   hosts: Host[] = [];
   /** When hosts last began to go down together. */
   downSince = 0;
+  /** The processes that have been told to stop, and still run. They are no longer among `programs`. */
+  readonly stopping = new Set<Program>();
   readonly #coordination: Setup['coordination'];
   #addresses = 0;
 
@@ -127,7 +129,12 @@ export class Deployment {
   }
 
   async endProgram(program: Program, how: Ending): Promise<void> {
-    if (how === 'stop') return program.stop();
+    if (how === 'stop') {
+      this.stopping.add(program);
+      await program.stop();
+      this.stopping.delete(program);
+      return;
+    }
     this.record.beginRisk('split');
     program.kill();
   }

@@ -134,8 +134,9 @@ export class Contract implements Workload {
     const clearing = ask(
       d,
       async ({ agents, workflows }) => {
-        const open = await workflows.list({ open: true });
-        if (open.some(({ id }) => id === name)) await workflows.get(name).cancel();
+        const runs = (await workflows.list({ limit: 1_000 })).filter(({ id }) => id.includes(name));
+        for (const run of runs) d.record.detail(`${name} leaves ${JSON.stringify(run)}`);
+        if (runs.some(({ id, endedAt }) => id === name && endedAt === undefined)) await workflows.get(name).cancel();
         for (const { id } of [ada, bo, cy]) await agents.delete(id);
       },
       during(d, patienceMs),

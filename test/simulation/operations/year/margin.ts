@@ -30,7 +30,7 @@ export function seatsOf(d: Deployment, home: string): Seats | undefined {
   const [latest] = views.toSorted((a, b) => b.epoch - a.epoch);
   if (latest?.group === undefined) return undefined;
   const { group, validators, quorum } = latest;
-  const working = d.programs.filter((one) => works(one) && validators.some((id) => id === one.mesh?.id));
+  const working = [...d.programs, ...d.stopping].filter((one) => works(one) && validators.some((id) => id === one.mesh?.id));
   return { group, count: validators.length, working, margin: working.length - quorum };
 }
 
@@ -53,7 +53,7 @@ export async function watchMargins(d: Deployment): Promise<never> {
       if (seats === undefined) continue;
       if (seats.margin > 0) tolerant.add(seats.group);
       if (seats.margin > 0 || !tolerant.has(seats.group)) continue;
-      const silent = seats.working.filter((program) => !warns(program, home));
+      const silent = seats.working.filter((program) => !d.stopping.has(program) && !warns(program, home));
       if (silent.length === 0) d.record.count('seconds with a warning of the margin');
       for (const { name } of silent) {
         const subject = `the health of ${name} does not say that one more crash stops the home '${home}'`;
