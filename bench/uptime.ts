@@ -5,6 +5,7 @@ import { report } from './harness.ts';
 /** A part is loaded only when it runs. */
 const parts: Record<string, () => Promise<Record<string, number | null>>> = {
   deploy: async () => (await import('./uptime/deploy.ts')).measureDeploy(),
+  heap: async () => (await import('./uptime/heap.ts')).measureHeap(),
   year: async () => (await import('./uptime/year.ts')).measureYear(),
 };
 

@@ -64,6 +64,7 @@ export const offerSchema = v.variant('type', [
     since: number,
     concurrency: number,
     keepMs: number,
+    waitingInMemory: number,
     optimistic: flag,
     namedKeys: flag,
     patches,

@@ -60,7 +60,7 @@ export class Parking {
   get occupation(): Occupation {
     const { attempts, tenure } = this.#parts;
     if (!this.#isLevel || attempts.hasSlot) return 'working';
-    const canLeave = this.#isReplayable && tenure.abortableWaits === 0;
+    const canLeave = this.#isReplayable && tenure.listeners === 0;
     if (attempts.isResting || attempts.isBackingOff) return canLeave ? 'resting' : 'pinned';
     return attempts.isQueued && canLeave ? 'queued' : 'working';
   }

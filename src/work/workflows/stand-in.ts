@@ -41,7 +41,10 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
         );
       });
     const work = async (): Promise<StandInOutcome | undefined> => {
+      // A parked stand-in does not hear that it is freed. In the queue of a lock, it may learn that at its turn.
+      if (request.what !== 'lock' && request.what !== 'semaphore') coordinator.tenure.listeners += 1;
       const outcome = await take(coordinator, request).catch((error: unknown) => ({ failure: encodeFailure(error) }));
+      if (typeof outcome === 'number') coordinator.tenure.listeners += 1;
       await answer(typeof outcome === 'number' ? outcome : undefined);
       return typeof outcome === 'number' ? freed : outcome;
     };

@@ -85,8 +85,8 @@ export class Tenure {
   endedAs: Head['state'] | undefined;
   /** Set once the code has asked for a lock of the process (`process-locks.ts`). */
   locks: { readonly isHolding: boolean; add(lock: HeldLock): void; abandon(): string[] } | undefined;
-  /** How many open waits listen to an abort signal of this process. */
-  abortableWaits = 0;
+  /** How many things the code listens to that its journal would not wake it for, such as abort signals. */
+  listeners = 0;
   /** The run's result or error, if this node wrote it. */
   #end: RunEnd | undefined;
 

@@ -53,9 +53,9 @@ export function failOnAbort(
   const over = new AbortController();
   if (signal.aborted) fail();
   else signal.addEventListener('abort', fail, { once: true, signal: firstOf(over.signal, execution.signal) });
-  execution.tenure.abortableWaits += 1;
+  execution.tenure.listeners += 1;
   const onEnded = (): void => {
-    execution.tenure.abortableWaits -= 1;
+    execution.tenure.listeners -= 1;
     over.abort();
   };
   ignorePromise(ended.finally(onEnded));

@@ -34,6 +34,7 @@ class WorkflowOptions(TypedDict, total=False):
     since: int | None
     concurrency: int | None
     keep: Duration | None
+    waiting_in_memory: int | None
     optimistic: bool
     named_keys: bool
     patches: Sequence[str] | None
@@ -104,6 +105,8 @@ def workflow(name: str, **options: Unpack[WorkflowOptions]) -> Callable[[Corouti
         since: The oldest version whose runs this code can continue.
         concurrency: How many of its steps run at once through one node. Default: 100 for each process.
         keep: How long a run is kept after its end. Default: a week.
+        waiting_in_memory: How many more runs than `concurrency` one node keeps loaded. The others wait in storage.
+            Default: up to 2,000.
         optimistic: Go on before a step's result is stored. A crash may then repeat up to 32 more steps.
         named_keys: Make `current().key` from a step's name instead of its position, so that it survives a deploy that
             adds steps. Default: True, but False under `mesh.workflow`.
@@ -159,6 +162,7 @@ def define_workflow(
         since=options.get("since") or version,
         concurrency=options.get("concurrency"),
         keepMs=milliseconds(options.get("keep")),
+        waitingInMemory=options.get("waiting_in_memory"),
         optimistic=options.get("optimistic") or None,
         namedKeys=options.get("named_keys") or None,
         patches=_patch_list(options.get("patches")),

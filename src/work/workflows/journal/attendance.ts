@@ -105,7 +105,11 @@ function takeFree(change: Change, node: NodeId): void {
   const worker = workers.get(node);
   if (worker === undefined) return;
   const found = new Set<number>();
-  for (const number of freeFor(rows, workers.servedBy(node), levelOfWorker(worker))) {
+  const serves = workers.servedBy(node);
+  const numbersOf = (served: Served): Generator<number, void> => freeFor(rows, served, levelOfWorker(worker));
+  // A long backlog of one workflow must not hold up the others.
+  const numbers = context.features.backlogs ? inTurns(serves.map(numbersOf)) : serves.values().flatMap(numbersOf);
+  for (const number of numbers) {
     if (found.add(number).size === maxRunsAtOnce) break;
   }
   const portion = [...found].sort((a, b) => a - b).map((number) => runs.get(number) as Run);
@@ -144,15 +148,23 @@ function leaveLine(change: Change, run: Run): boolean {
   return true;
 }
 
-function* freeFor(rows: RowReader, serves: readonly Served[], highest: number): Generator<number, void> {
-  for (const [workflow, since, latest] of serves) {
-    if (since > latest || rows.first(free, [workflow]) === undefined) continue;
-    for (let level = 0; level <= highest; level++) {
-      for (const [key] of rows.range(free, [workflow, level, 0])) yield key[3];
-      for (const [[, , version, number]] of rows.range(free, [workflow, level], { from: [workflow, level, since] })) {
-        if (version > latest) break;
-        yield number;
-      }
+function* inTurns(sources: readonly Iterator<number>[]): Generator<number, void> {
+  const queue = [...sources];
+  for (const source of queue) {
+    const next = source.next();
+    if (next.done) continue;
+    yield next.value;
+    queue.push(source);
+  }
+}
+
+function* freeFor(rows: RowReader, [workflow, since, latest]: Served, highest: number): Generator<number, void> {
+  if (since > latest || rows.first(free, [workflow]) === undefined) return;
+  for (let level = 0; level <= highest; level++) {
+    for (const [key] of rows.range(free, [workflow, level, 0])) yield key[3];
+    for (const [[, , version, number]] of rows.range(free, [workflow, level], { from: [workflow, level, since] })) {
+      if (version > latest) break;
+      yield number;
     }
   }
 }

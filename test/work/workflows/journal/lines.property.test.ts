@@ -62,3 +62,17 @@ it('gives no worker more runs than its limit, and keeps none in line while a wor
   fc.assert(property, { numRuns: runs(100) });
   expect(longestLine).toBeGreaterThan(3);
 });
+
+it('gives a new worker runs of each workflow at once, however long the backlog of one is', () => {
+  const journals = new Journals();
+  for (let n = 0; n <= 500; n++)
+    journals.say(0, {
+      kind: 'journal.start',
+      id: `${n}`,
+      workflow: n < 500 ? 'release' : 'build',
+      input: encodeValue(n),
+    });
+  const serves = workflows.map((workflow) => [workflow, 1, 1]);
+  journals.say(0, { kind: 'journal.attend', session: [1, subjectsTurn], leaseMs: 10_000, serves, limits: [1, 1] });
+  expect(journals.owned(0).map(([id]) => id)).toEqual(['0', '500']);
+});
