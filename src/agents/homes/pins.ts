@@ -190,7 +190,10 @@ export class Pins {
   }
 
   async #askAll(name: string, options: OrderingOptions): Promise<string | undefined> {
-    const shards = [...this.#parts.facts.of('shard')].filter((shard) => this.#isTrusted(shard));
+    const { facts, groups, directory } = this.#parts;
+    // This node may have stopped before it noted that its own home is a shard.
+    const own = groups.own !== undefined && directory.term === undefined ? [groups.own.name] : [];
+    const shards = [...new Set([...facts.of('shard'), ...own])].filter((shard) => this.#isTrusted(shard));
     return shards[(await Promise.all(shards.map((shard) => this.#has(shard, name, options)))).indexOf(true)];
   }
 

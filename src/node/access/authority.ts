@@ -138,6 +138,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
 
   /** Confirms the ledger that decides. If that shows that the root is gone or back, confirms the next one too. */
   async #confirm(site: Site | undefined): Promise<void> {
+    if (site === undefined && this.#mirror !== undefined) await this.#mirror.ready;
     const first = this.#ledgerOf(site);
     await first.confirm();
     const next = first === this.#root && first.isAway ? this.#mirror?.ledger : this.#ledgerOf(site);

@@ -30,7 +30,7 @@ const registrationPrefix = 'mirror/';
  * How long a home with `mirrorAccess` checks tokens without the root.
  * @limit Clients and HTTP
  */
-export const maxWithoutRootMs = 7 * 86_400_000;
+const maxWithoutRootMs = 7 * 86_400_000;
 /** A registration lasts this much longer, so that it is renewed once a day. */
 const spareMs = 86_400_000;
 /** Events bring the changes of the root. This interval notices its loss and its return, and repeats failed writes. */
@@ -76,6 +76,8 @@ export async function updateMirrors(
 export class Mirror {
   readonly ledger: Ledger;
   readonly leads: Leads;
+  /** Resolves when this node first knows whether the root answers. */
+  readonly ready: Promise<unknown>;
   readonly #home: string;
   readonly #key: string;
   readonly #root: Ledger;
@@ -96,6 +98,7 @@ export class Mirror {
     parts.stopping.addEventListener('abort', () => this.#alarm.cancel());
     for (const key of root.copy.keys()) this.#compare(key);
     for (const one of [root, this.ledger]) one.onChange((key) => this.#compare(key));
+    this.ready = root.confirm();
     this.#lookIn(0);
   }
 

@@ -49,6 +49,16 @@ it('reaches existing agents without the root, also from a node that has never as
   await expect(caller.agents.get(chat, 'new').add(undefined, { timeoutMs: 15_000 })).rejects.toThrow(/quorum/);
 });
 
+it('finds its own agents without the root, in a shard that has crashed right after its first key', async () => {
+  await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }], validators: 1 });
+  const [root, eu] = sim.nodes;
+  await sim.advance(10_000);
+  await eu.agents.host(chat).get('ada').add();
+  await sim.advance(500);
+  for (const node of [root, eu]) sim.crash(node);
+  expect(await (await sim.restart(eu)).agents.host(chat).get('ada').add()).toBe(2);
+});
+
 it('gives new keys to the other homes while one is down', async () => {
   await using rig = await twoShards();
   const { sim, us, caller } = rig;
