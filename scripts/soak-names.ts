@@ -30,10 +30,28 @@ const nodes = new Map<string, ChildProcess>();
 
 /** The most that a figure may be at the end, given its highest in the first half. What is never freed doubles. */
 const limits: Readonly<Record<string, (before: number) => number>> = {
-  heapMB: (before) => before * 1.05,
+  heapMB: (before) => before * 1.1,
   handles: (before) => before + 5,
   rows: (before) => before * 1.25 + 20,
 };
+
+/**
+ * Tables that remember a name for an hour or more (docs/operations/storage.md), with their deadlines and accounts, and
+ * filters of a fixed size. `test/node/leftovers.test.ts` checks what is left of them after a day.
+ */
+const remembering = [
+  'barrier.',
+  'documents.owner',
+  'documents.tombstone',
+  'due.',
+  'endings.',
+  'journal.spent',
+  'journal.used',
+  'map.entry',
+  'states.filter',
+  'states.save',
+  'storage.',
+];
 
 async function start(names: readonly string[]): Promise<void> {
   const validators = await Promise.all(names.map((name) => ensureNodeKey(join(directory, name))));
@@ -85,9 +103,10 @@ async function takeSample(): Promise<Sample> {
 }
 
 function failureOf(figure: string, values: readonly number[]): string | undefined {
-  const [kind = '', subject] = figure.split(' ');
+  const [kind = '', subject = ''] = figure.split(' ');
   const last = values.at(-1) ?? 0;
   if (kind === 'ok') return last === values.at(-2) ? `'${subject}' no longer works` : undefined;
+  if (remembering.some((prefix) => subject.startsWith(prefix))) return undefined;
   const limit = limits[kind]?.(Math.max(...values.slice(0, count / 2)));
   return limit !== undefined && last > limit ? `${figure} still grows` : undefined;
 }

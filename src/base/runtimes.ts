@@ -70,17 +70,17 @@ export function sqliteResultOf(error: unknown): number | undefined {
 }
 
 const heapStatistics = () => process.getBuiltinModule('node:v8').getHeapStatistics();
-let heapLimit: number | undefined;
+let chosenHeapMB: number | undefined;
 
 /** Returns the size of lasting objects at which the process ends. Bun has no V8, and so no such limit. */
 export function heapLimitBytes(): number {
   if (process.versions['bun'] !== undefined) return Number.POSITIVE_INFINITY;
-  if (heapLimit !== undefined) return heapLimit;
-  // V8's own figure includes the young generation, which does not shrink with this flag.
-  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
-  const megabytes = /.*--max.old.space.size=([1-9]\d*)/.exec(flags)?.[1];
-  heapLimit = megabytes === undefined ? heapStatistics().heap_size_limit : Number(megabytes) * 2 ** 20;
-  return heapLimit;
+  chosenHeapMB ??= oldSpaceMBIn([process.env['NODE_OPTIONS'], ...process.execArgv].join(' '));
+  // V8's own figure includes the young generation, which does not shrink with that flag.
+  return Math.min(chosenHeapMB * 2 ** 20, heapStatistics().heap_size_limit);
 }
+
+const oldSpaceMBIn = (flags: string): number =>
+  Number(/.*--max.old.space.size=([1-9]\d*)/.exec(flags)?.[1] ?? Number.POSITIVE_INFINITY);
 
 export const heapUsedBytes = (): number => heapStatistics().used_heap_size;

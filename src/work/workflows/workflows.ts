@@ -21,8 +21,7 @@ import type { StepsOptions, WorkflowStep } from './step.ts';
  * owner. A node that cannot reach a quorum for 9 s aborts its steps. If one finishes anyway, its result counts,
  * provided that the node regains the run before another node has done that step.
  *
- * Open runs must fit in memory: each is a suspended function in its owner's process, even while it sleeps. Ended runs,
- * and runs whose workflow no process defines, are only on disk.
+ * A run that has an owner is a suspended function in that process. Beyond `waitingInMemory`, runs wait in storage.
  *
  * A run fails once 16 processes in a row have died while executing it. Its error names the step, and has
  * `data.reason: 'crashes'`. Graceful stops do not count, nor does a crash after the run has waited for a second. Your
