@@ -308,3 +308,24 @@ it('a search goes on without a shop that is cut off, if a part is enough', async
   await all.sim.advance(30_000);
   expect(await all.clerk('1').act('find')).toEqual(['clerk/1']);
 });
+
+it('agents of a home arrive at barriers that their host has opened, whichever node stands in for them', async () => {
+  await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }, { home: 'us' }] });
+  const [, host] = sim.nodes;
+  const till = defineAgent({
+    name: 'till',
+    home: 'zone',
+    actions: {
+      async meet({ flow, id }, barrier: string) {
+        const participants = [id];
+        await flow.step('open', async () => void (await host.coordination.barrier({ id: barrier, participants })));
+        return (await flow.arrive(barrier, { participants })).arrived;
+      },
+    },
+  });
+  for (const node of sim.nodes) node.agents.host(till);
+  await sim.advance(10_000);
+  const keys = [...'abcdef'];
+  const arrived = await Promise.all(keys.map((key) => host.agents.get(till, `eu/${key}`).meet(key)));
+  expect(arrived).toEqual(keys.map(() => 1));
+});

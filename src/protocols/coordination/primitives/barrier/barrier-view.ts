@@ -141,9 +141,12 @@ export class BarrierView {
     this.#isStale = true;
   }
 
+  /** Leaves out the agents of other homes. A stand-in arrives for those, from a node other than their host. */
   #registrations(): (Registration | undefined)[] {
     const { who } = this.config;
-    return who.kind === 'list' ? who.agents.map((agent) => this.#store.locate(agent)) : [];
+    const store = this.#store;
+    if (who.kind !== 'list') return [];
+    return who.agents.map((agent) => (store.sleepers?.mayBeElsewhere(agent) ? undefined : store.locate(agent)));
   }
 
   begin(generation: number): void {
