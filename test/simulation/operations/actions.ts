@@ -257,6 +257,7 @@ export async function restoreHome(deployment: Deployment, backup: Backup, downMs
     deployment,
     hosts.filter((other) => other !== host),
   );
+  if (home === '') await followRecovered(deployment, host);
 }
 
 /** A surviving validator that knows more than the recovered one waits for the operator's word. */

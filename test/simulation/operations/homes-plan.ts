@@ -59,8 +59,10 @@ async function restoreRoot(d: Deployment, backup: act.Backup, isHasty: boolean):
     await work(d, d.rng.below(3_000));
     await act.endAll(d, [...restarted, ...(absent ? [absent] : [])], 'kill');
   });
+  if (isHasty) d.load.homes.sought = absent?.belongs?.home;
   await act.startAll(d, restarted);
   await work(d, isHasty ? 15_000 : d.rng.below(10_000));
+  d.load.homes.sought = undefined;
   if (absent !== undefined) d.start(absent);
   // Neither of two restores from one backup continues the other, so the nodes wait for the operator's word.
   if (d.record.rollbacks > 1) await act.followRecovered(d, backup.host);

@@ -27,6 +27,8 @@ test.each(['home-founded-anew', 'homes-before-the-upgrade'])('%s', { tags: ['lar
 
 test('the checker finds a root that does not rebuild its pins', { tags: ['large'] }, async () => {
   await using faulty = new Simulator();
-  const { violations } = await faulty.run({ scenario: hardest, seed: 1, skipsRebuild: true });
-  expect(violations).toContainEqual(expect.stringMatching(/^homes: .* has two homes/));
+  for (const seed of [1, 2, 3]) {
+    const { violations } = await faulty.run({ scenario: hardest, seed, skipsRebuild: true });
+    expect(violations).toContainEqual(expect.stringMatching(/^homes: .* has two homes/));
+  }
 });

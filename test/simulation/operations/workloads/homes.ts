@@ -18,9 +18,12 @@ export interface HomesSetup {
   readonly rolledBack: Set<string>;
   /** The homes that have gone back to a backup. */
   readonly restored: Set<string>;
+  /** While it is set, all calls go to the newest spread agent of this home. */
+  sought?: string | undefined;
 }
 
-export function homedAgents(record: Record, { names, rolledBack, restored }: HomesSetup): Workload {
+export function homedAgents(record: Record, setup: HomesSetup): Workload {
+  const { names, rolledBack, restored } = setup;
   /** The home other than the root in which each agent was seen. The root forgets its own agents with a restore. */
   const seen = new Map<string, string>();
   /** The calls that were accepted before their agent was seen there may have gone to the root. */
@@ -45,6 +48,8 @@ export function homedAgents(record: Record, { names, rolledBack, restored }: Hom
   }
 
   function draw({ rng }: Client): [Kind, string] {
+    const sought = [...seen.keys()].findLast((id) => id.startsWith('chat/') && seen.get(id) === setup.sought);
+    if (sought !== undefined) return ['chat', sought.slice('chat/'.length)];
     if (names.size > 0 && rng.below(4) === 0) return ['till', `${[...names][rng.below(names.size)]}/${rng.below(2)}`];
     if (keys === 0 || rng.below(3) === 0) return ['chat', `k${keys++}`];
     // A backup lacks the pins of the latest keys.

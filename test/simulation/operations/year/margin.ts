@@ -30,7 +30,9 @@ export function seatsOf(d: Deployment, home: string): Seats | undefined {
   const [latest] = views.toSorted((a, b) => b.epoch - a.epoch);
   if (latest?.group === undefined) return undefined;
   const { group, validators, quorum } = latest;
-  const working = [...d.programs, ...d.stopping].filter((one) => works(one) && validators.some((id) => id === one.mesh?.id));
+  const working = [...d.programs, ...d.stopping].filter(
+    (one) => works(one) && validators.some((id) => id === one.mesh?.id),
+  );
   return { group, count: validators.length, working, margin: working.length - quorum };
 }
 

@@ -67,7 +67,7 @@ class User {
       if (!isWanted()) return 'no connection';
       const answer = askOnce(program, operation).then(
         () => ({ error: undefined }),
-        (error) =>
+        async (error) =>
           program.signal.aborted || !program.process.isAlive ? closed : { error: `${program.name}: ${error}` },
       );
       const outcome = await Promise.race([answer, closed]);
