@@ -18,7 +18,7 @@ async function rowsAfter(names: number): Promise<Map<string, string[]>> {
   const [, last] = applying.mock.lastCall as Parameters<CoordinationMachine['apply']>;
   let { seq } = last;
   for (let time = last.time; time < last.time + 25 * hourMs; time += hourMs / 10)
-    machine.apply(encodeValue({ kind: 'tick' }), { ...last, seq: ++seq, time, date: time });
+    machine.apply(encodeValue({ kind: 'tick' }), { ...last, seq: ++seq, time });
   return Map.groupBy(tablesOfRows(machine.tree), (table) => table);
 }
 

@@ -95,6 +95,8 @@ const batchShare = 0.05;
 const heapShares = { forStoredWork: 0.5, forMessages: 0.7 };
 /** The shortest interval between two searches for idle agents. Milliseconds. */
 const searchMs = 20;
+/** The longest one. It follows a search of many agents that found all at work. Milliseconds. */
+const fruitlessSearchMs = 500;
 /** The pause before a registration is tried again. Milliseconds. */
 const againMs = 50;
 /** A message waits this long for an agent that has failed, and is otherwise refused at once. Milliseconds. */
@@ -119,7 +121,7 @@ export class Host {
   >();
   /** The activations that are not registered yet. */
   #starting = 0;
-  #searchedAt = Number.NEGATIVE_INFINITY;
+  #nextSearchAt = Number.NEGATIVE_INFINITY;
 
   constructor(parts: HostParts) {
     this.#parts = parts;
@@ -407,12 +409,14 @@ export class Host {
   /** Puts the agents to sleep that have been idle longest. Those that are ending already count among them. */
   #makeRoom(count: number, isMeant: (id: AgentId) => boolean = () => true): void {
     const now = this.#parts.clock.now();
-    if (now < this.#searchedAt + searchMs) return;
-    this.#searchedAt = now;
+    if (now < this.#nextSearchAt) return;
+    this.#nextSearchAt = now + searchMs;
     const isLeaving = (instance?: AgentInstance): boolean => instance?.isStopping === true && instance.isRegistered;
     const leaving = new Set(this.ids().filter((id) => isLeaving(this.instanceOf(id)) && isMeant(id)));
     if (leaving.size >= count) return;
     const idle = [...this.#parts.hosted.values()].flatMap((kind) => [...kind.idle.idle()]);
+    if (idle.length === 0)
+      this.#nextSearchAt = now + Math.min(fruitlessSearchMs, Math.max(searchMs, this.#activations.size / 2));
     const oldest = idle.filter(([{ id }]) => isMeant(id) && !leaving.has(id)).sort(([, a], [, b]) => a - b);
     for (const [activity] of oldest.slice(0, Math.ceil(count - leaving.size))) activity.sleep();
   }

@@ -88,6 +88,24 @@ describe('runs that wait for a slot', () => {
   });
 });
 
+it('parents, children and waiters for a lock all end through a crash and a deploy', async () => {
+  await using sim = await simulateMesh({ nodes: 4, validators: 1 });
+  const [keeper, crashing, leaving, late] = sim.nodes as readonly [Mesh, Mesh, Mesh, Mesh];
+  const code = async (flow: MeshFlow, n: number): Promise<unknown> => {
+    if (n < 0) return flow.step('model', () => sim.advance(500).then(() => -n - 1));
+    await flow.lock(`gpu-${n % 3}`);
+    return flow.child('job', -n - 1);
+  };
+  for (const node of [crashing, leaving]) node.workflows.define('job', code, small);
+  const runs = await start(keeper.workflows, 24);
+  await sim.advance(2_000);
+  sim.crash(crashing);
+  await sim.advance(2_000);
+  await leaving.stop();
+  late.workflows.define('job', code, small);
+  expect(await resultsOf(runs)).toEqual(numbers(24));
+});
+
 describe('more runs than a process holds', () => {
   const failsOnce = ({ attempt }: { attempt: number }) => (attempt > 1 ? true : Promise.reject(new Error('busy')));
 
