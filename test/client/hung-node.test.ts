@@ -1,7 +1,7 @@
 /** When a client leaves a silent node, and when it stays. */
 import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { defineAgent } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
@@ -114,6 +114,21 @@ it('keeps a slow connection to a node that answers new ones', async () => {
   await pollUntil(() => way.clients.length > 2);
   way.recover();
   expect(await echo).toBe(1);
+});
+
+it('is served until its turn when a gateway closes', async () => {
+  const { url, token, gateway } = await served(options);
+  const first = await plain(url, token);
+  const last = await plain(url, token);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const closed = gateway.close();
+  await once(first.ws, 'close');
+  last.ask(1, 'agents/call', { agent: 'echo', message: 1 });
+  await once(last.ws, 'message');
+  expect(last.frames.at(-1)).toMatchObject({ type: 'end' });
+  await vi.advanceTimersByTimeAsync(50);
+  await closed;
 });
 
 it('gets pulses, and a long reply in parts that a slow link carries between two of them', async () => {

@@ -128,7 +128,7 @@ export class Sleep {
     this.#host = new Host({ ...parts, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
     this.#waker = new MeshWaker({ ...parts, kinds, reach, placer, failures, admits: this.admits });
     parts.messaging.sendQueues.waker = this.#waker;
-    // If this wake fails, the agent's next message or its open calls wake it.
+    // If a move fails, the agent's next message or its open calls wake it.
     const report = reportUnless(
       parts.onError,
       'moving an agent',
@@ -143,7 +143,8 @@ export class Sleep {
       placer,
       host: this.#host,
       workingHomeOf: (id) => (reach.lacksQuorum(this.#homeOf(id)) ? undefined : reach.homeOf(id)),
-      wakeAt: (id, node) => this.wake(id, { node }, {}).catch(report),
+      wakeAt: (id, node) => this.wake(id, { node }, {}),
+      onMoveFailed: report,
     });
     parts.durable.onCallEnding = (id) => this.#spreading.consider(id);
     this.#storedIds = new StoredIds({

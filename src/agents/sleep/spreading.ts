@@ -23,7 +23,7 @@ interface SpreadingParts {
   readonly messaging: Pick<LocalMessaging, 'dispatcher'>;
   /** Returns undefined if the agent's home has no quorum, which a move needs. */
   readonly workingHomeOf: (id: AgentId) => string | undefined;
-  /** Never rejects. */
+  readonly onMoveFailed: (error: unknown) => void;
   readonly wakeAt: (id: AgentId, node: NodeId) => Promise<unknown>;
 }
 
@@ -72,7 +72,7 @@ export class Spreading {
     const next = placer.chooseAgain(id, name, home);
     if (next === undefined) return;
     const arrivedAt = arrivals.get(next) ?? wokeAt;
-    if (arrivedAt > wokeAt && arrivedAt <= newest) void this.#move(instance, next);
+    if (arrivedAt > wokeAt && arrivedAt <= newest) this.#move(instance, next).catch(this.#parts.onMoveFailed);
   }
 
   /** An agent that has been idle since `usedSince` may just fall asleep. A host keeps its last agent. */
@@ -91,8 +91,11 @@ export class Spreading {
     const { host, placer, wakeAt } = this.#parts;
     using _reserved = placer.reserve(next, id, kind.config.name);
     this.#moving += 1;
-    await host.end(id, { why: 'leaving', next });
-    await wakeAt(id, next);
-    this.#moving -= 1;
+    try {
+      await host.end(id, { why: 'leaving', next });
+      await wakeAt(id, next);
+    } finally {
+      this.#moving -= 1;
+    }
   }
 }

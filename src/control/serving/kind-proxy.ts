@@ -46,6 +46,10 @@ export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): 
     initialState = {},
     ...options
   } = offer;
+  if (access === undefined && retryQueries.length > 0) {
+    const text = `The kind '${name}' has no queries to retry: without access, any method may write. Add access to its offer.`;
+    throw new QuorateError('INVALID_ARGUMENT', text);
+  }
   const factory = (context: Context) => new Instance(offer, workers, context).handler(invitedMethodsOf(mesh));
   const actions = Object.keys(methods).filter((method) => methods[method]?.durable);
   const kind = mesh.agents.define(name, Object.assign(factory, { [forwarded]: true }), {

@@ -20,6 +20,9 @@ interface Upgrade {
 /** For upgrades whose tokens are being checked, and again for those that are being told their refusal. */
 const maxPending = 1_024;
 
+/** Clients are sent away in turn, so that their handshakes do not all reach the next node at once. */
+const departures = { gapMs: 50, withinMs: 2_000 } as const;
+
 function destroy(this: Duplex): void {
   this.destroy();
 }
@@ -36,6 +39,13 @@ function authorizationOf({ headers }: IncomingMessage, { token }: Protocol): str
   return offered === undefined
     ? headers.authorization
     : attempt(() => `Bearer ${decodeURIComponent(offered)}`, URIError);
+}
+
+async function sendAway(line: Line, afterMs: number): Promise<void> {
+  const close = (): undefined => void line.close(leaving());
+  const timer = afterMs > 0 ? setTimeout(close, afterMs) : close();
+  await line.gone;
+  clearTimeout(timer);
 }
 
 export class Entrance {
@@ -75,8 +85,10 @@ export class Entrance {
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const socket of [...this.#checking, ...this.#refused]) socket.destroy();
-    for (const line of this.#lines) line.close(leaving());
-    await Promise.all([...this.#lines].map((line) => line.gone));
+    const lines = [...this.#lines];
+    const isServing = lines.length > 1 && this.#mesh.status().state === 'running';
+    const gapMs = isServing ? Math.min(departures.gapMs, departures.withinMs / lines.length) : 0;
+    await Promise.all(lines.map((line, turn) => sendAway(line, Math.floor(turn * gapMs))));
   }
 
   async #admit({ request, socket, head }: Upgrade, protocol: Protocol): Promise<void> {

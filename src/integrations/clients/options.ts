@@ -32,8 +32,8 @@ export interface Gateway extends AsyncDisposable {
   /** Takes the arguments of a server's `upgrade` event, whatever their path. One with `/yjs/` is of y-websocket. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void;
   /**
-   * Sends the clients to other nodes. It also happens when the mesh stops. Your server stays open. Call this before you
-   * close the server, which would wait for the clients.
+   * Sends the clients to other nodes, in turn and within two seconds. It also happens, at once, when the mesh stops. Your
+   * server stays open. Call this before you close the server, which would wait for the clients.
    */
   close(): Promise<void>;
 }
