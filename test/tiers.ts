@@ -48,6 +48,8 @@ export const pinned = {
     'test/simulation/{whole-mesh,pbft/simulation,agents/deploys}.test.ts',
     'test/simulation/{agents/{bans,retention,rollbacks},clocks/recovery,homes/forgotten,operations/restores}.test.ts',
     'test/storage/ownership.test.ts',
+    'test/contract/agent/contract.test.ts',
+    'test/simulation/{seats,operations/year,agents/hand-over}.test.ts',
   ],
 };
 
