@@ -1,7 +1,9 @@
 /** The seats of whole nodes under stops, replacements and slowness, in virtual time. */
 import { describe, expect, test } from 'vitest';
+import { seededRng } from '../../src/base/runtime/clock.ts';
 import { defineAgent, type Mesh } from '../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
+import { costly, seeds } from './seeds.ts';
 
 const large = { tags: ['large'] };
 const statusOf = (node: Mesh) => node.coordination.status().zone ?? node.coordination.status();
@@ -32,9 +34,9 @@ describe.each([
   { group: 'a home', home: 'shard', full: 3 },
 ])('in $group', ({ home, full }) => {
   const members = (sim: SimulatedMesh): Mesh[] => sim.nodes.slice(home ? 1 : 0);
-  async function started(count: number): Promise<SimulatedMesh> {
+  async function started(count: number, seed = 1): Promise<SimulatedMesh> {
     const nodes = home ? [{}, ...Array.from({ length: count }, () => ({ home }))] : count;
-    const sim = await simulateMesh({ nodes, validators: 'auto', seed: 1 });
+    const sim = await simulateMesh({ nodes, validators: 'auto', seed });
     await until(sim, () => members(sim).every((node) => statusOf(node).present.length === Math.min(count, full)));
     await write(members(sim)[0]!);
     return sim;
@@ -58,6 +60,24 @@ describe.each([
     expect(statusOf(rest[1]!).validators.toSorted()).toEqual(rest.map(({ id }) => id).sort());
     sim.crash(rest[0]!);
     expect(await longestWait(sim, rest[1]!, 1)).toBeLessThan(2_000);
+  });
+
+  test.each(seeds(costly(12)))('any four of seven may stop at any moments: seed %i', large, async (seed) => {
+    const rng = seededRng(seed);
+    await using sim = await started(7, seed);
+    for (const node of members(sim).filter((one) => isSeated(one) && rng.below(2) === 0)) {
+      sim.crash(node);
+      await sim.restart(node);
+      await sim.advance(2_000);
+    }
+    const rest = members(sim);
+    const leaving = Array.from({ length: 4 }, () => rest.splice(rng.below(rest.length - 2), 1)[0]!);
+    const withinMs = [5, 1_500, 3_000][seed % 3]!;
+    const stops = leaving.map((node) => sim.advance(rng.below(withinMs)).then(() => node.stop()));
+    const [longest] = await Promise.all([longestWait(sim, rest[0]!, 6_000), ...stops]);
+    expect(longest).toBeLessThan(3_000);
+    await write(rest[1]!);
+    await until(sim, () => rest.every((node) => isSeated(node) && statusOf(node).validators.length === 3));
   });
 
   test('further deploys change no seat, and a machine that stays away loses its own', large, async () => {

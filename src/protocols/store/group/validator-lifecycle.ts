@@ -96,6 +96,8 @@ export class ValidatorLifecycle {
   #outranked: { readonly voter: NodeId; readonly timer: Timer } | undefined;
   /** The change that this node seconded last. That vote may still be in flight, and then replaces its current one. */
   #seconded: string | undefined;
+  /** The change whose seconding vote has had no answer yet. */
+  #unanswered: string | undefined;
 
   constructor(parts: LifecycleParts) {
     this.#parts = parts;
@@ -341,8 +343,14 @@ export class ValidatorLifecycle {
     this.#leading = { change, until: now + contestMs };
     // Seconding an equal vote would never end either.
     if (validator.votesLike(voter) && (this.#seconded ?? change) === change) return;
+    if (this.#unanswered === change) return;
     this.#seconded = change;
-    reconfigure(validators, f).catch((error: unknown) => tools.onError(error, 'seconding a change of validators'));
+    this.#unanswered = change;
+    void reconfigure(validators, f)
+      .catch((error: unknown) => tools.onError(error, 'seconding a change of validators'))
+      .finally(() => {
+        if (this.#unanswered === change) this.#unanswered = undefined;
+      });
   }
 }
 
