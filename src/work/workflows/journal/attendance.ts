@@ -44,7 +44,7 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
   change.runs.save();
   const worker = workers.get(node) ?? workers.add(newWorker(node, command.session, lastTokenOf(rows, node)));
   worker.name = command.name;
-  workers.confine(node, command.kinds);
+  worker.kinds = command.kinds;
   for (const [workflow] of [...workers.servedBy(node), ...command.serves]) change.lines.add(workflow);
   workers.serve(node, servedIn(command));
   if (command.spare !== undefined) offerSlots(rows, node, command.serves, command.spare);

@@ -138,8 +138,6 @@ export type Served = readonly [
   limit?: number | undefined,
 ];
 export const served = table<[node: string], readonly Served[]>('journal.serves');
-/** The kinds for whose agents a guest works. */
-export const guests = table<[node: string], readonly string[]>('journal.guest');
 /** An index of `served`. */
 export const offers = table<[workflow: string, node: NodeId], readonly Offer[]>('journal.offer');
 /** How many runs count against a node's limit. Those with a token below `since` were assigned before it had one. */

@@ -5,7 +5,7 @@ import type { Payer, RowReader, Rows } from '../../../protocols/store/declare.ts
 import { hostsOf, kindAbove } from '../../host-rules.ts';
 import { levelOfRun, levelOfWorker } from './large-runs.ts';
 import { isSame, type Run } from './run.ts';
-import { guests, loads, type Offer, offers, type Served, served, spare, workers } from './tables.ts';
+import { loads, type Offer, offers, type Served, served, spare, workers } from './tables.ts';
 
 export interface Worker {
   readonly node: NodeId;
@@ -20,17 +20,22 @@ export interface Worker {
   load: number;
   /** The token of the last run that the worker was given. */
   latest: number;
+  /** Set for a guest, which gets only the runs whose ids are below these kinds. */
+  kinds?: readonly string[] | undefined;
 }
 
-type Stored = readonly [number, number, number, string | undefined, number, number, number];
+type Stored = readonly [number, number, number, string | undefined, number, number, number, (readonly string[])?];
 
-const pack = (it: Worker): Stored => [it.epoch, it.turn, it.floor, it.name, it.until, it.load, it.latest];
+function pack(it: Worker): Stored {
+  const fields = [it.epoch, it.turn, it.floor, it.name, it.until, it.load, it.latest] as const;
+  return it.kinds === undefined ? fields : [...fields, it.kinds];
+}
 
 export function readWorker(rows: RowReader, node: NodeId): Worker | undefined {
   const stored = rows.get(workers, [node]) as Stored | undefined;
   if (stored === undefined) return undefined;
-  const [epoch, turn, floor, name, until, load, latest] = stored;
-  return { node, epoch, turn, floor, name, until, load, latest };
+  const [epoch, turn, floor, name, until, load, latest, kinds] = stored;
+  return { node, epoch, turn, floor, name, until, load, latest, kinds };
 }
 
 /** Returns the payer of a node's rows that belong to no single workflow. */
@@ -39,7 +44,6 @@ export const asWorker = (node: NodeId): Payer => ({ node, name: '' });
 interface Candidate {
   readonly worker: Worker;
   readonly offers: readonly Offer[];
-  readonly kinds: readonly string[] | undefined;
 }
 
 export interface Choice {
@@ -84,20 +88,12 @@ export class Workers {
 
   remove(node: NodeId): void {
     this.serve(node, []);
-    this.confine(node, undefined);
     this.#held.delete(node);
     this.#rows.delete(workers, [node]);
   }
 
   servedBy(node: NodeId): readonly Served[] {
     return this.#rows.get(served, [node]) ?? [];
-  }
-
-  /** Gives a node only the runs below these kinds, or any. */
-  confine(node: NodeId, kinds: readonly string[] | undefined): void {
-    if (isSame(kinds, this.#rows.get(guests, [node]))) return;
-    if (kinds === undefined) this.#rows.delete(guests, [node]);
-    else this.#rows.put(guests, [node], kinds, asWorker(node));
   }
 
   /** Replaces what a node serves. */
@@ -123,9 +119,9 @@ export class Workers {
     // The results of a child go into its agent's state, so only those who may host the agent execute it.
     const hosts = hostsOf(this.#rows, run.forAgent ?? '') ?? hostsOf(this.#rows, run.id);
     const able = this.#candidatesFor(run.workflow).filter(
-      ({ worker, kinds }) =>
+      ({ worker }) =>
         levelOfWorker(worker) >= levelOfRun(run) &&
-        kinds?.includes(kindAbove(run.id)) !== false &&
+        worker.kinds?.includes(kindAbove(run.id)) !== false &&
         hosts?.includes(worker.node) !== false,
     );
     const version = run.version || firstVersion(able, run);
@@ -177,8 +173,7 @@ export class Workers {
     const found: Candidate[] = [];
     for (const [[, node], all] of this.#rows.range(offers, [workflow])) {
       const valid = all.filter(([since, latest]) => since <= latest);
-      if (valid.length > 0)
-        found.push({ worker: this.get(node) as Worker, offers: valid, kinds: this.#rows.get(guests, [node]) });
+      if (valid.length > 0) found.push({ worker: this.get(node) as Worker, offers: valid });
     }
     this.#candidates.set(workflow, found);
     return found;
