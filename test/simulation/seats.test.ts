@@ -171,6 +171,15 @@ test('the quorum of the root stays out of a shard, also across a restart of its 
   expect(await longestWait(sim, server, 1)).toBeLessThan(1_000);
 });
 
+test('coordination.f gets four seats in three zones, and keeps them', large, async () => {
+  const nodes = [...'xyzx'].map((zone) => ({ zone, coordination: { f: 1 } }));
+  await using sim = await simulateMesh({ nodes, validators: 'auto', seed: 1 });
+  await until(sim, () => sim.nodes.every(isSeated));
+  await sim.nodes[3]!.stop();
+  await sim.advance(20_000);
+  expect(statusOf(sim.nodes[0]!)).toMatchObject({ f: 1, quorum: 3 });
+});
+
 describe.each([3, 4])('of %i validators', (count) => {
   const viewOf = (node: Mesh) => statusOf(node).replica?.view;
 

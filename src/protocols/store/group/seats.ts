@@ -192,6 +192,7 @@ function worth(seating: Seating, machines: readonly Machine[]): readonly number[
   return [
     Math.min(seating.askedF, faultyOf(seating, size)),
     -fatal(seating, machines, 'home'),
+    Math.min(seating.f, faultyOf(seating, size)),
     size - quorumAt(seating, size),
     -fatal(seating, machines, 'zone'),
     size,

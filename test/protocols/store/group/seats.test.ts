@@ -67,6 +67,7 @@ test.each<[string, string, string | undefined, Record<string, Traits>?, Partial<
   ['a shard gets no quorum', 'a+bc', undefined, { b: shard, c: shard }],
   ['two shards get a seat each', 'a+bcd', 'abd', { b: shard, c: shard, d: { home: 't' } }],
   ['three zones get no fourth seat', 'abc+d', undefined, { a: x, b: { zone: 'y' }, c: { zone: 'z' }, d: x }],
+  ['but keep one that they have', 'abcd', undefined, { a: x, b: { zone: 'y' }, c: { zone: 'z' }, d: x }],
   ['seats move to new zones', 'abc+de', 'ade', { a: x, b: x, c: x, d: { zone: 'y' }, e: { zone: 'z' } }],
 ])('%s', (_, layout, expected, traits, rest) => {
   expect(nextSeats(seatingOf(layout, traits, rest))?.validators.join('')).toBe(expected);
@@ -180,10 +181,15 @@ describe('for any machines', () => {
       expect(survives(settled({ ...seating, askedF: 0 }), 'home')).toBe(true);
     }));
 
+  test('no group lowers its f for the sake of zones', () =>
+    holds(seatings(['present'], { home: undefined }), (seating) => {
+      expect(settled(seating).f).toBeGreaterThanOrEqual(seating.f);
+    }));
+
   test('machines in three zones come to survive the outage of any', () =>
     holds(seatings(['present'], { aliveMs: longMs, isNamed: false, home: undefined }), (seating) => {
       const zones = new Set([...seating.seats, ...seating.spares].map(({ zone }) => zone));
-      fc.pre(zones.size >= 3 && seating.seats.length <= 4);
+      fc.pre(zones.size >= 3 && seating.seats.length <= 4 && seating.f === 0);
       expect(survives(settled({ ...seating, askedF: 0, upTo: 4 }), 'zone')).toBe(true);
     }));
 });
