@@ -7,7 +7,7 @@ import type { ResolvedOptions } from '../options.ts';
 import { homesIn } from './home-seats.ts';
 import { groupIn } from './site-root.ts';
 
-/** Returns the homes whose groups a directory has followed. A restore or an earlier release may have left several. */
+/** Returns the homes whose groups a directory has followed. A restore may have left several. */
 async function homesKeptIn(dataDir: string, mesh: string): Promise<string[]> {
   const folders = (await homesIn(dataDir)).map((home) => join(dataDir, folderOfHome(home)));
   const groups = await Promise.all([dataDir, ...folders].map(groupIn));
