@@ -184,7 +184,7 @@ async function resent(callee: Callee, given: unknown, asked: CallOptions, first:
     await whenSettled(untilAborted(within(store.clock, asked.timeoutMs ?? store.timeoutMs, learning), asked.signal));
   const crosses = parts.sleep.mayCrossHomes(kind);
   const isPlain = crosses && !mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '');
-  const isPatient = !isPlain && asked.timeoutMs === undefined;
+  const isPatient = parts.kinds.has(kind) && !isPlain && asked.timeoutMs === undefined;
   using held = isPatient ? HeldUp.inStep(store.clock, parts.messaging.sendQueues, id) : undefined;
   const options = held ? { ...asked, signal: firstOf(held.signal, asked.signal) } : asked;
   const leftMs = (): number =>

@@ -23,6 +23,7 @@ import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { type Home, type Homes, servedBy } from '../../work/homes/homes.ts';
 import { rootName } from '../../work/homes/names.ts';
+import { inRun } from '../../work/workflows/tenure.ts';
 import type { AgentStatus } from '../agents.ts';
 import type { PlainContext } from '../context.ts';
 import type { HostedKind, KindConfig } from '../kind-options.ts';
@@ -402,7 +403,9 @@ export class Sleep {
   /** Lets messages to a kind without a live host wait for one, or fail as across a cut. */
   expect(kind: string, defined: KindFacts | undefined): void {
     // A name alone may be a mistake. It counts only while this node cannot have heard of the kind.
-    if (defined || (this.mayCrossHomes(kind) && this.#reach.lacksQuorum(rootName))) this.kinds.assume(kind, defined);
+    const mayBeCutOff = this.mayCrossHomes(kind, defined) && (defined || this.#reach.lacksQuorum(rootName));
+    const isAwaitedByRun = defined !== undefined && inRun.getStore() !== undefined;
+    if (mayBeCutOff || isAwaitedByRun) this.kinds.assume(kind, defined);
   }
 
   /** Rejects with `AGENT_FAILED`, `TIMED_OUT`, and `NOT_DELIVERED` across a cut. */

@@ -84,6 +84,30 @@ it.each(Object.entries(works))(
   },
 );
 
+const unhosted = defineAgent({ name: 'unhosted', timeoutMs: 300_000, ...counting });
+const codeOf = (call: Promise<unknown>): Promise<unknown> => call.catch(({ code }) => code);
+async function inStep({ workflows }: Mesh, call: () => Promise<unknown>): Promise<unknown> {
+  const workflow = workflows.define('try', (flow) => flow.step('call', () => codeOf(call())));
+  return (await workflow.start(null)).result();
+}
+
+it.each<[string, string, number, (mesh: Mesh) => Promise<unknown>]>([
+  ['a call outside of a run', 'NOT_DELIVERED', 60, ({ agents }) => agents.get(unhosted, 'ada').add()],
+  ['a vote', 'NOT_FOUND', 0, ({ coordination }) => coordination.propose({ participants: ['jugde/ada'], proposal: 1 })],
+  ['a message in a step', 'REJECTED', 0, (mesh) => inStep(mesh, () => mesh.call('jugde/ada', null))],
+  [
+    'a call by name in a step',
+    'NOT_DELIVERED',
+    60,
+    (mesh) => inStep(mesh, () => mesh.agents.get<{ add(): number }>('jugde', 'ada').add()),
+  ],
+])('if no node has ever hosted the kind, %s fails with %s after %i s', async (_, code, seconds, work) => {
+  await using sim = await simulateMesh({ nodes: [{}] });
+  const beganAt = sim.now;
+  expect(await codeOf(work(sim.nodes[0]))).toBe(code);
+  expect(Math.round((sim.now - beganAt) / 1_000)).toBe(seconds);
+});
+
 async function restartBesideLost(options: Parameters<typeof simulateMesh>[0], host: (lost: Mesh) => unknown) {
   const sim = await simulateMesh({ ...options, validators: 1 });
   const [first, lost] = sim.nodes as readonly [Mesh, Mesh];
