@@ -99,7 +99,7 @@ export class KnownHomes implements Homes {
     this.enrolment =
       own && new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onDissolved, onError });
     const hosting = (kind: string): Set<string> => this.#homesOfHosts(kind);
-    this.#pins = new Pins({ groups, directory, cache, facts: this.#facts, hosting });
+    this.#pins = new Pins({ groups, directory, cache, facts: this.#facts, hosting, enrolment: this.enrolment });
   }
 
   /** Call it when the node has joined, and before it hosts a kind. */

@@ -14,6 +14,7 @@ import { rootName, unitOf } from '../../work/homes/names.ts';
 import { kindAbove } from '../../work/host-rules.ts';
 import { accepted, grant, hashOfUnit, location } from './commands.ts';
 import type { Directory } from './directory.ts';
+import type { Enrolment } from './enrolment.ts';
 import type { Facts } from './facts.ts';
 import { askMs, type Delay, NewKeys, ranked } from './new-keys.ts';
 import type { PinCache } from './pin-cache.ts';
@@ -25,6 +26,8 @@ export interface PinsParts {
   readonly facts: Facts;
   /** Returns the homes of a kind's live hosts. */
   readonly hosting: (kind: string) => ReadonlySet<string>;
+  /** That of this node's own home. */
+  readonly enrolment: Pick<Enrolment, 'dissolution'> | undefined;
 }
 
 interface Search {
@@ -184,9 +187,11 @@ export class Pins {
     return { candidates: [...left] };
   }
 
-  /** A home with conflicts has units that the root has pinned elsewhere. */
+  /** A home that is dissolved, or has conflicts, has units that the root has pinned elsewhere. */
   #isTrusted(home: string): boolean {
-    return !this.#parts.directory.homes.get(home)?.conflicts;
+    const { groups, directory, enrolment } = this.#parts;
+    const isDissolved = home === groups.own?.name && enrolment?.dissolution !== undefined;
+    return !isDissolved && !directory.homes.get(home)?.conflicts;
   }
 
   async #askAll(name: string, options: OrderingOptions): Promise<string | undefined> {
