@@ -50,11 +50,12 @@ test('the commits, messages and syncs of a new megabyte, and of an append', asyn
     };
   };
   const value = noise(1_000_000);
+  // With eight of these messages, the two backups time the other validators. They do that at most once a second.
   expect(await costOf(value)).toMatchInlineSnapshot(`
     {
       "commits": 2,
       "fetches": 0,
-      "messages": 94,
+      "messages": 102,
       "syncs": 2,
     }
   `);
