@@ -8,7 +8,7 @@ import { Contract } from './contract.ts';
 import { events } from './events.ts';
 import { type Incident, incidents, probesPerSecond } from './incidents.ts';
 import { checkRedundancy, watchMargins } from './margin.ts';
-import { Probe } from './probe.ts';
+import { modelCallMs, Probe } from './probe.ts';
 import { checkProgress } from './progress.ts';
 
 type EventName = keyof typeof events;
@@ -63,7 +63,8 @@ async function measure(d: Deployment, incident: Incident): Promise<void> {
       d.record.count('incidents');
       await incident.run(d, victim);
       await untilReady(d, d.hosts);
-      await d.sleep(20_000);
+      // The model calls that the incident has interrupted must finish before the next one.
+      await d.sleep(modelCallMs + 10_000);
     }
   });
 }

@@ -14,7 +14,7 @@ import type { Client, Workload } from '../workloads/workload.ts';
 import { askOnce, isServing, type Operation } from './callers.ts';
 
 const users = 12;
-const modelCallMs = 30_000;
+export const modelCallMs = 30_000;
 const longestWaitMs = 5_000;
 const silenceMs = 5_000;
 const reconnectMs = 500;
