@@ -292,8 +292,11 @@ interface Race {
   readonly contenders: RacePromise[];
 }
 
-/** The open races, by the function that resolves each. */
-const races = new WeakMap<object, Race>();
+/**
+ * The function that resolves a race keeps it under this key. With a backlog of racing runs, one `WeakMap` of all races
+ * would block the event loop for seconds.
+ */
+const raceKey = Symbol('race');
 const { then } = Promise.prototype;
 
 /**
@@ -346,8 +349,8 @@ function inRace(promise: RacePromise, onFulfilled: Callback, onRejected: Callbac
   // The functions that resolve a promise have no name.
   if (typeof onFulfilled !== 'function' || typeof onRejected !== 'function' || onFulfilled.name !== '')
     return undefined;
-  const race = races.get(onFulfilled) ?? { onRejected, endsOnRejection: true, contenders: [] };
-  races.set(onFulfilled, race);
+  const race: Race = Reflect.get(onFulfilled, raceKey) ?? { onRejected, endsOnRejection: true, contenders: [] };
+  Reflect.defineProperty(onFulfilled, raceKey, { value: race });
   race.endsOnRejection &&= race.onRejected === onRejected;
   race.contenders.push(promise);
   const win = (): void => {
