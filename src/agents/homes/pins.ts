@@ -175,7 +175,7 @@ export class Pins {
     return [...homes].filter((home) => home === rootName || this.#parts.facts.of('shard').has(home));
   }
 
-  /** Goes through the homes of the kind's hosts in the order of their hashes, until one answers. A silent one is no candidate. */
+  /** Goes through the homes of the kind's hosts in the order of their hashes, until one answers. Leaves out silent ones. */
   async #askHashed(name: string, options: OrderingOptions): Promise<{ keeper?: string; candidates: string[] }> {
     const left = new Set(this.candidatesOf(kindAbove(name)));
     for (const home of ranked(name, left)) {

@@ -206,7 +206,7 @@ export class Reconfiguration {
     return ordering.present.includes(id) ? 'present' : 'joining';
   }
 
-  /** Returns the validators that this node may have come to replace. Only a new machine has any, and only at first. */
+  /** Returns the validators that this node may have come to replace. Empty unless its machine has just joined. */
   #vacancies(): readonly NodeId[] {
     const { ordering, membership, clock, upTo, asked, isConnected } = this.#parts;
     if (this.#isSettled || this.#hasReturned !== false || upTo === 0) return [];

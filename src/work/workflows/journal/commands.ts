@@ -141,9 +141,9 @@ const appendCommand = v.strictObject({
   commits: since(7, flag),
 });
 
-/** The most frequent commands come first, because the variants are tried in order. */
 const addsInvitee = since(9, v.literal('invitees.add'));
 
+/** The most frequent commands come first, because the variants are tried in order. */
 export const journalCommands = v.variant('kind', [
   appendCommand,
   v.strictObject({
