@@ -3,9 +3,9 @@
  * `npm run bench -- placement [--json]`
  */
 
-import type { HostNode, PlacementRules, PlacementView, SupervisedAgent } from '../src/agents/placement/placement.ts';
-import { plan } from '../src/agents/placement/plan.ts';
-import { rebalance } from '../src/agents/placement/rebalance.ts';
+import type { HostNode, PlacementRules, PlacementView, SupervisedAgent } from '../src/agents/api/placement.ts';
+import { plan } from '../src/agents/shared/placement/plan.ts';
+import { rebalance } from '../src/agents/shared/placement/rebalance.ts';
 import type { NodeId } from '../src/base/identity/node-id.ts';
 import { benchArguments, quantile, report } from './harness.ts';
 

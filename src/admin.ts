@@ -3,8 +3,8 @@
  * and backs up data directories, which needs Node.js. It also has the types of statuses and other diagnostic results.
  */
 
-export type { AgentState, AgentStatus, RebalanceOptions } from './agents/agents.ts';
-export type { Placement, Rebalancing } from './agents/placement/placement.ts';
+export type { AgentState, AgentStatus, RebalanceOptions } from './agents/api/agents.ts';
+export type { Placement, Rebalancing } from './agents/api/placement.ts';
 export type { Finding, NodeHealth } from './base/reporting/finding.ts';
 export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
 export {

@@ -40,9 +40,8 @@ export type {
   KeyRange,
   KindCount,
   SavedAgent,
-} from './agents/agents.ts';
-export type { AgentAlarms, AlarmOptions, AlarmStatus, AlarmTiming } from './agents/alarms/alarms.ts';
-export { defineAgent } from './agents/definition/define-agent.ts';
+} from './agents/api/agents.ts';
+export type { AgentAlarms, AlarmOptions, AlarmStatus, AlarmTiming } from './agents/api/alarms.ts';
 export type {
   ActionContext,
   AgentApi,
@@ -51,15 +50,16 @@ export type {
   InvitedContext,
   LocalContext,
   QueryContext,
-} from './agents/definition/definition.ts';
-export { type DurableCalls, type DurableMethod, durable, type StartCallOptions } from './agents/durable/durable.ts';
+} from './agents/api/definition.ts';
+export { type DurableCalls, type DurableMethod, durable, type StartCallOptions } from './agents/api/durable.ts';
 // These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
-export type { AgentContext, AgentFactory, RunContext } from './agents/factory.ts';
-export type { AgentList, AgentLists } from './agents/lists/lists.ts';
-export type { AgentKindOptions, HostOptions } from './agents/options.ts';
-export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
-export type { AnyApi, StartedAgent, StartOptions } from './agents/starting.ts';
-export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
+export type { AgentContext, AgentFactory, RunContext } from './agents/api/factory.ts';
+export type { AgentList, AgentLists } from './agents/api/lists.ts';
+export type { AgentKindOptions, HostOptions } from './agents/api/options.ts';
+export type { PlacementRules, PlacementStrategy } from './agents/api/placement.ts';
+export type { AnyApi, StartedAgent, StartOptions } from './agents/api/starting.ts';
+export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/api/team.ts';
+export { defineAgent } from './agents/durable/definition/define-agent.ts';
 export type {
   AccessGrant,
   ClientLimits,

@@ -1,5 +1,10 @@
 /** `quorate/testing`: a mesh of simulated nodes, for testing agents against partitions, crashes and deploys. */
-export type { DeployCheckOptions, DeployProblem, DeployProgress, DeployReport } from './agents/deploys/report.ts';
+export type {
+  DeployCheckOptions,
+  DeployProblem,
+  DeployProgress,
+  DeployReport,
+} from './agents/durable/deploys/report.ts';
 export { type BackupToCheck, checkDeploy, type DeployedCode } from './testing/check-deploy.ts';
 export type { Latency, SimulatedNodeOptions, SimulationOptions } from './testing/options.ts';
 export { type SimulatedBackup, type SimulatedMesh, simulateMesh } from './testing/simulated-mesh.ts';

@@ -27,13 +27,13 @@ import { type AgentRef, createRef, type RefTarget, type SendCheck } from '../pro
 import { newId, orderingArguments, orderingOptions } from '../protocols/store/store.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { WorkflowRun } from '../work/workflows/workflows.ts';
-import type { KeyedMessaging } from './agents.ts';
-import type { DurableCalls, StartCallOptions } from './durable/durable.ts';
-import { HeldUp } from './sleep/held-up.ts';
-import { type KindFacts, mayBeDurableMethod, type SleepingKinds } from './sleep/kinds.ts';
-import type { Sleep } from './sleep/sleep.ts';
-import type { StartedAgent } from './starting.ts';
-import type { SupervisedAgents } from './supervision/supervised-agents.ts';
+import type { KeyedMessaging } from './api/agents.ts';
+import type { DurableCalls, StartCallOptions } from './api/durable.ts';
+import type { StartedAgent } from './api/starting.ts';
+import { HeldUp } from './durable/sleep/held-up.ts';
+import { type KindFacts, mayBeDurableMethod, type SleepingKinds } from './durable/sleep/kinds.ts';
+import type { Sleep } from './durable/sleep/sleep.ts';
+import type { SupervisedAgents } from './supervised/supervised-agents.ts';
 
 export interface RefParts {
   readonly messaging: LocalMessaging;

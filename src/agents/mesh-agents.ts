@@ -36,7 +36,12 @@ import type {
   RebalanceOptions,
   SavedAgent,
   StuckAgents,
-} from './agents.ts';
+} from './api/agents.ts';
+import type { AgentFactory } from './api/factory.ts';
+import type { AgentKindOptions, HostOptions } from './api/options.ts';
+import type { Placement, Rebalancing } from './api/placement.ts';
+import type { AnyApi, StartedAgent, StartOptions } from './api/starting.ts';
+import type { Team, TeamOptions } from './api/team.ts';
 import {
   allArguments,
   checkStart,
@@ -52,43 +57,38 @@ import {
   startArguments,
   stopArguments,
 } from './arguments.ts';
-import type { AgentFeatures, PlainContext } from './context.ts';
-import { factsOf, isAgentDefinition, kindOf } from './definition/hosting.ts';
-import { Deploys } from './deploys/deploys.ts';
-import { CallCycles } from './durable/call-cycles.ts';
-import { DurableHost } from './durable/durable-host.ts';
-import { invitedMethods } from './durable/invited.ts';
-import type { AgentFactory } from './factory.ts';
-import type { KnownHomes } from './homes/known-homes.ts';
+import { CallCycles } from './durable/calls/call-cycles.ts';
+import { DurableHost } from './durable/calls/durable-host.ts';
+import { invitedMethods } from './durable/calls/invited.ts';
+import { factsOf, isAgentDefinition, kindOf } from './durable/definition/hosting.ts';
+import { Deploys } from './durable/deploys/deploys.ts';
+import { AgentSearch } from './durable/search/agent-search.ts';
+import { kindOfId, type SleepingKinds } from './durable/sleep/kinds.ts';
+import { isClaimOfWake } from './durable/sleep/requests.ts';
+import { Sleep, type SleepParts } from './durable/sleep/sleep.ts';
+import { StoredKinds } from './durable/sleep/stored-kinds.ts';
+import { serveViews } from './durable/views/view-host.ts';
+import { ViewWatches } from './durable/views/view-watches.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
-import { type HostedKind, kindConfig } from './kind-options.ts';
-import type { AgentKindOptions, HostOptions } from './options.ts';
-import type { Placement, Rebalancing } from './placement/placement.ts';
-import { rebalance } from './placement/rebalance.ts';
-import { byId } from './placement/residents.ts';
-import { AgentSearch } from './search/agent-search.ts';
-import { kindOfId, type SleepingKinds } from './sleep/kinds.ts';
-import { isClaimOfWake } from './sleep/requests.ts';
-import { Sleep, type SleepParts } from './sleep/sleep.ts';
-import { StoredKinds } from './sleep/stored-kinds.ts';
-import type { AnyApi, StartedAgent, StartOptions } from './starting.ts';
-import { OrderedStates, type OrderedStatesParts } from './states/ordered-states.ts';
-import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
-import type { KindHosts } from './supervision/kind-hosts.ts';
-import { namedValuesOf } from './supervision/named-values.ts';
-import { type PlacementRequest, Placer } from './supervision/placer.ts';
-import { SpecStore } from './supervision/spec-store.ts';
+import type { KnownHomes } from './shared/homes/known-homes.ts';
+import type { AgentFeatures, PlainContext } from './shared/kinds/context.ts';
+import type { KindHosts } from './shared/kinds/kind-hosts.ts';
+import { type HostedKind, kindConfig } from './shared/kinds/kind-options.ts';
+import { rebalance } from './shared/placement/rebalance.ts';
+import { byId } from './shared/placement/residents.ts';
+import { OrderedStates, type OrderedStatesParts } from './shared/states/ordered-states.ts';
+import { SavedStates, type SavedStatesParts } from './shared/states/saved-states.ts';
+import { namedValuesOf } from './supervised/named-values.ts';
+import { type PlacementRequest, Placer } from './supervised/placer.ts';
+import { SpecStore } from './supervised/spec-store.ts';
 import {
   type MoveOptions,
   type StartRequest,
   SupervisedAgents,
   type WaitOptions,
-} from './supervision/supervised-agents.ts';
-import { Supervisor, type SupervisorParts } from './supervision/supervisor.ts';
+} from './supervised/supervised-agents.ts';
+import { Supervisor, type SupervisorParts } from './supervised/supervisor.ts';
 import { makeTeam, type TeamTools } from './teams/make-team.ts';
-import type { Team, TeamOptions } from './teams/team.ts';
-import { serveViews } from './views/view-host.ts';
-import { ViewWatches } from './views/view-watches.ts';
 
 export interface MeshAgentsParts
   extends Omit<

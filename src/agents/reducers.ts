@@ -17,15 +17,15 @@ import { InviteesReducer } from '../work/workflows/journal/invitees.ts';
 import type { HomesIn } from '../work/workflows/journal/reclaims.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
-import { DocumentsReducer } from './documents/reducer.ts';
-import { hasDocument } from './documents/store.ts';
-import { guard } from './guard/guard.ts';
-import { HostsReducer } from './guard/reducer.ts';
-import { HomesReducer } from './homes/reducer.ts';
-import { hasNameWith, homeRules, listings } from './homes/rows.ts';
-import { type OwnsRows, StatesReducer } from './states/reducer.ts';
-import { exists, savesOf } from './states/saves.ts';
-import { isFenced } from './states/version-vector.ts';
+import { DocumentsReducer } from './shared/documents/reducer.ts';
+import { hasDocument } from './shared/documents/store.ts';
+import { guard } from './shared/guard/guard.ts';
+import { HostsReducer } from './shared/guard/reducer.ts';
+import { HomesReducer } from './shared/homes/reducer.ts';
+import { hasNameWith, homeRules, listings } from './shared/homes/rows.ts';
+import { type OwnsRows, StatesReducer } from './shared/states/reducer.ts';
+import { exists, savesOf } from './shared/states/saves.ts';
+import { isFenced } from './shared/states/version-vector.ts';
 
 function voiceOf(agent: string, rows: RowReader): Voice | undefined {
   const [held, hosts] = [validHoldOf(rows, agent)?.node, hostsOf(rows, agent)];

@@ -1,6 +1,6 @@
 /** The interface of `quorate/client`. It has the names of `Mesh`, wherever that has the thing. */
-import type { AgentDefinition, AgentKind } from '../agents/agents.ts';
-import type { AnyApi } from '../agents/starting.ts';
+import type { AgentDefinition, AgentKind } from '../agents/api/agents.ts';
+import type { AnyApi } from '../agents/api/starting.ts';
 import type { Arrived } from '../base/arrived.ts';
 import type { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';

@@ -1,8 +1,8 @@
 /** The cases of the conformance suite for `Agents` that are about agents with `idleMs`. */
 import assert from 'node:assert/strict';
-import type { Agents } from '../agents/agents.ts';
-import type { AgentContext } from '../agents/factory.ts';
-import type { AgentKindOptions } from '../agents/options.ts';
+import type { Agents } from '../agents/api/agents.ts';
+import type { AgentContext } from '../agents/api/factory.ts';
+import type { AgentKindOptions } from '../agents/api/options.ts';
 import { isQuorateError } from '../base/errors.ts';
 import { type AgentNode, eventually, failure, generousMs, type MeshSubject, three, wrongFields } from './suite.ts';
 

@@ -1,8 +1,8 @@
 /** Conformance suite for `Agents`. */
 import assert from 'node:assert/strict';
-import type { AgentStatus, Agents } from '../agents/agents.ts';
-import type { AgentContext, AgentFactory } from '../agents/factory.ts';
-import type { AgentKindOptions } from '../agents/options.ts';
+import type { AgentStatus, Agents } from '../agents/api/agents.ts';
+import type { AgentContext, AgentFactory } from '../agents/api/factory.ts';
+import type { AgentKindOptions } from '../agents/api/options.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import { alarmCases } from './agents-alarms.ts';
 import { sleepCases } from './agents-sleep.ts';

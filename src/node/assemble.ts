@@ -3,21 +3,21 @@
  * Only the `Platform` differs between a single process, a cluster member and a simulation.
  */
 
-import { alarmsOver } from '../agents/alarms/home-alarms.ts';
-import { checkCallers } from '../agents/definition/callers.ts';
-import { OrderedDocuments } from '../agents/documents/ordered-documents.ts';
-import { screenBy } from '../agents/guard/screens.ts';
-import { homesFindings } from '../agents/homes/findings.ts';
-import { KnownHomes } from '../agents/homes/known-homes.ts';
-import { hostsFindings } from '../agents/ownership/findings.ts';
-import { KnownRules } from '../agents/ownership/known-rules.ts';
-import type { SleepingKinds } from '../agents/sleep/kinds.ts';
-import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
-import { HomeRecords } from '../agents/states/home-records.ts';
-import type { OwnStore } from '../agents/states/own-store.ts';
-import type { StatePeers } from '../agents/states/peers.ts';
-import { mayBeOfKind, onDeploy } from '../agents/supervision/deploys.ts';
-import { noResumption, type Resumption } from '../agents/supervision/resumption.ts';
+import { checkCallers } from '../agents/durable/definition/callers.ts';
+import type { SleepingKinds } from '../agents/durable/sleep/kinds.ts';
+import { RelayedWaker } from '../agents/durable/sleep/relayed-waker.ts';
+import { alarmsOver } from '../agents/shared/alarms/home-alarms.ts';
+import { OrderedDocuments } from '../agents/shared/documents/ordered-documents.ts';
+import { screenBy } from '../agents/shared/guard/screens.ts';
+import { homesFindings } from '../agents/shared/homes/findings.ts';
+import { KnownHomes } from '../agents/shared/homes/known-homes.ts';
+import { hostsFindings } from '../agents/shared/ownership/findings.ts';
+import { KnownRules } from '../agents/shared/ownership/known-rules.ts';
+import { HomeRecords } from '../agents/shared/states/home-records.ts';
+import type { OwnStore } from '../agents/shared/states/own-store.ts';
+import type { StatePeers } from '../agents/shared/states/peers.ts';
+import { mayBeOfKind, onDeploy } from '../agents/supervised/deploys.ts';
+import { noResumption, type Resumption } from '../agents/supervised/resumption.ts';
 import { isOneOf } from '../base/catching.ts';
 import { stopped } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -48,9 +48,9 @@ import { confirmAlarm } from '../work/schedules/ringing.ts';
 import { HomeStreams } from '../work/streams/home-streams.ts';
 import type { FlowServices } from '../work/workflows/flow-services.ts';
 import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
+import { defineStandIn } from '../work/workflows/proxies/stand-in.ts';
+import { StandInReconciler } from '../work/workflows/proxies/stand-in-reconciler.ts';
 import { ShardWork } from '../work/workflows/shard-work.ts';
-import { defineStandIn } from '../work/workflows/stand-in.ts';
-import { StandInReconciler } from '../work/workflows/stand-in-reconciler.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';

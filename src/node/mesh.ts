@@ -1,6 +1,6 @@
 /** `createMesh`, and what it returns. It exposes only the interfaces defined in `protocols/` and `agents/`. */
 
-import type { Agents } from '../agents/agents.ts';
+import type { Agents } from '../agents/api/agents.ts';
 import type { Access } from '../base/access/access-control.ts';
 import { currentCommit } from '../base/commit.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';

@@ -1,6 +1,6 @@
 /** The implementation of `Mesh`. It builds the parts for its mode in order, and stops them in reverse order. */
 
-import type { Agents } from '../agents/agents.ts';
+import type { Agents } from '../agents/api/agents.ts';
 import type { Access } from '../base/access/access-control.ts';
 import { reportUnless } from '../base/catching.ts';
 import { QuorateError, stopped } from '../base/errors.ts';

@@ -1,6 +1,6 @@
 /** An agent, a stream and a run, as the state of a component. */
 import { useEffect, useMemo, useState } from 'react';
-import type { AnyApi } from '../agents/starting.ts';
+import type { AnyApi } from '../agents/api/starting.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { Client, ClientAgent, ClientRun, Published } from '../client/client.ts';

@@ -4,9 +4,9 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { StateReader } from '../protocols/store/store.ts';
-import { defaultStallMs } from '../work/workflows/delivery.ts';
-import type { Audit, Replayed, Replayer } from '../work/workflows/dry-run.ts';
 import { decoded, failureIn } from '../work/workflows/failures.ts';
+import { defaultStallMs } from '../work/workflows/run/delivery.ts';
+import type { Audit, Replayed, Replayer } from '../work/workflows/worker/dry-run.ts';
 import { later } from './later.ts';
 
 /** The audit rejects with `DEFINITION_CONFLICT` if the replay makes other calls, or has another result or state. */

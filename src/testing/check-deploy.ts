@@ -1,10 +1,10 @@
 /** `checkDeploy`: tries new code against the open runs of a mesh, before that code is deployed. */
 
 import * as v from 'valibot';
-import type { AgentDefinition } from '../agents/agents.ts';
-import { isAgentDefinition } from '../agents/definition/hosting.ts';
-import type { Deploys } from '../agents/deploys/deploys.ts';
-import type { DeployCheckOptions, DeployReport } from '../agents/deploys/report.ts';
+import type { AgentDefinition } from '../agents/api/agents.ts';
+import { isAgentDefinition } from '../agents/durable/definition/hosting.ts';
+import type { Deploys } from '../agents/durable/deploys/deploys.ts';
+import type { DeployCheckOptions, DeployReport } from '../agents/durable/deploys/report.ts';
 import { homesInWords } from '../base/absent-homes.ts';
 import { checkCall, custom, functionOf, invalid } from '../base/checks/arguments.ts';
 import { decodePayload, encodePayload } from '../base/encoding/payload.ts';

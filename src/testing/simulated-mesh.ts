@@ -6,7 +6,7 @@
  */
 
 import { setTimeout as realPause } from 'node:timers/promises';
-import type { Deploys } from '../agents/deploys/deploys.ts';
+import type { Deploys } from '../agents/durable/deploys/deploys.ts';
 import { createReducers } from '../agents/reducers.ts';
 import { homesInWords } from '../base/absent-homes.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Pacing } from '../../src/agents/durable/pacing.ts';
+import { Pacing } from '../../src/agents/durable/calls/pacing.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const isOver = (pause: Promise<void>) => Promise.race([pause.then(() => true), nextTurn(false)]);

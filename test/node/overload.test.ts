@@ -1,10 +1,10 @@
 /** A node whose admission runs on a clock of the test, so that it stays behind until the test lets it catch up. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { pacedModel } from '../../bench/chat/paced-model.ts';
-import { DurableHost } from '../../src/agents/durable/durable-host.ts';
-import { Pacing } from '../../src/agents/durable/pacing.ts';
-import { Host } from '../../src/agents/sleep/host.ts';
-import { MeshWaker } from '../../src/agents/sleep/waker.ts';
+import { DurableHost } from '../../src/agents/durable/calls/durable-host.ts';
+import { Pacing } from '../../src/agents/durable/calls/pacing.ts';
+import { Host } from '../../src/agents/durable/sleep/host.ts';
+import { MeshWaker } from '../../src/agents/durable/sleep/waker.ts';
 import { chatAgent } from '../../src/ai-sdk.ts';
 import { surroundings } from '../../src/base/forwarding.ts';
 import { maxWaiting } from '../../src/base/load/backlog.ts';

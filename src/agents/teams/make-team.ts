@@ -18,11 +18,11 @@ import { firstGood, type JointAnswer } from '../../protocols/messaging/answers.t
 import type { Answers, CallContext, Messaging } from '../../protocols/messaging/messaging.ts';
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
-import type { Agents } from '../agents.ts';
-import type { AgentContext } from '../factory.ts';
-import type { AgentSearch } from '../search/agent-search.ts';
-import type { SleepingKinds } from '../sleep/kinds.ts';
-import type { AskAllOptions, Team, TeamOptions, TeamRole } from './team.ts';
+import type { Agents } from '../api/agents.ts';
+import type { AgentContext } from '../api/factory.ts';
+import type { AskAllOptions, Team, TeamOptions, TeamRole } from '../api/team.ts';
+import type { AgentSearch } from '../durable/search/agent-search.ts';
+import type { SleepingKinds } from '../durable/sleep/kinds.ts';
 
 export interface TeamTools {
   readonly self: NodeId;

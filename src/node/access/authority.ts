@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import * as v from 'valibot';
-import type { Definitions } from '../../agents/definition/callers.ts';
-import type { KnownRules } from '../../agents/ownership/known-rules.ts';
+import type { Definitions } from '../../agents/durable/definition/callers.ts';
+import type { KnownRules } from '../../agents/shared/ownership/known-rules.ts';
 import type { Permissions, Principal } from '../../base/access/access.ts';
 import type { Access, Ban } from '../../base/access/access-control.ts';
 import { allows, defaultLimits, grantEntries, subjectSchema } from '../../base/access/grant.ts';

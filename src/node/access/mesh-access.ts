@@ -1,6 +1,6 @@
 /** `mesh.access`. The code for tokens is loaded when it is first used, since many nodes have no clients. */
 import * as v from 'valibot';
-import { assignArguments } from '../../agents/ownership/arguments.ts';
+import { assignArguments } from '../../agents/shared/ownership/arguments.ts';
 import type { Access } from '../../base/access/access-control.ts';
 import type { EndWorkOptions } from '../../base/access/subjects.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';

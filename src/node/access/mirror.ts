@@ -8,7 +8,7 @@
  * Invariant: a mirror that has its own registration has every revocation that has resolved.
  */
 
-import type { KnownRules } from '../../agents/ownership/known-rules.ts';
+import type { KnownRules } from '../../agents/shared/ownership/known-rules.ts';
 import { homesAbsent } from '../../base/absent-homes.ts';
 import { reportUnless } from '../../base/catching.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';

@@ -1,7 +1,7 @@
 /** Restores the states and inputs that the archived specs of agents name, and that the agreed state does not hold. */
-import { isShort, OwnStore } from '../../agents/states/own-store.ts';
-import { agentOfKey, readSpec } from '../../agents/supervision/entries.ts';
-import { newestOf, type WrittenSpec } from '../../agents/supervision/spec.ts';
+import { isShort, OwnStore } from '../../agents/shared/states/own-store.ts';
+import { agentOfKey, readSpec } from '../../agents/supervised/entries.ts';
+import { newestOf, type WrittenSpec } from '../../agents/supervised/spec.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';

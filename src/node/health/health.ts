@@ -5,7 +5,7 @@
  * checks have separate thresholds for starting and ending. Checks run only after the first call of `health()`.
  */
 
-import type { StuckAgents } from '../../agents/agents.ts';
+import type { StuckAgents } from '../../agents/api/agents.ts';
 import type { Overload } from '../../base/load/load-control.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, type NodeHealth, unready, warn } from '../../base/reporting/finding.ts';

@@ -3,7 +3,7 @@
  * Every change goes to every node, so a report changes only with the home's condition, or once a minute.
  */
 import * as v from 'valibot';
-import { kindsSchema } from '../../agents/states/commands.ts';
+import { kindsSchema } from '../../agents/shared/states/commands.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';

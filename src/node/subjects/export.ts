@@ -1,5 +1,5 @@
 /** Reads all that a subject has in one home, a piece at a time. */
-import { segmentsSchema } from '../../agents/states/commands.ts';
+import { segmentsSchema } from '../../agents/shared/states/commands.ts';
 import type { ExportedItem, SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring, isOneOf } from '../../base/catching.ts';
 import type { Value } from '../../base/value.ts';

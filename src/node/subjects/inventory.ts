@@ -1,7 +1,7 @@
 /** Finds what a subject has in one home, and decides what of that is the subject's alone. */
 import * as v from 'valibot';
-import { documentNames } from '../../agents/documents/commands.ts';
-import { kindsSchema, recordsSchema } from '../../agents/states/commands.ts';
+import { documentNames } from '../../agents/shared/documents/commands.ts';
+import { kindsSchema, recordsSchema } from '../../agents/shared/states/commands.ts';
 import { isNamedAfter, spellingsOf } from '../../base/access/owned-ids.ts';
 import type { SubjectDataOptions, SubjectItem } from '../../base/access/subjects.ts';
 import type { Value } from '../../base/value.ts';

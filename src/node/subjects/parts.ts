@@ -1,6 +1,6 @@
 /** What the code about subjects uses of a node. */
-import type { Agents } from '../../agents/agents.ts';
-import type { Definitions } from '../../agents/definition/callers.ts';
+import type { Agents } from '../../agents/api/agents.ts';
+import type { Definitions } from '../../agents/durable/definition/callers.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Documents } from '../../protocols/documents/documents.ts';
 import type { Home, Homes } from '../../work/homes/homes.ts';

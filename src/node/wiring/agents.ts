@@ -1,8 +1,8 @@
 /** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
 
-import type { HomeAlarms } from '../../agents/alarms/home-alarms.ts';
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
-import type { Resumption } from '../../agents/supervision/resumption.ts';
+import type { HomeAlarms } from '../../agents/shared/alarms/home-alarms.ts';
+import type { Resumption } from '../../agents/supervised/resumption.ts';
 import { type Surroundings, surroundings } from '../../base/forwarding.ts';
 import { stacksTo } from '../../base/reporting/log.ts';
 import type { Warn } from '../../base/reporting/warn-once.ts';

@@ -1,7 +1,7 @@
 /** Starts the parts with which validators carry news from one group to another. */
 import { type Groups, type Home, type Homes, servedBy } from '../../work/homes/homes.ts';
 import { ZoneTicks } from '../../work/schedules/zone-ticks.ts';
-import { InviteeDriver } from '../../work/workflows/invitee-driver.ts';
+import { InviteeDriver } from '../../work/workflows/proxies/invitee-driver.ts';
 import type { Assembly } from '../parts.ts';
 
 interface Part {

@@ -1,10 +1,10 @@
 /** Connects the homes with health: this node reports on the one that it validates, and reads the reports on all. */
-import type { KindHosts } from '../../agents/supervision/kind-hosts.ts';
+import type { KindHosts } from '../../agents/shared/kinds/kind-hosts.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Groups, Home, Homes } from '../../work/homes/homes.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';
-import type { ReaderStore } from '../../work/workflows/run-reader.ts';
+import type { ReaderStore } from '../../work/workflows/handles/run-reader.ts';
 import { HomeDirectory } from '../health/home-directory.ts';
 import { HomeReporter } from '../health/home-report.ts';
 import { ofAlarms, type StuckWork } from '../health/stuck-work.ts';

@@ -1,6 +1,6 @@
 /** Builds breakers, limits and monitors on the shared entries, and applies them to outgoing calls. */
 
-import { kindOfId, type SleepingKinds } from '../../agents/sleep/kinds.ts';
+import { kindOfId, type SleepingKinds } from '../../agents/durable/sleep/kinds.ts';
 import { ignoring } from '../../base/catching.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';

@@ -1,5 +1,5 @@
 /** Lets a node that a kind names among its hosts reveal the sealed bids of that kind's agents. */
-import type { KnownRules } from '../../agents/ownership/known-rules.ts';
+import type { KnownRules } from '../../agents/shared/ownership/known-rules.ts';
 import { revealCopies } from '../../protocols/coordination/primitives/auctions/revealer.ts';
 import type { Following, Store } from '../../protocols/store/store.ts';
 

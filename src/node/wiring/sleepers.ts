@@ -1,7 +1,7 @@
 /** Lets votes and auctions invite agents that may be asleep. */
-import { isAwaited } from '../../agents/sleep/held-up.ts';
-import { kindOfId } from '../../agents/sleep/kinds.ts';
-import { kindKey } from '../../agents/supervision/entries.ts';
+import { isAwaited } from '../../agents/durable/sleep/held-up.ts';
+import { kindOfId } from '../../agents/durable/sleep/kinds.ts';
+import { kindKey } from '../../agents/supervised/entries.ts';
 import { startSuffix } from '../../base/access/owned-ids.ts';
 import { whenSettled } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';

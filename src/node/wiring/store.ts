@@ -11,7 +11,7 @@ import type { Ordering } from '../../protocols/store/client/ordering.ts';
 import { Sessions } from '../../protocols/store/client/session.ts';
 import type { Sleepers, Store } from '../../protocols/store/store.ts';
 import { rootName } from '../../work/homes/names.ts';
-import { tieToRun } from '../../work/workflows/process-locks.ts';
+import { tieToRun } from '../../work/workflows/flow/process-locks.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
 

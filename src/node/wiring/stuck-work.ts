@@ -1,12 +1,12 @@
 /** Connects what the nodes share about agents with the statuses of runs, and both with health. */
-import { kindOfId } from '../../agents/sleep/kinds.ts';
-import { unwakeable } from '../../agents/sleep/wake-failures.ts';
-import { kindKey } from '../../agents/supervision/entries.ts';
+import { kindOfId } from '../../agents/durable/sleep/kinds.ts';
+import { unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
+import { kindKey } from '../../agents/supervised/entries.ts';
 import { agentInIds } from '../../base/access/owned-ids.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { rootName } from '../../work/homes/names.ts';
-import type { AgentFacts } from '../../work/workflows/delay-reader.ts';
-import { type ReaderStore, RunReader } from '../../work/workflows/run-reader.ts';
+import type { AgentFacts } from '../../work/workflows/handles/delay-reader.ts';
+import { type ReaderStore, RunReader } from '../../work/workflows/handles/run-reader.ts';
 import { StuckWork, type StuckWorkParts } from '../health/stuck-work.ts';
 import type { Assembly } from '../parts.ts';
 

@@ -13,8 +13,8 @@ import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.t
 import { formerHints } from '../../protocols/variables/entries.ts';
 import { TrialLogs, trialsMap } from '../../protocols/variables/learning/trial-logs.ts';
 import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
+import { callerInRun } from '../../work/workflows/flow/flow-variable.ts';
 import type { FlowServices } from '../../work/workflows/flow-services.ts';
-import { callerInRun } from '../../work/workflows/flow-variable.ts';
 import type { Assembly } from '../parts.ts';
 
 /** For so long after its start, a node may continue a run whose variable the application has yet to define. */

@@ -1,6 +1,6 @@
 /** The parts specific to a node that replicates only its own zone (`replicate: 'zone'`). */
 
-import type { Agents } from '../../agents/agents.ts';
+import type { Agents } from '../../agents/api/agents.ts';
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';

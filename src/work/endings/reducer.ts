@@ -18,7 +18,7 @@ import {
 import type { Sent } from '../../protocols/store/store.ts';
 import { isOnlyFor, nextAlarm, ringOf } from '../schedules/alarm-subjects.ts';
 import { schedules } from '../schedules/store.ts';
-import { findRun } from '../workflows/journal/run.ts';
+import { findRun } from '../workflows/journal/rows/run.ts';
 import { type EndCommand, endCommand, type ProgressQuery, progressQuery, type Scope } from './commands.ts';
 import { bans, type Ending, endings, type Piece, precedes } from './rows.ts';
 

@@ -8,7 +8,7 @@ import { type Answer, type GuardContext, type RowReader, refused } from '../../p
 import { isOnlyFor, ringOf, setterOf } from '../schedules/alarm-subjects.ts';
 import type { ScheduleCommand } from '../schedules/commands.ts';
 import type { JournalCommand } from '../workflows/journal/commands.ts';
-import { findRun } from '../workflows/journal/run.ts';
+import { findRun } from '../workflows/journal/rows/run.ts';
 import { bans, endings, precedes } from './rows.ts';
 
 interface NewWork {

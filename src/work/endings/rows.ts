@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { table } from '../../protocols/store/declare.ts';
-import type { Run } from '../workflows/journal/run.ts';
+import type { Run } from '../workflows/journal/rows/run.ts';
 import type { Scope } from './commands.ts';
 
 interface Point {

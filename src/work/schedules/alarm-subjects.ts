@@ -4,7 +4,7 @@
  */
 import { calledMethod, isNamedAfter, runIdOf } from '../../base/access/owned-ids.ts';
 import { type Payer, type RowContext, type RowReader, someSharers, table } from '../../protocols/store/declare.ts';
-import { findRun } from '../workflows/journal/run.ts';
+import { findRun } from '../workflows/journal/rows/run.ts';
 import { alarmOfCall } from './alarm-calls.ts';
 import { agentsOfAlarms } from './alarm-names.ts';
 import type { CommandOf } from './commands.ts';

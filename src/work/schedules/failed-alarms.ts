@@ -1,8 +1,8 @@
 /** The alarms whose latest call has failed for good. Health shows them until a call succeeds, or they are deleted. */
 import type { RowContext } from '../../protocols/store/declare.ts';
 import { type RowReader, table } from '../../protocols/store/declare.ts';
-import { entryAt } from '../workflows/journal/entries.ts';
-import { findRun } from '../workflows/journal/run.ts';
+import { entryAt } from '../workflows/journal/rows/entries.ts';
+import { findRun } from '../workflows/journal/rows/run.ts';
 import { alarmsQueue, alarmsTopic, type FailedAlarms } from './commands.ts';
 import { payerOf, type Schedule } from './store.ts';
 import { stateOfTask } from './targets.ts';

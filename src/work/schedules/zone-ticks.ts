@@ -11,7 +11,7 @@ import type { NewTask, Task, Tasks } from '../../protocols/coordination/primitiv
 import { type Following, isExpected, parseReply } from '../../protocols/store/store.ts';
 import type { Groups, Home } from '../homes/homes.ts';
 import { zoneIn } from '../homes/names.ts';
-import { resendForever } from '../workflows/claims.ts';
+import { resendForever } from '../workflows/flow/claims.ts';
 import { accepted, foundSchedule, zoneQueues, zoneTicksTopic } from './commands.ts';
 import { tickOf } from './tick-id.ts';
 

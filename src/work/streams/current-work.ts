@@ -8,7 +8,7 @@ import { currentCall } from '../../protocols/messaging/invocation.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import { rootName } from '../homes/names.ts';
 import { callOfSender } from '../schedules/ringing.ts';
-import { inRun, type PlaceInRun } from '../workflows/tenure.ts';
+import { inRun, type PlaceInRun } from '../workflows/run/tenure.ts';
 import type { Work } from './commands.ts';
 import type { Writer } from './writer.ts';
 

@@ -1,6 +1,6 @@
 /** Code may write a stream between its steps, because each replay writes it anew. In a dry run, that goes nowhere. */
 
-import { dryToken, inRun } from '../workflows/tenure.ts';
+import { dryToken, inRun } from '../workflows/run/tenure.ts';
 import type { StreamWriter } from './streams.ts';
 
 /** Returns whether a writer with this token of its agent, or this token of its own, belongs to a dry run. */

@@ -4,8 +4,8 @@ import { thrownIn } from '../../base/thrown.ts';
 import { isOpen, readTask, remarks } from '../../protocols/coordination/primitives/tasks/task.ts';
 import type { RowReader } from '../../protocols/store/declare.ts';
 import { taskOfCall } from '../schedules/alarm-calls.ts';
-import { entryAt, isStale } from '../workflows/journal/entries.ts';
-import { findRun } from '../workflows/journal/run.ts';
+import { entryAt, isStale } from '../workflows/journal/rows/entries.ts';
+import { findRun } from '../workflows/journal/rows/run.ts';
 import { maxStreamErrorBytes, type Work } from './commands.ts';
 
 /** `over`: it will not write again, but other work may. The bytes are the error with which it has failed for good. */

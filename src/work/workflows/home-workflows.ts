@@ -7,9 +7,9 @@ import type { Store } from '../../protocols/store/store.ts';
 import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome } from '../homes/homes.ts';
 import { homesUnder, merged } from '../homes/listing.ts';
+import { standInWorkflow } from './flow/stand-in-requests.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import { listArguments, MeshWorkflows, startArguments } from './mesh-workflows.ts';
-import { standInWorkflow } from './stand-in-requests.ts';
 import type {
   ListRunsOptions,
   StartRunOptions,

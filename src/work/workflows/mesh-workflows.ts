@@ -17,14 +17,14 @@ import {
   subjectField,
 } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
-import type { Child } from './children.ts';
+import { type HandleParts, runHandle } from './handles/run-handle.ts';
+import { RunReader } from './handles/run-reader.ts';
 import { states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import type { MeshFlow } from './mesh-flow.ts';
-import { type HandleParts, runHandle } from './run-handle.ts';
-import { RunReader } from './run-reader.ts';
-import { hasHome, type RunStore, untilStored } from './tenure.ts';
-import { type WorkerParts, WorkflowWorker } from './workflow-worker.ts';
+import type { Child } from './run/children.ts';
+import { hasHome, type RunStore, untilStored } from './run/tenure.ts';
+import { type WorkerParts, WorkflowWorker } from './worker/workflow-worker.ts';
 import type {
   ListRunsOptions,
   StartRunOptions,

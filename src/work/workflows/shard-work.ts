@@ -11,9 +11,9 @@ import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
 import type { Home, Homes } from '../homes/homes.ts';
-import type { Definition } from './definitions.ts';
 import { MeshWorkflows } from './mesh-workflows.ts';
-import type { WorkflowWorker } from './workflow-worker.ts';
+import type { Definition } from './worker/definitions.ts';
+import type { WorkflowWorker } from './worker/workflow-worker.ts';
 
 /** A process defines its workflows a moment after its node has started. Milliseconds. */
 const settleMs = 1_000;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { isAgentDefinition } from '../../../src/agents/definition/hosting.ts';
+import { isAgentDefinition } from '../../../src/agents/durable/definition/hosting.ts';
 import { defineAgent, durable } from '../../../src/index.ts';
 
 const add = (): void => {};

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { backupDataDir, restoreDataDir } from '../../../src/admin.ts';
-import { OrderedDocuments } from '../../../src/agents/documents/ordered-documents.ts';
+import { OrderedDocuments } from '../../../src/agents/shared/documents/ordered-documents.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { createMesh, type Mesh, type OpenDocumentOptions } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';

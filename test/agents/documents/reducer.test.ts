@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { DocumentsReducer } from '../../../src/agents/documents/reducer.ts';
+import { DocumentsReducer } from '../../../src/agents/shared/documents/reducer.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { UpdatesPage } from '../../../src/protocols/documents/update-log.ts';

@@ -1,5 +1,5 @@
 /** A valid command of each kind that changes something of the agent `KIND/main`. */
-import { fencedAfter } from '../../../src/agents/states/version-vector.ts';
+import { fencedAfter } from '../../../src/agents/shared/states/version-vector.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { alarmsOf } from '../../../src/work/schedules/alarm-names.ts';
 import { alarmsQueue } from '../../../src/work/schedules/commands.ts';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isDecided } from '../../../src/agents/guard/guard.ts';
-import { maxRulesOfNode } from '../../../src/agents/ownership/commands.ts';
-import { fencedAfter } from '../../../src/agents/states/version-vector.ts';
+import { isDecided } from '../../../src/agents/shared/guard/guard.ts';
+import { maxRulesOfNode } from '../../../src/agents/shared/ownership/commands.ts';
+import { fencedAfter } from '../../../src/agents/shared/states/version-vector.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type AwakeAgent, PinCache } from '../../../src/agents/homes/pin-cache.ts';
+import { type AwakeAgent, PinCache } from '../../../src/agents/shared/homes/pin-cache.ts';
 
 function cacheWith(awake: AwakeAgent[]): PinCache {
   const has = ({ id, claimedAt }: AwakeAgent) => awake.some((one) => one.id === id && one.claimedAt === claimedAt);

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { AgentGroup, PlacementScore, SupervisedAgent } from '../../../src/agents/placement/placement.ts';
-import { plan } from '../../../src/agents/placement/plan.ts';
-import { Tallies } from '../../../src/agents/placement/tallies.ts';
+import type { AgentGroup, PlacementScore, SupervisedAgent } from '../../../src/agents/api/placement.ts';
+import { plan } from '../../../src/agents/shared/placement/plan.ts';
+import { Tallies } from '../../../src/agents/shared/placement/tallies.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { running, worlds } from './views.ts';
 

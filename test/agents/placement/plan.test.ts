@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { SupervisedAgent } from '../../../src/agents/placement/placement.ts';
-import { plan } from '../../../src/agents/placement/plan.ts';
-import { rebalance } from '../../../src/agents/placement/rebalance.ts';
+import type { SupervisedAgent } from '../../../src/agents/api/placement.ts';
+import { plan } from '../../../src/agents/shared/placement/plan.ts';
+import { rebalance } from '../../../src/agents/shared/placement/rebalance.ts';
 import { agentsNamed, hostNode, nodesNamed, researcher, running, worlds } from './views.ts';
 
 /** Where each agent went, by its id. */

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { HostNode, Move, SupervisedAgent } from '../../../src/agents/placement/placement.ts';
-import { plan } from '../../../src/agents/placement/plan.ts';
-import { rebalance } from '../../../src/agents/placement/rebalance.ts';
+import type { HostNode, Move, SupervisedAgent } from '../../../src/agents/api/placement.ts';
+import { plan } from '../../../src/agents/shared/placement/plan.ts';
+import { rebalance } from '../../../src/agents/shared/placement/rebalance.ts';
 import { agentsNamed, hostNode, nodesNamed, researcher, running, worlds } from './views.ts';
 
 const carriedOut = (agents: readonly SupervisedAgent[], moves: readonly Move[]): SupervisedAgent[] => {

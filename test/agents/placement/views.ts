@@ -1,6 +1,6 @@
 /** Nodes and agents for the tests of placement: small worlds in which rules often clash. */
 import fc from 'fast-check';
-import type { HostNode, Placement, PlacementRules, SupervisedAgent } from '../../../src/agents/placement/placement.ts';
+import type { HostNode, Placement, PlacementRules, SupervisedAgent } from '../../../src/agents/api/placement.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 
 export const hostNode = (name: string, fields: Partial<HostNode> = {}): HostNode => ({

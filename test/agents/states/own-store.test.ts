@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { OwnStore } from '../../../src/agents/states/own-store.ts';
+import { OwnStore } from '../../../src/agents/shared/states/own-store.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { MemoryChunkStore } from '../../../src/storage/chunk-store.ts';

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { OrderedSave } from '../../../src/agents/states/commands.ts';
-import { IdFilter } from '../../../src/agents/states/id-filter.ts';
-import { maxConflicts, StatesReducer } from '../../../src/agents/states/reducer.ts';
-import { deletionMs } from '../../../src/agents/states/saves.ts';
-import { asDeletion, descend, includes, type Saved } from '../../../src/agents/states/version-vector.ts';
+import type { OrderedSave } from '../../../src/agents/shared/states/commands.ts';
+import { IdFilter } from '../../../src/agents/shared/states/id-filter.ts';
+import { maxConflicts, StatesReducer } from '../../../src/agents/shared/states/reducer.ts';
+import { deletionMs } from '../../../src/agents/shared/states/saves.ts';
+import { asDeletion, descend, includes, type Saved } from '../../../src/agents/shared/states/version-vector.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../src/base/encoding/payload.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';

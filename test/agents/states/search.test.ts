@@ -1,12 +1,12 @@
 /** The index of sleeping agents, between `agents.find` and the reducer. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { AgentSearch } from '../../../src/agents/search/agent-search.ts';
-import { encodeDescription } from '../../../src/agents/search/metadata.ts';
-import { AgentRecords } from '../../../src/agents/states/agent-records.ts';
-import { postings } from '../../../src/agents/states/listing-rows.ts';
-import { StatesReducer } from '../../../src/agents/states/reducer.ts';
-import { encodeMetadata, type Metadata } from '../../../src/agents/states/terms.ts';
+import { AgentSearch } from '../../../src/agents/durable/search/agent-search.ts';
+import { encodeDescription } from '../../../src/agents/durable/search/metadata.ts';
+import { AgentRecords } from '../../../src/agents/shared/states/agent-records.ts';
+import { postings } from '../../../src/agents/shared/states/listing-rows.ts';
+import { StatesReducer } from '../../../src/agents/shared/states/reducer.ts';
+import { encodeMetadata, type Metadata } from '../../../src/agents/shared/states/terms.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { type Criteria, compileCriteria } from '../../../src/crdt/registry/criteria.ts';
 import { completeFields } from '../../../src/crdt/registry/record-fields.ts';

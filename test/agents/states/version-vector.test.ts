@@ -7,9 +7,9 @@ import {
   ranked,
   type Saved,
   supersede,
-} from '../../../src/agents/states/version-vector.ts';
-import { readSpec } from '../../../src/agents/supervision/entries.ts';
-import { isSibling, type Spec } from '../../../src/agents/supervision/spec.ts';
+} from '../../../src/agents/shared/states/version-vector.ts';
+import { readSpec } from '../../../src/agents/supervised/entries.ts';
+import { isSibling, type Spec } from '../../../src/agents/supervised/spec.ts';
 import type { Value } from '../../../src/base/value.ts';
 
 const nothing: Saved = { state: undefined, savedAt: 0, lineage: undefined };

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Tallies } from '../../../src/agents/placement/tallies.ts';
-import { type KnownAgent, KnownAgents, type Run } from '../../../src/agents/supervision/known-agents.ts';
-import { freshSpec, type WantedSpec } from '../../../src/agents/supervision/spec.ts';
+import type { Tallies } from '../../../src/agents/shared/placement/tallies.ts';
+import { type KnownAgent, KnownAgents, type Run } from '../../../src/agents/supervised/known-agents.ts';
+import { freshSpec, type WantedSpec } from '../../../src/agents/supervised/spec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 
 const author = 'a' as NodeId;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { shortReference } from '../../../src/agents/states/own-store.ts';
-import { specKey } from '../../../src/agents/supervision/entries.ts';
-import { SpecStore } from '../../../src/agents/supervision/spec-store.ts';
+import { shortReference } from '../../../src/agents/shared/states/own-store.ts';
+import { specKey } from '../../../src/agents/supervised/entries.ts';
+import { SpecStore } from '../../../src/agents/supervised/spec-store.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { HybridClock } from '../../../src/base/runtime/hlc.ts';
 import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';

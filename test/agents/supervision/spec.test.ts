@@ -1,8 +1,8 @@
 /** What nodes write of agents: whatever comes is read or refused, and all nodes agree which of it counts. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { readSpec, specEntry } from '../../../src/agents/supervision/entries.ts';
-import { newestOf, type Spec, type WrittenSpec } from '../../../src/agents/supervision/spec.ts';
+import { readSpec, specEntry } from '../../../src/agents/supervised/entries.ts';
+import { newestOf, type Spec, type WrittenSpec } from '../../../src/agents/supervised/spec.ts';
 import { type NodeId, nodeIdFromPublicKey } from '../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../src/base/value.ts';
 

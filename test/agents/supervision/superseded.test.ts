@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { specEntry, specKey } from '../../../src/agents/supervision/entries.ts';
-import { freshSpec, nextHostTerm, type Spec } from '../../../src/agents/supervision/spec.ts';
-import { isSuperseded } from '../../../src/agents/supervision/superseded.ts';
+import { specEntry, specKey } from '../../../src/agents/supervised/entries.ts';
+import { freshSpec, nextHostTerm, type Spec } from '../../../src/agents/supervised/spec.ts';
+import { isSuperseded } from '../../../src/agents/supervised/superseded.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 
 const [lost, live] = [nodeNumber(1), nodeNumber(2)];

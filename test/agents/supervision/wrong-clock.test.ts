@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
-import { shortReference } from '../../../src/agents/states/own-store.ts';
-import type { Spec } from '../../../src/agents/supervision/spec.ts';
-import { SpecStore } from '../../../src/agents/supervision/spec-store.ts';
+import { shortReference } from '../../../src/agents/shared/states/own-store.ts';
+import type { Spec } from '../../../src/agents/supervised/spec.ts';
+import { SpecStore } from '../../../src/agents/supervised/spec-store.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { HybridClock } from '../../../src/base/runtime/hlc.ts';
 import type { FormerFeed } from '../../../src/crdt/feeds/feed-file.ts';

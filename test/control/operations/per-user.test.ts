@@ -86,7 +86,10 @@ it('searches awake and sleeping agents by criteria, and for a client only below 
   expect(await quorate('agents search')).toMatch(/^4 .*no agent 'search'/);
 
   const api = await apiOf(mesh);
-  const typed = await api.send(`agents/search`, { method: 'POST', body: '{"where":"kind=judge  custom.language=py"}' });
+  const typed = await api.send(`agents/durable/search`, {
+    method: 'POST',
+    body: '{"where":"kind=judge  custom.language=py"}',
+  });
   expect(await typed.json()).toMatchObject({ agents: [{ id: 'judge/adam' }] });
   const token = await mesh.access.grant({ subject: 'ada', agents: ['judge/ada', { prefix: 'judge/b' }] });
   const ask = (prefix?: string) => api.ask('agents/search', { prefix }, { authorization: `Bearer ${token}` });

@@ -1,6 +1,6 @@
 /** An action gets the result of a step before it is stored. Each step returns something new, so a lost result shows. */
 import { expect, it, vi } from 'vitest';
-import { FencedStore } from '../../../src/agents/states/fenced-store.ts';
+import { FencedStore } from '../../../src/agents/shared/states/fenced-store.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { type ActionContext, defineAgent, durable, type Flow, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';

@@ -3,9 +3,9 @@
  * fifth member is hostile. Both try every command and detour on the agents of the other three, whose calls go on.
  */
 import { expect, it, vi } from 'vitest';
-import { KnownRules } from '../../../src/agents/ownership/known-rules.ts';
-import { StoredIds } from '../../../src/agents/ownership/stored-ids.ts';
-import { firstClaim, hostId } from '../../../src/agents/sleep/requests.ts';
+import { firstClaim, hostId } from '../../../src/agents/durable/sleep/requests.ts';
+import { KnownRules } from '../../../src/agents/shared/ownership/known-rules.ts';
+import { StoredIds } from '../../../src/agents/shared/ownership/stored-ids.ts';
 import { whenSettled } from '../../../src/base/catching.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';

@@ -32,6 +32,6 @@ replaceGlobals();
 parentPort!.on('message', async (job: Job) => {
   // The thread keeps the fault, so such a job needs a simulator of its own.
   if (job.skipsRebuild)
-    (await import('../../../src/agents/homes/reducer.ts')).HomesReducer.prototype.recovered = () => {};
+    (await import('../../../src/agents/shared/homes/reducer.ts')).HomesReducer.prototype.recovered = () => {};
   parentPort!.postMessage(await simulate(job));
 });

@@ -1,5 +1,5 @@
 /** The streams reducer in a machine. The test is the clock and the clients. */
-import { StatesReducer } from '../../../src/agents/states/reducer.ts';
+import { StatesReducer } from '../../../src/agents/shared/states/reducer.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';

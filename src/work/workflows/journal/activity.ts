@@ -1,8 +1,8 @@
 /** What running runs are doing, as the ends of their journals and their children show it. A status says that. */
 import * as v from 'valibot';
 import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
-import { findRun, isHalted, type Run, readRun, stateOf } from './run.ts';
-import { children, doubts, entries, open, part } from './tables.ts';
+import { findRun, isHalted, type Run, readRun, stateOf } from './rows/run.ts';
+import { children, doubts, entries, open, part } from './rows/tables.ts';
 
 const activitySchema = v.object({
   /** The latest `retrying` note of an open step. */

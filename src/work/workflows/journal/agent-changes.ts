@@ -2,12 +2,12 @@
 
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
-import { type Change, maxRunsAtOnce } from './change.ts';
 import { runTopic } from './commands.ts';
 import { droppedUpTo, end, firstOpenOf, hasLostRecord, type Loss, lose, tellOwner, turnsOf } from './owners.ts';
 import { forget } from './retention.ts';
-import { payerWith, type Run } from './run.ts';
-import { dropped, spent } from './tables.ts';
+import { type Change, maxRunsAtOnce } from './rows/change.ts';
+import { payerWith, type Run } from './rows/run.ts';
+import { dropped, spent } from './rows/tables.ts';
 
 export const droppedPrefix = 'dropped ';
 export const spentPrefix = 'spent ';

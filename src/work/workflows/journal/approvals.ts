@@ -2,14 +2,14 @@
 
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import { type Answer, done } from '../../../protocols/store/declare.ts';
-import type { Change } from './change.ts';
 import { maxWaitsShown } from './commands.ts';
-import { add, entryAt } from './entries.ts';
-import { approvalPrefix, indexIn, isApproval, waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
-import type { Run } from './run.ts';
+import type { Change } from './rows/change.ts';
+import { add, entryAt } from './rows/entries.ts';
+import { approvalPrefix, indexIn, isApproval, waitIdOf } from './rows/questions.ts';
+import type { Run } from './rows/run.ts';
+import { asked, labels, part, waits } from './rows/tables.ts';
 import type { Signal } from './signals.ts';
-import { asked, labels, part, waits } from './tables.ts';
 
 /** The pending approvals in a refusal are the oldest among this many. */
 const maxApprovalsRead = 256;

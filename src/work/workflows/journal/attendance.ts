@@ -6,16 +6,16 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
 import { type Answer, done } from '../../../protocols/store/declare.ts';
-import { type Change, maxRunsAtOnce } from './change.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
-import { levelOfWorker } from './large-runs.ts';
-import { type First, firstsOf, hasLine, linePrefix } from './lines.ts';
 import { assign, giveToWorker, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
-import { payerWith, type Run } from './run.ts';
+import { type Change, maxRunsAtOnce } from './rows/change.ts';
+import { levelOfWorker } from './rows/large-runs.ts';
+import { type First, firstsOf, hasLine, linePrefix } from './rows/lines.ts';
+import { payerWith, type Run } from './rows/run.ts';
+import { free, owned, type Served } from './rows/tables.ts';
+import { asWorker, type Worker } from './rows/workers.ts';
 import { offerSlots } from './sharing.ts';
-import { free, owned, type Served } from './tables.ts';
-import { asWorker, type Worker } from './workers.ts';
 
 /** What a node's deadline is for: the end of its lease, or the next portion of runs to take or to lose. */
 type Purpose = 'lease' | 'takes' | Loss;

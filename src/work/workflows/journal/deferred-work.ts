@@ -6,15 +6,15 @@
 
 import { decodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { type Change, maxRunsAtOnce } from './change.ts';
 import { isPatchNote, runTopic } from './commands.ts';
-import { add, entryAt } from './entries.ts';
 import { free } from './holdings.ts';
 import { assign, tellOwner } from './owners.ts';
-import { isApproval } from './questions.ts';
 import { expire } from './retention.ts';
-import { mayReopen, payerOf, type Run } from './run.ts';
-import { children, holdings, mailRows, part, runRows } from './tables.ts';
+import { type Change, maxRunsAtOnce } from './rows/change.ts';
+import { add, entryAt } from './rows/entries.ts';
+import { isApproval } from './rows/questions.ts';
+import { mayReopen, payerOf, type Run } from './rows/run.ts';
+import { children, holdings, mailRows, part, runRows } from './rows/tables.ts';
 
 /** What visiting a child costs, if deleting a row costs 1. */
 const childCost = 4;

@@ -11,15 +11,15 @@ import { encodeValue } from '../../../base/encoding/codec.ts';
 import { noNode } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { displaced } from '../../../protocols/coordination/primitives/grants/grace.ts';
-import type { Change } from './change.ts';
 import { runTopic } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
-import { add, isWaiting } from './entries.ts';
 import { free, giveUp } from './holdings.ts';
 import { assign, handOver } from './owners.ts';
-import { payerOf, type Run } from './run.ts';
-import { delegationOf } from './stand-in-rows.ts';
-import { type Doubt, doubts, holdings } from './tables.ts';
+import type { Change } from './rows/change.ts';
+import { add, isWaiting } from './rows/entries.ts';
+import { payerOf, type Run } from './rows/run.ts';
+import { delegationOf } from './rows/stand-in-rows.ts';
+import { type Doubt, doubts, holdings } from './rows/tables.ts';
 
 /** Returns the name of the lock that a call holds or waits for. */
 function lockOf({ rows }: Change, run: Run, call: number): string | undefined {

@@ -10,11 +10,11 @@ import { type NodeId, noNode } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import { done } from '../../../protocols/store/declare.ts';
-import type { Change } from './change.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
-import { add, isStale, watchTimeouts } from './entries.ts';
-import { payerOf, type Run } from './run.ts';
-import { calls, doubts, holdings, part } from './tables.ts';
+import type { Change } from './rows/change.ts';
+import { add, isStale, watchTimeouts } from './rows/entries.ts';
+import { payerOf, type Run } from './rows/run.ts';
+import { calls, doubts, holdings, part } from './rows/tables.ts';
 
 /** These leave nothing to free once they are answered. */
 const endWithAnswer: ReadonlySet<string> = new Set(['barrier.hold', 'auction.await', 'invitees.add']);

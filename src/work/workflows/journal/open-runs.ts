@@ -4,8 +4,8 @@ import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import type { JournalQuery } from './commands.ts';
 import { isDropped } from './owners.ts';
-import { type Run, readRun } from './run.ts';
-import { halted, open } from './tables.ts';
+import { type Run, readRun } from './rows/run.ts';
+import { halted, open } from './rows/tables.ts';
 
 const maxPageBytes = 64 * 1024;
 const maxPageRows = 1_000;

@@ -15,15 +15,15 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
 import { timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
-import type { Change } from './change.ts';
 import { forEver, nodeTopic, pollMs, runTopic, type Written } from './commands.ts';
-import { add, addMove, entryAt, watchTimeouts } from './entries.ts';
-import { hasLine, joinLine } from './lines.ts';
 import { keep } from './retention.ts';
-import { agentOf, canGoOn, mayReopen, ownerKeyOf, payerOf, type Run } from './run.ts';
-import { children, dropped, part, queued, ready } from './tables.ts';
-import { firstInTurn } from './turns.ts';
-import type { PlacementHints } from './workers.ts';
+import type { Change } from './rows/change.ts';
+import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';
+import { hasLine, joinLine } from './rows/lines.ts';
+import { agentOf, canGoOn, mayReopen, ownerKeyOf, payerOf, type Run } from './rows/run.ts';
+import { children, dropped, part, queued, ready } from './rows/tables.ts';
+import { firstInTurn } from './rows/turns.ts';
+import type { PlacementHints } from './rows/workers.ts';
 
 /** How a node has lost a run. */
 export type Loss = 'lost' | 'left';

@@ -15,12 +15,12 @@ import {
   maxWaitsShown,
   type WholeEntry,
 } from './commands.ts';
-import { entryAt, isResult, isShort } from './entries.ts';
 import { pageOfOpenRuns } from './open-runs.ts';
 import { firstOpenOf, isDropped } from './owners.ts';
-import { indexIn, waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
-import { agentOf, findRun, isHalted, type Run, readRun, stateOf, subjectOf, unpackRun } from './run.ts';
+import { entryAt, isResult, isShort } from './rows/entries.ts';
+import { indexIn, waitIdOf } from './rows/questions.ts';
+import { agentOf, findRun, isHalted, type Run, readRun, stateOf, subjectOf, unpackRun } from './rows/run.ts';
 import {
   beside,
   bySubject,
@@ -35,8 +35,8 @@ import {
   results,
   runRows,
   waits,
-} from './tables.ts';
-import { readWorker } from './workers.ts';
+} from './rows/tables.ts';
+import { readWorker } from './rows/workers.ts';
 
 /** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
 const maxPageBytes = 64 * 1024;

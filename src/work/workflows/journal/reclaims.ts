@@ -7,9 +7,9 @@ import { grace, graceMs, graceTopic } from '../../../protocols/coordination/prim
 import { idOfCall } from '../../../protocols/coordination/primitives/grants/rules.ts';
 import { GrantReader } from '../../../protocols/coordination/primitives/grants/store.ts';
 import { type RowContext, type RowReader, table } from '../../../protocols/store/declare.ts';
-import { findRun } from './run.ts';
+import { findRun } from './rows/run.ts';
+import { doubts } from './rows/tables.ts';
 import type { Standing } from './stand-in-commands.ts';
-import { doubts } from './tables.ts';
 
 /** Yields the homes whose runs may hold something in this group, by name. */
 export type HomesIn = (rows: RowReader, after?: string) => IteratorObject<string>;

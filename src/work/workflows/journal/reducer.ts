@@ -32,7 +32,6 @@ import {
 import { droppedPrefix, dropRuns, dropSomeRuns, followRecord, spentPrefix } from './agent-changes.ts';
 import { approve } from './approvals.ts';
 import { advanceLines, attend, dismiss, onTimer } from './attendance.ts';
-import { Change, maxRunsAtOnce } from './change.ts';
 import {
   alwaysFits,
   entryOf,
@@ -46,10 +45,7 @@ import {
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { answerDoubt, doubtAllLocks } from './doubts.ts';
-import { add, entryAt, isStale, timeoutPrefix, timeoutsOf, timeoutTimer, watchTimeouts } from './entries.ts';
 import { free, hold, settleHolding } from './holdings.ts';
-import { makesLarge, takesLarge } from './large-runs.ts';
-import { linePrefix } from './lines.ts';
 import {
   advance,
   assign,
@@ -68,11 +64,15 @@ import {
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
-import { findRun, payerOf, type Run, readRun } from './run.ts';
+import { Change, maxRunsAtOnce } from './rows/change.ts';
+import { add, entryAt, isStale, timeoutPrefix, timeoutsOf, timeoutTimer, watchTimeouts } from './rows/entries.ts';
+import { makesLarge, takesLarge } from './rows/large-runs.ts';
+import { linePrefix } from './rows/lines.ts';
+import { findRun, payerOf, type Run, readRun } from './rows/run.ts';
+import { spent } from './rows/tables.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, rerun, start, startCall } from './starts.ts';
-import { spent } from './tables.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
 

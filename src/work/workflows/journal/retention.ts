@@ -2,11 +2,11 @@
 
 import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
-import { bitsOf } from './bloom.ts';
-import type { Change } from './change.ts';
 import { forEver } from './commands.ts';
-import { mayReopen, payerOf, type Run } from './run.ts';
-import { children, part, usedIds } from './tables.ts';
+import { bitsOf } from './rows/bloom.ts';
+import type { Change } from './rows/change.ts';
+import { mayReopen, payerOf, type Run } from './rows/run.ts';
+import { children, part, usedIds } from './rows/tables.ts';
 
 /** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
 const keptMs = 7 * 24 * 3_600_000;

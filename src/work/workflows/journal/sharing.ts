@@ -5,7 +5,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Rows } from '../../../protocols/store/declare.ts';
 import type { JournalCommand, Serves } from './commands.ts';
-import { spare } from './tables.ts';
+import { spare } from './rows/tables.ts';
 
 /** The most offers that one command looks at. */
 const maxOffers = 256;

@@ -1,11 +1,11 @@
 /** Signals: they answer a wait, or are buffered until the run waits for them. */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type RowReader, type Rows, shareOf } from '../../../protocols/store/declare.ts';
-import type { Change } from './change.ts';
-import { add, entryAt } from './entries.ts';
-import { makesLarge } from './large-runs.ts';
-import { mailboxOf, payerOf, type Run } from './run.ts';
-import { labels, mail, part, senders, signals } from './tables.ts';
+import type { Change } from './rows/change.ts';
+import { add, entryAt } from './rows/entries.ts';
+import { makesLarge } from './rows/large-runs.ts';
+import { mailboxOf, payerOf, type Run } from './rows/run.ts';
+import { labels, mail, part, senders, signals } from './rows/tables.ts';
 
 export interface Signal {
   /** `event <name>`. */

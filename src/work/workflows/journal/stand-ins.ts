@@ -18,7 +18,6 @@ import type {
   RunCall,
 } from '../../../protocols/store/declare.ts';
 import { done, since, table } from '../../../protocols/store/declare.ts';
-import { isStale, isWaiting } from './entries.ts';
 import {
   advanceGrace,
   beginGrace,
@@ -31,7 +30,10 @@ import {
   termOf,
 } from './reclaims.ts';
 import { refused } from './refusals.ts';
-import { type Run, readRun } from './run.ts';
+import { isStale, isWaiting } from './rows/entries.ts';
+import { type Run, readRun } from './rows/run.ts';
+import { type Delegation, delegationOf, delegations, held } from './rows/stand-in-rows.ts';
+import { doubts, holdings } from './rows/tables.ts';
 import {
   type Belief,
   freedTopic,
@@ -42,8 +44,6 @@ import {
   standInCommands,
   standInQueries,
 } from './stand-in-commands.ts';
-import { type Delegation, delegationOf, delegations, held } from './stand-in-rows.ts';
-import { doubts, holdings } from './tables.ts';
 
 type Command<Verb extends string> = StandInCommand & { kind: `standIns.${Verb}` };
 

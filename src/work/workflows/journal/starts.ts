@@ -5,17 +5,17 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../../protocols/store/declare.ts';
 import { holderToken } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
-import type { Change } from './change.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
-import { add, entryAt, watchTimeouts } from './entries.ts';
 import { advance, assign, end, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
 import { forget, isAwaited, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
-import { agentOf, newRun, payerOf, type Run } from './run.ts';
+import type { Change } from './rows/change.ts';
+import { add, entryAt, watchTimeouts } from './rows/entries.ts';
+import { agentOf, newRun, payerOf, type Run } from './rows/run.ts';
+import { children, part, spent } from './rows/tables.ts';
+import { takeTurn } from './rows/turns.ts';
 import { passMail, putBack } from './signals.ts';
-import { children, part, spent } from './tables.ts';
-import { takeTurn } from './turns.ts';
 
 /** An undo is reported to this many originals: that of the rerun, that of the original, and so on. */
 const maxSources = 4;

@@ -1,8 +1,8 @@
 /** The calls and the list of one agent against a plain model, while its record changes hands and is deleted. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { StatesReducer } from '../../../../src/agents/states/reducer.ts';
-import { fencedAfter, type SaveName } from '../../../../src/agents/states/version-vector.ts';
+import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
+import { fencedAfter, type SaveName } from '../../../../src/agents/shared/states/version-vector.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { msToStamp } from '../../../../src/base/runtime/hlc.ts';
 import type { Value } from '../../../../src/base/value.ts';

@@ -7,7 +7,7 @@ import { noNode } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { configFromOptions } from '../../../../src/protocols/coordination/primitives/barrier/config.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
-import { firstTurn } from '../../../../src/work/workflows/journal/large-runs.ts';
+import { firstTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { day, Journals } from './journals.ts';
 

@@ -4,8 +4,8 @@ import { expect, it } from 'vitest';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { type Invitee, InviteesReducer } from '../../../../src/work/workflows/journal/invitees.ts';
-import { firstTurn } from '../../../../src/work/workflows/journal/large-runs.ts';
 import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
+import { firstTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 import { Journals } from './journals.ts';
 
 const id = 'bid';

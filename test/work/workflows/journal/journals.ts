@@ -10,8 +10,8 @@ import { newestFormat } from '../../../../src/protocols/store/machine/formats.ts
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import type { Usage } from '../../../../src/protocols/store/machine/storage-reducer.ts';
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
-import { subjectsTurn } from '../../../../src/work/workflows/journal/large-runs.ts';
 import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
+import { subjectsTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 
 await loadMigrations();
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { firstTurn, subjectsTurn } from '../../../../src/work/workflows/journal/large-runs.ts';
+import { firstTurn, subjectsTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 import { day, FormerMachine, hour, Journals, nodes } from './journals.ts';
 
 const ok = [undefined];

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { firstTurn } from '../../../../src/work/workflows/journal/large-runs.ts';
+import { firstTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 import { costly, runs } from '../../../simulation/seeds.ts';
 import { day, hour, Journals, nodes } from './journals.ts';
 import { opening, resolved, saidInFormat6, scripts } from './scripts.ts';

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { firstTurn } from '../../../../src/work/workflows/journal/large-runs.ts';
+import { firstTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 import { type Journals, nodes } from './journals.ts';
 
 const id = fc.constantFrom('a', 'b', 'c', 'd', 'e');

@@ -4,8 +4,8 @@ import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodeReference } from '../../../../src/base/encoding/value-reference.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
-import { firstTurn } from '../../../../src/work/workflows/journal/large-runs.ts';
 import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
+import { firstTurn } from '../../../../src/work/workflows/journal/rows/large-runs.ts';
 import { day, Journals, nodes } from './journals.ts';
 
 const many = 2_400;

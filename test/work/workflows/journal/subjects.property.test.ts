@@ -1,7 +1,7 @@
 /** The calls of several subjects to one agent: whose turn it is, what each is charged, and what its limits refuse. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { StatesReducer } from '../../../../src/agents/states/reducer.ts';
+import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';

@@ -1,0 +1,201 @@
+/** The types of `defineAgent`. */
+
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { MethodMetadata } from '../../crdt/registry/record.ts';
+import type { AuctionState, Ballot, Proposal } from '../../protocols/coordination/coordination.ts';
+import type { ListStreamsOptions, Stream, StreamStatus } from '../../work/streams/streams.ts';
+import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
+import type { Agents } from './agents.ts';
+import type { AgentAlarms } from './alarms.ts';
+import type { DurableMethod } from './durable.ts';
+import type { AgentContext } from './factory.ts';
+import type { AgentList } from './lists.ts';
+import type { AgentKindOptions, HostOptions } from './options.ts';
+
+/** `T`, read-only at every depth. */
+export type Frozen<T> = T extends string | number | bigint | boolean | null | undefined | Date | Uint8Array
+  ? T
+  : T extends ReadonlyMap<infer Key, infer Entry>
+    ? ReadonlyMap<Key, Frozen<Entry>>
+    : T extends object
+      ? { readonly [Name in keyof T]: Frozen<T[Name]> }
+      : T;
+
+interface CommonContext extends Pick<AgentContext, 'id' | 'kind' | 'input' | 'keepAwake'> {
+  /** The key that was given to `get`. The agent's `id` is `KIND/KEY`. */
+  readonly key: string;
+  /** The agents of the mesh. An action calls them inside a step. */
+  readonly agents: Agents;
+}
+
+/** The argument of `local`. `signal` aborts when the agent falls asleep or moves. */
+export interface LocalContext<State>
+  extends CommonContext,
+    Pick<AgentContext, 'lists' | 'alarms' | 'streams' | 'signal'> {
+  readonly state: Frozen<State>;
+}
+
+/** The first argument of an action. */
+export interface ActionContext<State, Local = unknown> extends CommonContext, Pick<AgentContext, 'lists' | 'streams'> {
+  /** Change it freely, outside of steps. It is stored with the lists when the action returns, and not if it throws. */
+  readonly state: State;
+  /** The steps and waits of this call. After a crash or a sleep the action runs again, and skips its finished steps. */
+  readonly flow: MeshFlow;
+  /** Outside of a step, each call is a step of its own. So it takes effect at once, even if the action throws later. */
+  readonly alarms: AgentAlarms;
+  /** The subject of the client that called, or the one that a member has stated. */
+  readonly subject: string | undefined;
+  /** What `local` has returned. A replay may get another one, so it must not decide which steps run. */
+  readonly local: Local;
+}
+
+/** The first argument of a query. It shows what the last action has committed. */
+export interface QueryContext<State, Local = unknown> extends CommonContext {
+  readonly state: Frozen<State>;
+  readonly lists: { get<T = unknown>(name: string): Omit<AgentList<T>, 'push' | 'truncate'> };
+  readonly alarms: Pick<AgentAlarms, 'list'>;
+  readonly streams: {
+    get<T = unknown>(name: string): Pick<Stream<T>, 'name' | 'read' | 'items' | 'info'>;
+    list(options?: ListStreamsOptions): AsyncIterable<StreamStatus>;
+  };
+  /** The subject of the client that called, or the one that a member has stated. */
+  readonly subject: string | undefined;
+  /** Aborts when the caller no longer waits. */
+  readonly signal: AbortSignal;
+  /** What `local` has returned. */
+  readonly local: Local;
+}
+
+/** The first argument of `vote` and `bid`. */
+export interface InvitedContext<State, Invitation, Local = unknown> extends CommonContext {
+  /** The state at the time of the invitation, also in a replay. */
+  readonly state: Frozen<State>;
+  /** As in an action. It may wait for days, for an approval for example. */
+  readonly flow: MeshFlow;
+  /** The proposal or the auction, at the time of the invitation. */
+  readonly invitation: Invitation;
+  /** What `local` has returned. */
+  readonly local: Local;
+}
+
+type Method<Context> = (context: Context, message: never) => unknown;
+
+type MessageOf<Code> = Code extends (context: never, ...rest: infer Rest) => unknown
+  ? Rest extends []
+    ? undefined
+    : Rest[0]
+  : never;
+type ResultOf<Code> = Code extends (...given: never) => infer Result ? Result : never;
+/** The compiler first checks a definition without its functions. Any schema must pass then. */
+type MessageIn<Methods, Name> = Name extends keyof Methods ? MessageOf<Methods[Name]> : unknown;
+
+/** The methods of a definition, as callers see them. */
+export type AgentApi<Actions, Queries> = {
+  [Name in keyof Actions | keyof Queries]: Name extends keyof Actions
+    ? DurableMethod<MessageOf<Actions[Name]>, Awaited<ResultOf<Actions[Name]>>>
+    : (message: MessageOf<Queries[Name & keyof Queries]>) => ResultOf<Queries[Name & keyof Queries]>;
+};
+
+/** The argument of `defineAgent`. `Action` and `Query` are the names of its methods. */
+export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action extends string, Query extends string>
+  extends Omit<HostOptions, 'replace'>,
+    Pick<AgentKindOptions, 'description' | 'stateVersion' | 'patches'> {
+  /** The name of the kind. The ids of its agents are `NAME/KEY`. */
+  readonly name: string;
+  /**
+   * The state of a new agent: a plain object of data. Default `{}`.
+   *
+   * @remarks
+   * An existing agent gets the default of each field that it lacks, also in nested objects, and keeps the fields that
+   * this code does not know. So a deploy can add a field, and can be rolled back.
+   *
+   * A field that an action has removed stays away. Arrays and Maps get no defaults inside. To keep unknown fields, change
+   * an object in place, or spread it.
+   */
+  readonly state?: State;
+  /**
+   * Returns what an agent keeps only while it is awake, such as a connection or a cache. It runs at each wake, and the
+   * result's `[Symbol.asyncDispose]` or `[Symbol.dispose]` at each sleep. Write it above the methods, so that they get
+   * its type.
+   */
+  readonly local?: (context: LocalContext<NoInfer<State>>) => Local | Promise<Local>;
+  /**
+   * Methods that change the agent. Each takes its context and at most one message. Calls are stored, run one at a time
+   * in order, and go on elsewhere after a crash. All side effects belong in `flow.step`.
+   */
+  readonly actions?: Actions & Record<Action, Method<ActionContext<State, Local>>>;
+  /** Methods that only read. They answer at once, even while an action waits. An async generator streams its reply. */
+  readonly queries?: Queries & Record<Query, Method<QueryContext<State, Local>>>;
+  /**
+   * Lets all queries, or those in the list, be tried again elsewhere when their host or a client's connection is lost.
+   * Such a query may run more than once. Default false: the caller gets `UNKNOWN_OUTCOME`.
+   *
+   * @remarks
+   * - It applies once every host of the kind has it, and within the timeout of the call.
+   * - A query that has lost three hosts fails, because it may be the cause. A streamed reply is not repeated.
+   * - An agent that moves does not wait for a slow query of this sort: its `signal` aborts, and the next host runs it.
+   */
+  readonly retryQueries?: boolean | readonly NoInfer<Query>[];
+  /**
+   * Answers an invitation to a vote, which wakes the agent. If it throws, the agent rejects, with the error as its reason.
+   *
+   * @remarks
+   * It is a durable call that only reads the state. So it does not wait for the agent's actions, and they do not wait for
+   * it. It is cancelled if the vote is decided without it. Any member can propose, so check the proposed value.
+   */
+  vote?(
+    context: InvitedContext<NoInfer<State>, Proposal, NoInfer<Local>>,
+    // biome-ignore lint/suspicious/noExplicitAny: nothing ties a proposer to this definition, so its author gives the type.
+    proposal: any,
+  ): Ballot | boolean | Promise<Ballot | boolean>;
+  /**
+   * Like `vote`, for an auction. Returns the most that the agent would pay for the resource, or undefined to pass. If it
+   * throws, the agent passes.
+   *
+   * @remarks
+   * It is asked once. In a sealed auction, the amount is the bid. In a Dutch one, the agent accepts the first price that
+   * is no higher. In an English one, it bids 5 % above the lowest useful bid whenever it is outbid, up to the amount.
+   * Members can read the state and the results of steps, so a bid that follows from those alone is no secret.
+   */
+  bid?(
+    context: InvitedContext<NoInfer<State>, AuctionState, NoInfer<Local>>,
+    // biome-ignore lint/suspicious/noExplicitAny: as for `vote`.
+    resource: any,
+  ): number | undefined | Promise<number | undefined>;
+  /**
+   * The methods that a client may call if its grant covers the agent. A grant with `methods` allows exactly those
+   * instead. Members of the mesh may call all. Default: none.
+   *
+   * @remarks
+   * A node with `replicate: 'zone'` does not know this list. Its calls with a `subject` reach only
+   * these methods, whatever the grant names.
+   */
+  readonly clients?: readonly NoInfer<Action | Query>[];
+  /** The methods that no client may call, even if its grant names them. A handler may call them with a `subject`. */
+  readonly serverOnly?: readonly NoInfer<Action | Query>[];
+  /**
+   * The actions whose calls are open to every client with a grant of the agent, such as the turns of a shared chat.
+   * Default: none, so that no user sees the calls of another.
+   */
+  readonly sharedCalls?: readonly NoInfer<Action>[];
+  /** As for {@link AgentKindOptions.order}, but the default is `turns`. */
+  readonly order?: 'turns' | 'arrival';
+  /** By method: its description, and a Standard Schema that checks each message before it is stored. Tools show both. */
+  readonly methods?: NoInfer<{
+    readonly [Name in Action | Query]?: Omit<MethodMetadata, 'input'> & {
+      readonly input?: StandardSchemaV1<unknown, MessageIn<Actions, Name> & MessageIn<Queries, Name>>;
+    };
+  }>;
+  /**
+   * Returns the fields by which `agents.find` and calls by criteria find the agent, also while it sleeps. Criteria name
+   * them as `custom`. See {@link AgentKindOptions.metadata}.
+   */
+  readonly metadata?: (state: NoInfer<State>) => Readonly<Record<string, unknown>>;
+  /** Returns what watchers may see of the state. Any host may call it without waking the agent. */
+  readonly publish?: (state: NoInfer<State>) => View;
+  /**
+   * Returns a state of the earlier version `from` in today's shape. Needed from `stateVersion` 2 on. A new field needs
+   * neither.
+   */
+  readonly migrate?: (state: never, from: number) => NoInfer<Partial<State>>;
+}

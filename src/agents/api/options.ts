@@ -1,0 +1,232 @@
+/** The options of a kind of agents. `kind-options.ts` checks them. */
+
+import type { Value } from '../../base/value.ts';
+import type { AgentMetadata } from '../../crdt/registry/record.ts';
+import type { PlacementRules } from './placement.ts';
+
+/** The metadata of each agent of the kind, and how it is kept running. */
+export interface AgentKindOptions<State = Value, View = unknown>
+  extends Partial<Omit<AgentMetadata, 'kind' | 'zone' | 'health'>> {
+  /**
+   * Makes the agents durable agents, which fall asleep after this many milliseconds without a running handler, open
+   * stream, waiting message, pending save or `keepAwake`. A sleeping agent takes no memory, and its next message wakes
+   * it with its state, on any host. Ids are `KIND/KEY`, and `consistency` is `strong`. Default: agents do not sleep.
+   *
+   * @remarks
+   * - It cannot be combined with `count`, `perZone`, `onEveryNode` or `restart`.
+   * - The registry lists only agents that are awake, and `agents.find` lists all. A call by criteria wakes the first
+   *   match if no awake agent matches, unless it has a `scope`, `sameZone` or a strategy of your own. That agent may
+   *   wake in another zone. `callAll` and `castAll` wake only agents that are named by id.
+   * - An agent sleeps early if its node drains or stops, or its kind is disposed of. The longest idle also make room
+   *   from 90 % of `registry.maxAgentsPerNode` on, or when `requires` cannot be met.
+   * - As it falls asleep, its `signal` aborts and its `[Symbol.asyncDispose]` runs, which may still save. An agent that
+   *   has stored nothing leaves no record, unless `start` made it.
+   *   Sleeping and waking neither lose nor repeat a message.
+   * - A wake takes one commit. `placement` and `requires` apply each time. The default strategy is `keyed`, so an agent
+   *   tends to wake where it was.
+   * - A busy agent of `defineAgent` moves between two actions if it would now wake on a host that has joined since, at
+   *   least 5 s ago. It stays during `keepAwake` or a streamed reply, as the last agent of its node, and if its kind has
+   *   both a `home` and a `placement` with `strategy`, `near` or `spread`.
+   * - If its process exits, an awake agent wakes elsewhere within 2 s of having a quorum, even without a message. Casts
+   *   in its mailbox are lost.
+   * - Without a quorum or a host, a message to a sleeping agent fails with `NOT_DELIVERED` at its timeout. An awake
+   *   agent answers while its lease lasts.
+   * - You can add or remove this option in a rolling deploy, without losing state. Agents sleep only while all hosts of
+   *   the kind have it, and only if their ids are `KIND/KEY`.
+   */
+  readonly idleMs?: number;
+  /**
+   * The ids of the only nodes that may host the kind. Needs `idleMs`. Default: every member may, unless the validators
+   * have a rule for the kind already.
+   *
+   * @remarks
+   * The validators keep the list. They refuse all other nodes the states, runs, alarms, streams and documents of the
+   * kind's agents, and their votes and bids. Other nodes get `NOT_PERMITTED` from `start`, `stop`, `move` and `delete`.
+   * - Every member can still read what the agents store, and call their methods. Only a named node can state a
+   *   `subject`, so check that in a method that not every member may call.
+   * - Clients must connect to a named node, with a token of a named node. A node that is named for any kind refuses the
+   *   tokens of nodes that are not named for it.
+   * - Only named nodes execute the child workflows of these agents, and open their documents.
+   * - The first node to name itself sets the rule, also for agents that exist. From then on, a named node replaces it
+   *   with its own list when it defines the kind, if that names the node too. So the last to start wins, in a deploy as
+   *   in a rollback. To replace all hosts, deploy a list with old and new ones first.
+   * - Leaving the option out keeps the rule, and `'any'` removes it. If the named nodes are lost, or a stranger has
+   *   set the rule, use `access.assignHosts`.
+   * - A node runs no agent of the kind until the validators have its list. The
+   *   check `hosts` of health says why it waits, and whether its list differs from the rule.
+   */
+  readonly hosts?: readonly string[] | 'any';
+  /**
+   * Where the agents live, with their calls, alarms, streams and documents. It needs `idleMs`.
+   * - `zone`: in the home that the key's first segment names, as in `shop-7/3`. They go on while it is cut off.
+   * - `spread`: in one of the homes that host the kind, chosen when the key's first segment is first used.
+   *
+   * @remarks
+   * - Only its host has such an agent in its `registry`. Use `find` and `all` to look for it.
+   * - While its home cannot be reached, a durable call waits: until its timeout, or in a step for as long as it takes.
+   *   Other messages fail at once with `NOT_DELIVERED`. Only a kind of `defineAgent` tells its callers which is which,
+   *   so all messages to another kind with `initialState` wait.
+   * - A `placement` that counts agents sees those of other hosts only if this node has woken them lately.
+   *
+   * @defaultValue with the validators of the whole mesh
+   */
+  readonly home?: 'zone' | 'spread';
+  /**
+   * The order of an agent's durable calls. With `arrival`, they run as they were stored. With `turns`, subjects take
+   * turns, so that the many calls of one user do not hold up the others. The calls of one subject still keep their order,
+   * and a call without a subject neither overtakes nor is overtaken.
+   *
+   * @defaultValue `arrival`
+   */
+  readonly order?: 'arrival' | 'turns';
+  /**
+   * The state of an agent that has saved nothing: a plain object. Durable methods need it. Default: undefined.
+   *
+   * @remarks
+   * An existing agent gets the default of a new field, also in nested objects, unless release 0.2.0 or an earlier one
+   * saved it last. A field that the agent has removed stays away.
+   */
+  readonly initialState?: State;
+  /**
+   * Returns what watchers may see of a stored state. Any host may call it, so use only the state. Needs `idleMs`.
+   *
+   * @remarks
+   * A host reads the whole state for each change, so keep bulk data in lists. A new `publish` also applies to sleeping
+   * agents. A client needs `read` on the agent, and sees nothing else of its state.
+   */
+  publish?(state: NoInfer<State>): View;
+  /**
+   * Returns the fields by which the agent is found, awake or asleep. They join the kind's `custom`, and are indexed by
+   * the commit that stores the state. Any host may call it, so use only the state. Needs `idleMs`.
+   *
+   * @remarks
+   * - If it throws, or returns more than 64 values or 4 KiB, the save or action fails with `INVALID_METADATA`. An agent
+   *   whose stored state has that effect still wakes, without these fields.
+   * - When its source text, `version` or `stateVersion` changes, in a deploy or a rollback, the newest host indexes all
+   *   stored states in the background, and wakes no agent. Raise `version` if only a function that it calls changes.
+   * - Each change of the result is also sent to every registry, so leave out what changes with every call.
+   */
+  metadata?(state: NoInfer<State>): Readonly<Record<string, unknown>>;
+  /**
+   * Raise it when a field of the state changes its name or its meaning. Once an agent has saved or accepted a durable call under this
+   * version, hosts with a lower one do not run it. An agent with `idleMs` then wakes on a newer host, and any other
+   * fails to start on an older one. `flow.version` is the version under which a durable call was accepted. Default 1.
+   */
+  readonly stateVersion?: number;
+  /** Returns a state of the earlier version `from` in today's shape. It runs before the factory. Needed from version 2 on. */
+  readonly migrate?: (state: never, from: number) => NoInfer<State>;
+  /**
+   * The names of all changes that the durable methods have or had behind `flow.patched`. A call that has taken another
+   * patch is `stuck` until a host lists it. Write `[]` from the first release on, so that a rollback to it is safe.
+   * Default: no list, and any call goes on whose steps match.
+   */
+  readonly patches?: readonly string[];
+  /**
+   * How long an ended durable call and its `idempotencyKey` are kept, in milliseconds: at least a minute, or `Infinity`.
+   * It applies to the calls that begin from now on. A full storage never shortens it for a call with a key. Default: a
+   * week, or less once nothing else can make room.
+   */
+  readonly keepMs?: number;
+  /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
+  readonly concurrency?: number;
+  /** How many messages may wait for each agent. Default: the node's limit. */
+  readonly mailboxSize?: number;
+  /** Resources that each agent needs, named as in the node option `capacity`: `{ memoryMB: 500 }`. Default: none. */
+  readonly requires?: PlacementRules['requires'];
+  /** Which nodes qualify, and how one of them is chosen. Default: the least loaded of all nodes that host the kind. */
+  readonly placement?: Omit<PlacementRules, 'requires'>;
+  /**
+   * - `permanent`: starts again whenever it ends, until it is stopped.
+   * - `transient`: starts again when it failed, or when its node was lost.
+   * - `temporary`: never starts again.
+   *
+   * Default `permanent`.
+   */
+  readonly restart?: 'permanent' | 'transient' | 'temporary';
+  /**
+   * After this many consecutive failures, the mesh stops restarting the agent. Its state becomes `failed`, and the
+   * event `agentFailed` reports why. Running for a minute resets the count.
+   * Default 20, with pauses of up to 30 s: about six minutes in all.
+   * The default is 5 for an agent that a caller starts and that has never run.
+   *
+   * @remarks
+   * Losing the validators' grant does not count as a failure.
+   *
+   * With `idleMs`, it counts the processes that died in a row while the agent was at work, and the default is 16.
+   * From the second on, the agent runs beside ever fewer such agents, and a second of rest clears it. It then falls
+   * asleep, unless it has had a message. At the limit, it is left asleep until its next message.
+   */
+  readonly maxFailures?: number;
+  /** How long the factory may take, in milliseconds. Default 30,000. */
+  readonly startTimeoutMs?: number;
+  /**
+   * How long the mesh waits for running calls plus `[Symbol.asyncDispose]`, in milliseconds. Default: 5,000. Before a
+   * move or a shutdown, the default first gives up to 40,000 to the calls whose callers still wait.
+   *
+   * @remarks
+   * If the calls use up this time, `[Symbol.asyncDispose]` is still called, but not awaited.
+   *
+   * An agent with durable methods answers queries and stores new calls while it finishes its running steps for a move.
+   */
+  readonly stopTimeoutMs?: number;
+  /**
+   * Replaces this process's definition of the kind, for development servers that reload modules. Its agents here finish
+   * their calls, and restart from their saved states with the new code. `temporary` agents keep the old code. Default
+   * false.
+   */
+  readonly replace?: boolean;
+  /**
+   * How many agents the mesh keeps running, named `KIND-1`, `KIND-2` and so on. If you stop one, it stays stopped
+   * until you start it by its id. Default: only the agents that you start.
+   */
+  readonly count?: number;
+  /** Like `count`, but for each zone. The agents are named `KIND-ZONE-1` and so on. */
+  readonly perZone?: number;
+  /** Runs one agent on each node that hosts the kind. */
+  readonly onEveryNode?: boolean;
+  /**
+   * With `strong`, an agent runs only while the validators grant its id to its node, and no acknowledged save is
+   * lost. It starts elsewhere within two seconds if its process exits, and after half a minute if that hangs.
+   * With `eventual`, the default, it starts elsewhere at once, and both sides of a partition may run it.
+   *
+   * @remarks
+   * An eventual agent loses a save if its node dies within milliseconds and never returns. A paused instance can also
+   * save beside its successor. After a partition, the instance of the larger side normally continues, or the original
+   * one if the sides are equal. If only one side has saved, its state is kept. Otherwise see `merge`. A deletion wins
+   * over all saves that did not know of it, if their node is back within an hour.
+   *
+   * Only the validators keep the states of strong agents, so back them up. A deploy may change this option, and agents
+   * keep their states. In a conflict the strong instance's state wins, and `merge` gets both.
+   */
+  readonly consistency?: 'eventual' | 'strong';
+  /**
+   * Combines two states when both sides of a partition have saved. `state` is that of the larger side.
+   * The states may share a past, so combine them like the union of sets.
+   * Default: the state of the larger side counts.
+   */
+  readonly merge?: (state: State | undefined, other: State) => State;
+}
+
+/** How a process runs the agents of a definition. `concurrency` and `mailboxSize` apply to queries. */
+export interface HostOptions
+  extends Pick<
+    AgentKindOptions,
+    | 'replace'
+    | 'hosts'
+    | 'home'
+    | 'placement'
+    | 'requires'
+    | 'capabilities'
+    | 'version'
+    | 'custom'
+    | 'keepMs'
+    | 'timeoutMs'
+    | 'startTimeoutMs'
+    | 'stopTimeoutMs'
+    | 'maxFailures'
+    | 'concurrency'
+    | 'mailboxSize'
+  > {
+  /** An agent falls asleep after this many milliseconds without work. Its next message wakes it. Default 30,000. */
+  readonly idleMs?: number;
+}

@@ -1,0 +1,74 @@
+/** What the kinds of `defineAgent` ask of their callers. Each node learns that from the entries of the hosts. */
+
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Warn } from '../../../base/reporting/warn-once.ts';
+import type { AgentId } from '../../../base/value.ts';
+import { holdsAll, type Membership } from '../../../protocols/membership/membership.ts';
+import { senderOf } from '../../../protocols/messaging/caller.ts';
+import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
+import type { Registry } from '../../../protocols/registry/registry.ts';
+import type { KindHosts } from '../../shared/kinds/kind-hosts.ts';
+import type { KnownRules } from '../../shared/ownership/known-rules.ts';
+import { kindOfId } from '../sleep/kinds.ts';
+import { sendCheck } from './send-check.ts';
+
+interface Parts {
+  /** Undefined on a node that holds only its zone. */
+  readonly hosts: KindHosts | undefined;
+  readonly registry: Pick<Registry, 'lookup'>;
+  readonly membership: Pick<Membership, 'get'>;
+  readonly messaging: LocalMessaging;
+  readonly warn: Warn;
+  readonly rules: Pick<KnownRules, 'allows'>;
+}
+
+/** What the definitions open to clients. */
+export interface Definitions {
+  kinds(): Iterable<string>;
+  /** Returns what a grant with these `methods` opens, or undefined for an agent of another kind. */
+  openMethods(agent: AgentId, named?: readonly string[]): readonly string[] | undefined;
+  sharedCalls(agent: AgentId): readonly string[];
+  /** False for `chatAgent`, which keeps the rules that it had before it was a definition. */
+  isStrict(agent: AgentId): boolean;
+  /** Returns undefined unless the kind has hosts, and each of them names its actions. */
+  actions(agent: AgentId): readonly string[] | undefined;
+}
+
+/** `KIND@*` stands for any replica of a kind. */
+const kindNamedIn = (id: AgentId): string => kindOfId(id) || (id.endsWith('@*') ? id.slice(0, -2) : '');
+
+/** Installs the checks of messages, and returns what the check of grants needs. */
+export function checkCallers({ hosts, registry, membership, messaging, warn, rules }: Parts): Definitions {
+  const definitionOf = (id: AgentId) => hosts?.definitionOf(registry.lookup(id)?.kind ?? kindNamedIn(id));
+  const openMethods: Definitions['openMethods'] = (id, named) => {
+    const definition = definitionOf(id);
+    return definition && (named?.filter((method) => !definition.serverOnly.includes(method)) ?? definition.clients);
+  };
+  const isStrict = (id: AgentId): boolean => definitionOf(id)?.isStrict === true;
+  messaging.checkSend = sendCheck(isStrict, warn);
+  // The node that serves a client checks its grant. If that node cannot know the definition, the host must refuse.
+  messaging.dispatcher.refusalOfSubject = ({ agent, callerNode }, method) => {
+    const sender: NodeId = senderOf(callerNode);
+    const kind = kindOfId(agent);
+    if (!rules.allows(sender, kind)) {
+      const text = `Only the hosts of the kind '${kind}' may call '${agent}' for a subject. Connect the client to one of them.`;
+      return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
+    }
+    const isOpen = openMethods(agent)?.includes(method) ?? true;
+    const member = membership.get(sender);
+    if (isOpen || sender === messaging.self || (member !== undefined && holdsAll(member))) return undefined;
+    const text = `'${method}' is not in the clients of its definition, and this call for a subject came through a node that cannot check that. Use a node with replicate: 'all'.`;
+    return new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
+  };
+  return {
+    kinds: () => hosts?.definedKinds() ?? [],
+    openMethods,
+    isStrict,
+    actions(id) {
+      const lists = hosts?.of(registry.lookup(id)?.kind ?? kindNamedIn(id)).map(({ actions }) => actions) ?? [];
+      return lists.length > 0 && lists.every((list) => list !== undefined) ? lists.flat() : undefined;
+    },
+    sharedCalls: (id) => definitionOf(id)?.sharedCalls ?? [],
+  };
+}

@@ -1,0 +1,215 @@
+/**
+ * Translates a definition into the factory and the options of `agents.define`. A definition holds only what its author
+ * wrote, so the copy of this library that hosts it need not be the one that made it.
+ */
+
+import * as v from 'valibot';
+import { checkCall, invalid } from '../../../base/checks/arguments.ts';
+import { isChangeOfFrozen } from '../../../base/collections/frozen.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { ofDefinition } from '../../../base/forwarding.ts';
+import type { AgentHandler, CallContext, MethodHandler } from '../../../protocols/messaging/messaging.ts';
+import { callNames } from '../../../protocols/messaging/outgoing.ts';
+import type { Flow } from '../../../work/workflows/calls.ts';
+import { inRun } from '../../../work/workflows/run/tenure.ts';
+import { type AgentDefinition, type Agents, definitionMark } from '../../api/agents.ts';
+import type { AgentAlarms } from '../../api/alarms.ts';
+import { durable } from '../../api/durable.ts';
+import type { AgentContext } from '../../api/factory.ts';
+import type { AgentKindOptions, HostOptions } from '../../api/options.ts';
+import { lostChange } from '../../shared/instance/lost-changes.ts';
+import { type Invited, invitedMethods } from '../calls/invited.ts';
+import type { KindFacts } from '../sleep/kinds.ts';
+
+type Code = (context: object, message?: unknown) => unknown;
+
+/** The checked options of `defineAgent`. It also has those that go to the kind as they are. */
+export interface Defined {
+  readonly name: string;
+  readonly state: object;
+  readonly local: Code | undefined;
+  readonly vote: Code | undefined;
+  readonly bid: Code | undefined;
+  readonly actions: Readonly<Record<string, Code>>;
+  readonly queries: Readonly<Record<string, Code>>;
+  readonly clients: readonly string[];
+  readonly serverOnly: readonly string[];
+  readonly sharedCalls: readonly string[];
+  readonly retryQueries?: boolean | readonly string[];
+  readonly isStrict: boolean;
+}
+
+const defaultIdleMs = 30_000;
+
+/** `kindConfig` checks these. */
+const ofKind = v.optional(v.unknown());
+export const hostOptions = {
+  ...{ idleMs: ofKind, timeoutMs: ofKind, startTimeoutMs: ofKind, stopTimeoutMs: ofKind, maxFailures: ofKind },
+  ...{ hosts: ofKind, home: ofKind, placement: ofKind, requires: ofKind, concurrency: ofKind, mailboxSize: ofKind },
+  ...{ capabilities: ofKind, version: ofKind, custom: ofKind },
+  keepMs: ofKind,
+};
+const hostArguments = v.object({ ...hostOptions, replace: ofKind });
+
+export const isAgentDefinition = (value: unknown): value is AgentDefinition =>
+  typeof value === 'object' && value !== null && definitionMark in value;
+
+const withoutUndefined = (options: object): object =>
+  Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
+
+export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKindOptions {
+  const {
+    name: _name,
+    local: _local,
+    vote: _vote,
+    bid: _bid,
+    actions,
+    queries,
+    retryQueries,
+    state,
+    clients,
+    serverOnly,
+    sharedCalls,
+    isStrict,
+    ...options
+  } = defined;
+  const chosen = {
+    idleMs: defaultIdleMs,
+    order: 'turns',
+    ...withoutUndefined(options),
+    ...withoutUndefined(overrides),
+  };
+  return {
+    ...chosen,
+    initialState: state,
+    [ofDefinition]: {
+      clients,
+      serverOnly,
+      sharedCalls,
+      isStrict,
+      actions: Object.keys(actions),
+      retryQueries: retryQueries === true ? Object.keys(queries) : retryQueries || [],
+    },
+  } as AgentKindOptions;
+}
+
+/** Returns what a caller knows of a kind from its definition, before it has heard of a host. */
+export function factsOf(definition: AgentDefinition): KindFacts {
+  const { actions, home, timeoutMs } = definition[definitionMark] as Defined & Omit<KindFacts, 'actions'>;
+  return { ...withoutUndefined({ home, timeoutMs }), actions: Object.keys(actions), mayBeDurable: true };
+}
+
+/** Returns the arguments of `agents.define`. The methods get `agents` in their context. Throws `INVALID_ARGUMENT`. */
+export function kindOf(
+  definition: AgentDefinition,
+  agents: Agents,
+  options?: HostOptions,
+): [name: string, factory: (context: AgentContext) => Promise<AgentHandler>, options: AgentKindOptions] {
+  if (!isAgentDefinition(definition))
+    throw invalid('Nothing can be hosted', { definition: 'must be what defineAgent has returned' });
+  const defined = definition[definitionMark] as Defined;
+  const overrides = checkCall('host', hostArguments, options);
+  return [defined.name, (context) => handlerOf(defined, context, agents), kindOptionsOf(defined, overrides)];
+}
+
+async function handlerOf(defined: Defined, context: AgentContext, agents: Agents): Promise<AgentHandler> {
+  const { id, kind, input, state, lists, alarms, keepAwake, signal } = context;
+  // A writer that is open takes items between steps, and its readers would see them before the step's result is stored.
+  // That includes every chat, which gets its stream of changes when it wakes.
+  let usesStreams = false;
+  const streams: AgentContext['streams'] = {
+    list: (options) => context.streams.list(options),
+    get(name, retention) {
+      usesStreams = true;
+      return context.streams.get(name, retention);
+    },
+  };
+  const lookahead = defined.isStrict && { mayLookAhead: () => !usesStreams };
+  const common = { id, kind, key: id.slice(kind.length + 1), input, state, lists, streams, keepAwake, agents };
+  const local = (await defined.local?.({ ...common, alarms, signal })) as Partial<AsyncDisposable & Disposable> | null;
+  const invited = (code: Code | undefined): Invited | undefined =>
+    code &&
+    ((flow, question, invitation) =>
+      explained(id, () => code({ ...common, local, flow, invitation }, question), 'invited'));
+  const handler: Record<string | symbol, MethodHandler> = invitedMethods({
+    vote: invited(defined.vote),
+    bid: invited(defined.bid),
+  });
+  for (const [name, action] of Object.entries(defined.actions)) {
+    const method = durable((flow, message) => {
+      if (action.length < 2 && isOnlyOptions(message)) throw optionsAsMessage(name);
+      return action({ ...common, local, flow, subject: flow.subject, alarms: asSteps(alarms, flow) }, message);
+    });
+    handler[name] = Object.assign(method, lookahead);
+  }
+  const listing = readOnly(alarms, id);
+  for (const [name, query] of Object.entries(defined.queries)) {
+    handler[name] = (message: unknown, call: CallContext) => {
+      const context = {
+        ...common,
+        local,
+        alarms: listing,
+        subject: call.subject,
+        // A call makes its signal only on demand.
+        get signal() {
+          return call.signal;
+        },
+      };
+      return explained(id, () => query(context, message));
+    };
+  }
+  const dispose = local?.[Symbol.asyncDispose] ?? local?.[Symbol.dispose];
+  if (dispose !== undefined) handler[Symbol.asyncDispose] = () => dispose.call(local);
+  return handler;
+}
+
+/** The `length` of an action does not count a message with a default, which may have a field `idempotencyKey` too. */
+function isOnlyOptions(message: unknown): boolean {
+  const fields = Object(message);
+  return 'idempotencyKey' in fields && Object.keys(fields).every((name) => Object.hasOwn(callNames, name));
+}
+
+function optionsAsMessage(action: string): QuorateError {
+  const text = `'${action}' requires no message, and got options in its place. Write ${action}(undefined, { idempotencyKey }).`;
+  return new QuorateError('INVALID_ARGUMENT', text, { reason: 'extra-argument' });
+}
+
+/** A replay must not set an alarm again: that would move it, or bring back one that has rung. */
+function asSteps(alarms: AgentAlarms, flow: Flow): AgentAlarms {
+  const once = <T>(name: string, work: () => Promise<T>): Promise<T> =>
+    inRun.getStore()?.step === undefined ? flow.step(name, work) : work();
+  return {
+    set: (name, alarm, options) => once(`set alarm ${name}`, () => alarms.set(name, alarm, options)),
+    delete: (name, options) => once(`delete alarm ${name}`, () => alarms.delete(name, options)),
+    list: (options) => once('list alarms', () => alarms.list(options)),
+  };
+}
+
+/** Runs a query. A change deep inside the frozen state fails with the engine's error, which gives no advice. */
+function explained(agent: string, query: () => unknown, where: 'query' | 'invited' = 'query'): unknown {
+  const explain = (error: unknown): never => {
+    throw isChangeOfFrozen(error) ? lostChange(agent, where, error) : error;
+  };
+  async function* items(all: AsyncIterable<unknown>): AsyncGenerator<unknown, void> {
+    try {
+      yield* all;
+    } catch (error) {
+      explain(error);
+    }
+  }
+  try {
+    const reply = query();
+    if (reply instanceof Promise) return reply.catch(explain);
+    return Symbol.asyncIterator in Object(reply) ? items(reply as AsyncIterable<unknown>) : reply;
+  } catch (error) {
+    return explain(error);
+  }
+}
+
+function readOnly({ list }: AgentAlarms, agent: string): AgentAlarms {
+  const refuse = (): never => {
+    const text = `A query only reads, so it cannot change the alarms of agent '${agent}'. Move the method to actions.`;
+    throw new QuorateError('NOT_PERMITTED', text, { agent });
+  };
+  return { list, set: refuse, delete: refuse };
+}

@@ -1,0 +1,179 @@
+/** Checks the code of this process against the open runs and the stored states of a mesh. It only reads. */
+
+import type { OpenInClient } from '../../../base/forwarding.ts';
+import { Semaphore } from '../../../base/runtime/semaphore.ts';
+import { done } from '../../../protocols/store/declare.ts';
+import { isRetryable, parseReply, type StateReader, type Store } from '../../../protocols/store/store.ts';
+import { reportAbsent } from '../../../work/homes/listing.ts';
+import { rootName } from '../../../work/homes/names.ts';
+import { standInWorkflow } from '../../../work/workflows/flow/stand-in-requests.ts';
+import { foundSchema, listSchema } from '../../../work/workflows/journal/commands.ts';
+import { ignoresPatch } from '../../../work/workflows/patches.ts';
+import { dryStallMs, openRuns, type Replayer, readingStore } from '../../../work/workflows/worker/dry-run.ts';
+import { whyRefused } from '../../shared/homes/commands.ts';
+import { AgentRecords } from '../../shared/states/agent-records.ts';
+import { kindsSchema } from '../../shared/states/commands.ts';
+import type { AgentReplayer } from './agent-replayer.ts';
+import type { DeployCheckOptions, DeployProblem, DeployReport } from './report.ts';
+
+export interface CheckParts {
+  readonly store: Store;
+  readonly agents: AgentReplayer;
+  readonly workflows: Replayer;
+  /** Without it, code in clients is left out. */
+  readonly openInClient?: OpenInClient | undefined;
+}
+
+/** A dry run that waits for its code costs nothing, so many are under way at once. Their number bounds the memory. */
+const maxAtOnce = 256;
+/** The mesh that is read may be serving users, and its control socket takes 64 requests at once. */
+const maxReads = 32;
+/**
+ * The problems that the report of `checkDeploy` lists. Its `onProblem` gets all.
+ * @limit Workflows
+ */
+const maxListedProblems = 1_000;
+
+export async function check(
+  { store, agents, workflows, openInClient }: CheckParts,
+  sources: readonly StateReader[],
+  options: DeployCheckOptions & { readonly only?: 'parked' },
+): Promise<DeployReport> {
+  const { only, openOnly, onProblem, onProgress, onAbsent } = options;
+  const counts = { runs: 0, states: 0, broken: 0 };
+  const problems: DeployProblem[] = [];
+  const skipped = new Map<string, number>();
+  const skippedKinds = new Set<string>();
+  let undoing = 0;
+
+  function report(problem: DeployProblem): void {
+    counts.broken += 1;
+    if (problems.length < maxListedProblems) problems.push(problem);
+    onProblem?.(problem);
+  }
+
+  function count(sort: 'runs' | 'states', { id, name }: Omit<DeployProblem, 'message'>, message: string | undefined) {
+    counts[sort] += 1;
+    if (message !== undefined) report({ id, name, message });
+    onProgress?.({ ...counts });
+  }
+
+  async function checkRules(root: StateReader): Promise<void> {
+    for (const [name, { config }] of agents.kinds) {
+      if (config.home === undefined) continue;
+      const answer = await root.query({ kind: 'homes.check', of: name, rule: config.home });
+      if (answer.ok) continue;
+      const message = `Hosts with home: '${config.home}' would run no agents of the kind '${name}'. ${whyRefused(answer)}`;
+      report({ id: name, name, message });
+    }
+  }
+
+  async function checkHome(source: StateReader): Promise<void> {
+    const failed = new AbortController();
+    const signal = AbortSignal.any([failed.signal, ...(options.signal ? [options.signal] : [])]);
+    const reader = paced(source, signal);
+    const reading = readingStore(store, reader);
+    if (only === undefined && (source.home ?? rootName) === rootName) await checkRules(reader);
+    const unlisted = only === undefined ? await possiblyUndoing(reading) : new Set<string>();
+    await forEach(openRuns(reading.client, only), failed, signal, async (run) => {
+      const { id, workflow: name } = run;
+      unlisted.delete(id);
+      // Its code is the library's, and no deploy changes it.
+      if (name === standInWorkflow) return;
+      const code = [agents, workflows].find((one) => one.defines(run) && (openInClient || !one.isForwarded(run)));
+      // A rerun has the outcomes of its original before any node has begun it.
+      const hasBegun = run.hasBegun || run.settled > 0;
+      const replayed = await code?.replay({ ...run, hasBegun }, { reader, signal, stallMs: dryStallMs });
+      if (replayed === undefined || replayed.isUnknown) skipped.set(name, (skipped.get(name) ?? 0) + 1);
+      else
+        count(
+          'runs',
+          { id, name },
+          replayed.problem ?? (replayed.ignoredPatch && ignoresPatch(id, replayed.ignoredPatch)),
+        );
+    });
+    for (const id of unlisted) if (await isOpen(reading, id)) undoing += 1;
+    if (openOnly) return;
+    for await (const name of storedKinds(reading)) if (!agents.kinds.has(name)) skippedKinds.add(name);
+    for (const name of agents.kinds.keys()) {
+      await forEach(new AgentRecords(reading).list(name, { prefix: `${name}/` }), failed, signal, async ({ id }) =>
+        count('states', { id, name }, await agents.problemOfState(id, reader, openInClient)),
+      );
+    }
+  }
+
+  // One home at a time keeps the bounds. The problems of all that answer are reported before any absence is.
+  const absent = new Map<string, unknown>();
+  for (const source of sources) {
+    await checkHome(source).catch((error: unknown) => {
+      if (sources.length === 1 || !isRetryable(error)) throw error;
+      absent.set(source.home ?? rootName, error);
+    });
+  }
+  reportAbsent(absent, onAbsent);
+  return {
+    ...counts,
+    problems,
+    skipped: Object.fromEntries(skipped),
+    ...(undoing > 0 && { undoing }),
+    ...(skippedKinds.size > 0 && { skippedKinds: [...skippedKinds] }),
+  };
+}
+
+/** `openRuns` leaves out the runs that are being undone. These are the ids of all runs whose state allows that. */
+async function possiblyUndoing({ client }: Store): Promise<Set<string>> {
+  const ids = new Set<string>();
+  for (const state of ['waiting', 'undoing', 'paused', 'stuck']) {
+    const query = { kind: 'journal.list', open: true, state };
+    for await (const { runs } of client.pages(query, listSchema, ({ next }) => next))
+      for (const { id } of runs) ids.add(id);
+  }
+  return ids;
+}
+
+async function isOpen({ client }: Store, id: string): Promise<boolean> {
+  const answer = await client.query({ kind: 'journal.get', id });
+  return answer.ok && parseReply(foundSchema, answer.value).head.endedAt === undefined;
+}
+
+async function* storedKinds(store: Store): AsyncGenerator<string, void> {
+  for await (const { kinds } of store.client.pages({ kind: 'states.kinds' }, kindsSchema, ({ next }) => next))
+    for (const [name] of kinds) if ((await new AgentRecords(store).count(name)) > 0) yield name;
+}
+
+/** The first failure aborts `failed`, and with it `signal`. */
+async function forEach<T>(
+  all: AsyncGenerator<T, void>,
+  failed: AbortController,
+  signal: AbortSignal,
+  act: (one: T) => Promise<void>,
+): Promise<void> {
+  const work = async (): Promise<void> => {
+    for await (const one of all) {
+      signal.throwIfAborted();
+      await act(one);
+    }
+  };
+  await Promise.all(Array.from({ length: maxAtOnce }, () => work().catch((error: unknown) => failed.abort(error))));
+  signal.throwIfAborted();
+}
+
+function paced(reader: StateReader, signal: AbortSignal): StateReader {
+  const slots = new Semaphore(maxReads);
+  const inTurn = async <T>(read: () => Promise<T>): Promise<T> => {
+    if (!slots.tryAcquire()) await slots.acquire(AbortSignal.any([signal]));
+    return read().finally(() => slots.release());
+  };
+  return {
+    clock: reader.clock,
+    home: reader.home,
+    query: (query) => inTurn(() => reader.query(query)),
+    load: (stored) => inTurn(() => reader.load(stored)),
+  };
+}
+
+/** The one store of a single process keeps the agents of all homes, so no rule hides any. */
+export const takingAnyHome = (reader: StateReader): StateReader => ({
+  ...reader,
+  query: async (query) => (query.kind === 'homes.check' ? done() : reader.query(query)),
+});

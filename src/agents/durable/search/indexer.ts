@@ -1,0 +1,136 @@
+/**
+ * Keeps what the validators know of a kind in step with its code: its description, and the listings of the agents that
+ * other code has saved (`states/listing-rows.ts`). It reads their stored states, and wakes none.
+ *
+ * Of the hosts of a kind in a home, the one that has defined it last does this. So a deploy and a rollback both take
+ * effect with their first host.
+ */
+
+import { ignoring, isOneOf } from '../../../base/catching.ts';
+import type { Clock, Timer } from '../../../base/runtime/clock.ts';
+import type { AgentId } from '../../../base/value.ts';
+import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
+import {
+  type CommandClient,
+  type Following,
+  isReleased,
+  parseReply,
+  type Sent,
+  unwrap,
+} from '../../../protocols/store/store.ts';
+import { indexerAmong, type KindHosts } from '../../shared/kinds/kind-hosts.ts';
+import type { KindConfig } from '../../shared/kinds/kind-options.ts';
+import type { AgentRecords } from '../../shared/states/agent-records.ts';
+import { backlogIds, backlogSchema, maxRelisted, staleTopic } from '../../shared/states/commands.ts';
+import { openState } from '../../shared/states/defaults.ts';
+import { isNewerState } from '../../shared/states/versions.ts';
+import { kindKey } from '../../supervised/entries.ts';
+import { encodeDescription } from './metadata.ts';
+
+export interface IndexerParts {
+  readonly clock: Clock;
+  /** The name of the home whose validators `client` asks. */
+  readonly home: string;
+  readonly client: CommandClient;
+  readonly records: Pick<AgentRecords, 'peek'>;
+  readonly entries: Pick<SharedEntries, 'self' | 'onKey'>;
+  readonly hosts: KindHosts;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+/** How long changes gather: of the hosts, and of agents that hosts with other code keep saving. Milliseconds. */
+const gatherMs = 1_000;
+/** The interval of polling, which makes up for lost events and for a group that has only now reached the format. */
+const pollMs = 10_000;
+
+export class Indexer {
+  readonly #parts: IndexerParts;
+  readonly #config: KindConfig;
+  readonly #description: Uint8Array;
+  readonly #following: Following;
+  readonly #unsubscribe: () => void;
+  #gathering: Timer | undefined;
+  /** Only the first failure of `metadata` is reported, because it may fail for a million agents. */
+  #hasFailed = false;
+
+  constructor(parts: IndexerParts, config: KindConfig) {
+    this.#parts = parts;
+    this.#config = config;
+    this.#description = encodeDescription(config.metadata);
+    this.#following = parts.client.follow({
+      topics: [staleTopic(config.name)],
+      everyMs: pollMs,
+      read: (signal) => this.#catchUp(signal),
+      onEvent: () => this.#gather(),
+      onError: (error) => {
+        if (!isOneOf(error, 'STOPPED')) this.#report(error);
+      },
+    });
+    this.#unsubscribe = parts.entries.onKey(kindKey(config.name), () => this.#gather());
+  }
+
+  stop(): void {
+    this.#following.stop();
+    this.#gathering?.cancel();
+    this.#unsubscribe();
+  }
+
+  #gather(): void {
+    this.#gathering ??= this.#parts.clock.after(gatherMs, () => {
+      this.#gathering = undefined;
+      this.#following.read();
+    });
+  }
+
+  async #catchUp(signal: AbortSignal): Promise<void> {
+    const { client, entries, hosts, home } = this.#parts;
+    const { name: of, metadataRule } = this.#config;
+    const { edition } = metadataRule;
+    const description = this.#description;
+    const send = async (command: Sent): Promise<void> =>
+      void unwrap(await client.repeat({ ...command, of, edition }, { signal }));
+    for (let hasDescribed = false; indexerAmong(hosts.serving(of, home))?.node === entries.self; ) {
+      const stored = parseReply(backlogSchema, unwrap(await client.query({ kind: 'states.backlog', of }, { signal })));
+      if (stored.edition !== edition || !isSameBytes(stored.description, description)) {
+        // Two hosts that both take themselves for the last must not overwrite each other without a pause.
+        if (hasDescribed) return this.#gather();
+        await send({ kind: 'states.describe', description });
+        hasDescribed = true;
+        continue;
+      }
+      const { ids, step } = stored;
+      for (let at = 0; at < ids.length; at += maxRelisted) {
+        const agents = await Promise.all(ids.slice(at, at + maxRelisted).map((id) => this.#listingOf(id, signal)));
+        await send({ kind: 'states.relist', agents });
+      }
+      if (step !== undefined) await send({ kind: 'states.relist', agents: [], step });
+      else if (ids.length < backlogIds) return ids.length === 0 ? undefined : this.#gather();
+    }
+  }
+
+  /** Without metadata in the result, the agent keeps what it has. */
+  async #listingOf(id: AgentId, signal: AbortSignal): Promise<readonly [AgentId, version: string, metadata?: string]> {
+    const config = this.#config;
+    const { version, load } = await this.#parts.records.peek(id, config.name, { merge: config.merge, signal });
+    if (config.metadataRule.edition === 0) return [id, version, ''];
+    const found = await load().then((stored) => ({ stored }), ignoring(isReleased));
+    // A later save has replaced the state.
+    if (found === undefined) return [id, version];
+    try {
+      return [id, version, config.metadataRule.of(openState(config, found.stored).state, `agent '${id}'`)];
+    } catch (error) {
+      // Only newer code can read this state, and its listing is the best there is.
+      if (isNewerState(error)) return [id, version];
+      if (!this.#hasFailed) this.#report(error);
+      this.#hasFailed = true;
+      return [id, version, ''];
+    }
+  }
+
+  #report(error: unknown): void {
+    this.#parts.onError(error, `indexing the agents of kind ${this.#config.name}`);
+  }
+}
+
+const isSameBytes = (a: Uint8Array | undefined, b: Uint8Array): boolean =>
+  a !== undefined && Buffer.compare(a, b) === 0;

@@ -1,0 +1,92 @@
+/** What nodes ask of the hosts of sleeping agents. These are calls to an agent that the registry does not list. */
+
+import * as v from 'valibot';
+import { numberFrom } from '../../../base/checks/arguments.ts';
+import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
+import { agentIdProblem } from '../../../crdt/registry/record.ts';
+import { maxTimeoutMs } from '../../../protocols/messaging/limits.ts';
+
+export const hostId = 'quorate\thost';
+
+/** The earliest claim to an id wins in the registry, so each holder claims earlier than the one before it. */
+export const firstClaim = 2 ** 45;
+/** Other claims are timestamps, which are far higher. */
+export const isClaimOfWake = (claimedAt: number): boolean => claimedAt <= firstClaim;
+/** How long a node looks for an agent before it answers the node that has asked. Milliseconds. */
+export const findMs = 1_000;
+
+const claim = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const id = v.custom<string>((given) => agentIdProblem(given) === undefined);
+const node = v.custom<NodeId>(isNodeId);
+/** An encoded entry of the registry. The limit is above that of any valid one. */
+const entry = v.custom<Uint8Array>((given) => given instanceof Uint8Array && given.length <= 262_144);
+
+export const wakeRequest = v.object({
+  id,
+  /** Kept if the agent is new. */
+  input: v.optional(v.unknown()),
+  /** It wakes only if it still is one. */
+  isOrphan: v.optional(v.boolean()),
+  /** The sender takes the registry's entry from the answer, so the host need not publish it at once. */
+  takesEntry: v.optional(v.boolean()),
+  /** The sender knows other hosts, so one that is busy may refuse. */
+  hasChoice: v.optional(v.boolean()),
+  /** The sender can reach an agent that stays unlisted. */
+  keepsEntry: v.optional(v.boolean()),
+});
+
+export const wakeAnswer = v.variant('is', [
+  v.object({
+    is: v.literal('awake'),
+    claim,
+    entry: v.optional(entry),
+    /** The entry of an agent that no feed has. */
+    unlisted: v.optional(entry),
+  }),
+  v.object({ is: v.literal('elsewhere'), node }),
+  /** This host cannot wake it now. Another one may. With `isTooOld`, only one with newer code. */
+  v.object({
+    is: v.literal('refused'),
+    why: v.string(),
+    isTooOld: v.optional(v.boolean()),
+    /** What it needs is only in the archive, which is unavailable. */
+    isCold: v.optional(v.boolean()),
+    /** The `home` of its definition does not fit the mesh, so waiting for this host does not help. */
+    isConflict: v.optional(v.boolean()),
+  }),
+  v.object({ is: v.literal('absent') }),
+  v.object({ is: v.literal('failed'), why: v.string(), failure: v.unknown() }),
+]);
+
+/** The answer says whether it was awake. With `isDeleted`, the messages in its mailbox are refused. */
+export const sleepRequest = v.object({ id, next: v.optional(node), isDeleted: v.optional(v.boolean()) });
+export type SleepOptions = Omit<v.InferOutput<typeof sleepRequest>, 'id'>;
+
+/** The answer is `awakeAnswer`. */
+export const awakeRequest = v.object({ kind: v.string(), prefix: v.string(), withIds: v.boolean() });
+export const awakeAnswer = v.object({ count: claim, ids: v.array(id) });
+
+// For nodes that replicate only their zone.
+
+const spot = v.object({ node, claim: v.optional(claim) });
+export const kindRequest = v.object({ kind: v.string() });
+/** A kind without `idleMs` is answered with undefined. */
+export const kindAnswer = v.object({
+  timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
+  mayBeDurable: v.optional(v.boolean()),
+  actions: v.optional(v.array(v.string())),
+  retryQueries: v.optional(v.array(v.string())),
+});
+export const findRequest = v.object({ id, refused: v.optional(spot), keepsEntry: v.optional(v.boolean()) });
+export const findAnswer = v.object({
+  spot: v.optional(spot),
+  unlisted: v.optional(entry),
+  why: v.optional(v.string()),
+  /** The agent's home, if that cannot be reached. */
+  cutOff: v.optional(v.string()),
+});
+
+export type FindRequest = v.InferOutput<typeof findRequest>;
+export type FindAnswer = v.InferOutput<typeof findAnswer>;
+export type WakeRequest = v.InferOutput<typeof wakeRequest>;
+export type WakeAnswer = v.InferOutput<typeof wakeAnswer>;

@@ -1,0 +1,45 @@
+/**
+ * Makes the published view of an agent from its stored state. No view is stored, so none outlives its agent or the code
+ * that made it, and no agent has to wake.
+ */
+import * as v from 'valibot';
+import { ignoring } from '../../../base/catching.ts';
+import { encodeLarge } from '../../../base/encoding/codec.ts';
+import type { CallContext } from '../../../protocols/messaging/messaging.ts';
+import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
+import { isExpected, isReleased } from '../../../protocols/store/store.ts';
+import type { HostedKind } from '../../shared/kinds/kind-options.ts';
+import type { AgentRecords } from '../../shared/states/agent-records.ts';
+import { openState } from '../../shared/states/defaults.ts';
+import { isNewerState } from '../../shared/states/versions.ts';
+import { kindOfId } from '../sleep/kinds.ts';
+
+export const viewsId = 'quorate\tviews';
+
+const viewRequest = v.object({ id: v.string(), known: v.optional(v.string()) });
+/** It has no view if the version is the known one. Undefined if this host cannot tell now. */
+export const viewAnswer = v.optional(v.object({ version: v.string(), view: v.optional(v.instance(Uint8Array)) }));
+
+interface Parts {
+  readonly registry: Pick<LocalRegistry, 'serve'>;
+  readonly records: Pick<AgentRecords, 'peek'>;
+}
+
+export function serveViews({ registry, records }: Parts, kinds: ReadonlyMap<string, HostedKind>): void {
+  const answer = async (request: unknown, signal: AbortSignal) => {
+    const { id, known } = v.parse(viewRequest, request);
+    const config = kinds.get(kindOfId(id))?.config;
+    if (config?.publish === undefined) return undefined;
+    const stored = await records.peek(id, config.name, { merge: config.merge, signal });
+    const version = `${config.publishes} ${stored.version}`;
+    if (version === known) return { version };
+    const { state } = openState(config, await stored.load());
+    const view = state === undefined ? undefined : config.publish(state);
+    return { version, view: encodeLarge(`The view of agent '${id}'`, view) };
+  };
+  registry.serve(viewsId, (request: unknown, { signal }: CallContext) =>
+    answer(request, signal).catch(
+      ignoring(isExpected, isReleased, isNewerState, 'TIMED_OUT', 'STOPPED', () => signal.aborted),
+    ),
+  );
+}

@@ -1,0 +1,151 @@
+/** The `alarms` of agents. Each is a schedule that calls its agent. */
+import * as v from 'valibot';
+import { runScope } from '../../../base/access/admitted.ts';
+import { checkCall, checked, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { Warn } from '../../../base/reporting/warn-once.ts';
+import type { AgentId } from '../../../base/value.ts';
+import { currentCall } from '../../../protocols/messaging/invocation.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import type { Store } from '../../../protocols/store/store.ts';
+import { orderingOptions, parseReply } from '../../../protocols/store/store.ts';
+import type { OwnedResources } from '../../../work/owned-resources.ts';
+import { alarmsOf, alarmsUnder, maxAlarmName } from '../../../work/schedules/alarm-names.ts';
+import { ringIdOf } from '../../../work/schedules/alarm-subjects.ts';
+import { accepted, type CommandOf, maxAlarmDelayMs, maxAttempts } from '../../../work/schedules/commands.ts';
+import { leastAt, storedForm } from '../../../work/schedules/definition.ts';
+import { MeshSchedules } from '../../../work/schedules/mesh-schedules.ts';
+import type { ScheduleDefinition } from '../../../work/schedules/schedules.ts';
+import type { AgentAlarms, AlarmOptions, AlarmStatus } from '../../api/alarms.ts';
+import type { RunContext } from '../../api/factory.ts';
+
+type Owner = Pick<RunContext, 'id' | 'signal' | 'token'>;
+
+const defaultTimeoutMs = 900_000;
+
+const nameText = `must be text of 1 to ${maxAlarmName} characters`;
+const fits = (name: string): boolean => name.length > 0 && name.length <= maxAlarmName && name.isWellFormed();
+const nameArguments = v.object({ name: v.pipe(v.string(nameText), v.check(fits, nameText)), ...orderingOptions });
+const alarmArgument = v.object({ alarm: v.looseObject({}, 'must be an object such as { delayMs: 60_000 }') });
+/** `storedForm` checks these. */
+const later = v.optional(v.unknown());
+const fields = v.object({
+  delayMs: v.optional(
+    v.pipe(v.number('must be a number of milliseconds'), v.transform(Math.ceil), wholeFrom(0, maxAlarmDelayMs)),
+  ),
+  attempts: v.optional(wholeFrom(1, maxAttempts)),
+  ...{ at: later, everyMs: later, cron: later, timeZone: later, method: later, input: later, timeoutMs: later },
+});
+const timings = ['delayMs', 'at', 'everyMs', 'cron'] as const;
+
+export class MeshAlarms {
+  readonly #store: Store;
+  readonly #schedules: MeshSchedules;
+  readonly #warn: Warn;
+  readonly #isCallable: (agent: AgentId) => boolean;
+
+  constructor(store: Store, isCallable: (agent: AgentId) => boolean, warn: Warn) {
+    this.#warn = warn;
+    this.#isCallable = isCallable;
+    this.#store = store;
+    this.#schedules = new MeshSchedules(store);
+  }
+
+  of(owner: Owner): AgentAlarms {
+    return {
+      set: (name, alarm, options) => this.#set(owner, name, alarm, options),
+      delete: (name, options) => this.#delete(owner, name, options),
+      list: (options) => this.#list(owner, options),
+    };
+  }
+
+  readonly resources: OwnedResources = {
+    delete: (id, options) => this.#deleteAll(alarmsOf(id), options),
+    deleteAll: async (prefix, options) => void (await this.#deleteAll(alarmsUnder(prefix), options)),
+  };
+
+  async #set(owner: Owner, name: string, alarm: AlarmOptions, options: OrderingOptions | undefined): Promise<void> {
+    checkCall('set', nameArguments, options, { name });
+    checked(alarmArgument, { alarm });
+    const given = checkCall('an alarm', fields, alarm as object);
+    const subject = `The alarm '${name}'`;
+    const [one, two] = timings.filter((timing) => given[timing] !== undefined);
+    if (one === undefined)
+      throw invalid(`${subject} cannot be set`, { delayMs: 'or at or everyMs or cron must be given' });
+    if (two !== undefined) throw invalid(`${subject} cannot be set`, { [two]: `cannot be combined with ${one}` });
+    const { delayMs, attempts: lastThrow, method = name, timeoutMs = defaultTimeoutMs, ...rest } = given;
+    const definition = {
+      ...rest,
+      // The validators put the real time in its place, so that this machine's clock does not matter.
+      ...(delayMs !== undefined && { at: leastAt }),
+      ...{ agent: owner.id, method, timeoutMs, attempts: maxAttempts },
+      // A handler that sets its alarm again is still running then.
+      overlap: one === 'delayMs' || one === 'at' ? 'allow' : 'skip',
+    } as ScheduleDefinition;
+    // A factory that sets an alarm at each wake must not recall the very call that has woken it.
+    const recalls = this.#isCallable(owner.id);
+    const origin = currentOrigin();
+    const stored = await storedForm(subject, definition, this.#store.clock.wallNow(), { warn: this.#warn, lastThrow });
+    const setter = this.#store.client.isKnownToSupport('endings') && origin;
+    await this.#send(owner, name, { kind: 'schedules.set', ...stored, ...setter, delayMs }, recalls, options);
+  }
+
+  async #delete(owner: Owner, name: string, options: OrderingOptions | undefined): Promise<boolean> {
+    checkCall('delete', nameArguments, options, { name });
+    for (let hadMore = false; ; hadMore = true) {
+      const answer = await this.#send(owner, name, { kind: 'schedules.delete' }, true, options);
+      if (answer !== 'more') return parseReply(v.boolean(), answer) || hadMore;
+    }
+  }
+
+  async #send<Command extends { readonly kind: string }>(
+    owner: Owner,
+    name: string,
+    command: Command,
+    recalls: boolean,
+    options: OrderingOptions | undefined,
+  ) {
+    const { id, signal, token } = owner;
+    if (signal.aborted) throw hasEnded(id);
+    const sent = { ...command, name: alarmsOf(id) + name, holder: token === undefined ? undefined : [id, token] };
+    const answer = await this.#store.client.repeat({ ...sent, ...(recalls && { recalls }) }, options);
+    if (!answer.ok && answer.code === 'GRANT_LOST') throw hasEnded(id);
+    return accepted(answer);
+  }
+
+  async #list({ id }: Owner, options: OrderingOptions | undefined): Promise<AlarmStatus[]> {
+    checkCall('list', v.object(orderingOptions), options);
+    const prefix = alarmsOf(id);
+    return Array.fromAsync(this.#schedules.list({ ...options, prefix }), ({ name, definition, next: [next] }) => {
+      const { cron, timeZone, everyMs, at, method } = definition;
+      const timing = cron !== undefined ? { cron, timeZone } : everyMs === undefined ? { at } : { everyMs };
+      return { name: name.slice(prefix.length), method, next, ...timing } as AlarmStatus;
+    });
+  }
+
+  async #deleteAll(prefix: string, options: OrderingOptions): Promise<boolean> {
+    return (await this.#schedules.deleteAll(prefix, options)) > 0;
+  }
+}
+
+/** Returns the subject and the run or ring for which the calling code works. What an undo sets is nobody's. */
+function currentOrigin(): Pick<CommandOf<'set'>, 'subject' | 'cause'> {
+  const place = runScope.getStore();
+  // A step that ignores its signal may outlive its cancelled run.
+  if (place !== undefined && (place.step !== undefined || !place.tenure.over.aborted)) {
+    const { subject, id } = place.tenure.run;
+    return place.step?.isUndo ? {} : { subject, cause: id };
+  }
+  const call = currentCall();
+  if (call?.phase !== 'running') return {};
+  const { agent, method, confirmedSender, subject, hasBegun, cause } = call;
+  if (confirmedSender !== undefined) return { cause: ringIdOf(agent, method, confirmedSender) };
+  return hasBegun && cause === undefined ? {} : { subject, cause };
+}
+
+const hasEnded = (agent: AgentId): QuorateError =>
+  new QuorateError(
+    'NOT_REGISTERED',
+    `This instance of '${agent}' has ended, so it cannot change the agent's alarms. Set them in a handler or in the factory, before signal aborts.`,
+    { agent },
+  );

@@ -1,0 +1,39 @@
+/**
+ * Holds what members say to each other to the rules. The validators guard what is stored, but entries, registrations and
+ * messages pass no validator. So each node ignores those of a node that speaks for a kind whose hosts it is not among.
+ */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
+import { documentOfKey } from '../../../protocols/documents/holders.ts';
+import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
+import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import { agentOfKey, isKindKey, kindOfKey } from '../../supervised/entries.ts';
+import type { KnownRules } from '../ownership/known-rules.ts';
+
+interface Parts {
+  readonly entries: SharedEntries;
+  readonly registry: Pick<LocalRegistry, 'gates' | 'review'>;
+}
+
+export function screenBy(rules: KnownRules, { entries, registry }: Parts): void {
+  const allowsAgent = (node: NodeId, id: string, kind: unknown): boolean =>
+    rules.allows(node, kindAbove(id)) && (typeof kind !== 'string' || rules.allows(node, kind));
+  const admitsEntry = (author: NodeId, key: string, value: Value): boolean => {
+    if (isKindKey(key)) return rules.allows(author, kindOfKey(key));
+    // This node must see its own specs and documents in order to give them up.
+    if (author === rules.self) return true;
+    const id = agentOfKey(key);
+    if (id !== undefined) return allowsAgent(author, id, Object(value).kind);
+    return rules.allows(author, kindAbove(documentOfKey(key) ?? ''));
+  };
+  registry.gates.push({
+    check: (id) => void rules.require(id),
+    admits: ({ node, id, kind }) => allowsAgent(node, id, kind),
+  });
+  entries.screen(admitsEntry);
+  rules.onChange(() => {
+    entries.screen(admitsEntry);
+    registry.review();
+  });
+}

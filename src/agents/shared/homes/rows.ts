@@ -1,0 +1,79 @@
+/** The root's rows about homes, and where they say that a name lives. */
+import { type RowReader, type Table, table } from '../../../protocols/store/declare.ts';
+import { validHoldOf } from '../../../work/holds.ts';
+import { type HomeRule, isCutShort, rootName, unitOf } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import { agentsOfAlarms, alarmsOf, alarmsUnder } from '../../../work/schedules/alarm-names.ts';
+import { schedules } from '../../../work/schedules/store.ts';
+import { heads as streams } from '../../../work/streams/store.ts';
+import { numbers as runs } from '../../../work/workflows/journal/rows/tables.ts';
+import { heads as documents } from '../documents/store.ts';
+import { countOf, firstIdFrom, savesOf } from '../states/saves.ts';
+import { hashOfUnit, type Listing } from './commands.ts';
+
+export const homeRules = table<[kind: string], HomeRule>('homes.rule');
+export const listings = table<[home: string], Omit<Listing, 'name' | 'owesAfter' | 'stranded'>>('homes.listing');
+/** The kinds whose agents a home keeps, although the root has refused their rule `zone`. */
+export const stranded = table<[home: string, kind: string]>('homes.stranded');
+export const pins = table<[hash: string], readonly [home: string, grant: number]>('homes.pin');
+/** The kinds whose rule a validator has removed, each with the last grant before that. */
+export const unsetRules = table<[kind: string], number>('homes.unset');
+/** Only a home that was forgotten has this row, which holds its name. */
+export const dissolved = table<[], string>('homes.dissolved');
+
+/** The pins of a forgotten home are void, and so are those from before a rule was removed. */
+export function pinOf(rows: RowReader, kind: string, hash: string): readonly [home: string, grant: number] | undefined {
+  const pin = rows.get(pins, [hash]);
+  if (pin === undefined) return undefined;
+  const [home, grant] = pin;
+  return rows.get(listings, [home])?.isForgotten || grant <= (rows.get(unsetRules, [kind]) ?? 0) ? undefined : pin;
+}
+
+type Names = Table<[name: string], unknown>;
+
+function nameWith(rows: RowReader, names: Names, prefix: string): string | undefined {
+  const name = rows.first(names, [], { from: [prefix] })?.[0][0];
+  return name?.startsWith(prefix) ? name : undefined;
+}
+
+export const hasNameWith = (rows: RowReader, names: Names, prefix: string): boolean =>
+  nameWith(rows, names, prefix) !== undefined;
+
+const belongings = { run: runs, stream: streams, document: documents };
+
+type Kept = { readonly sort: string; readonly name: string };
+
+function belongingWith(rows: RowReader, prefix: string): Kept | undefined {
+  for (const [sort, names] of Object.entries(belongings)) {
+    const name = nameWith(rows, names, prefix);
+    if (name !== undefined) return { sort, name };
+  }
+  const alarm = nameWith(rows, schedules, alarmsUnder(prefix));
+  return alarm === undefined ? undefined : { sort: 'alarm', name: agentsOfAlarms(alarm).slice(0, -1) };
+}
+
+/** Returns the first thing that this group keeps under `KIND/`. For an alarm, `name` is its agent. */
+export const keptOfKind = (rows: RowReader, kind: string): Kept | undefined =>
+  countOf(rows, kind) > 0 ? { sort: 'agents', name: kind } : belongingWith(rows, `${kind}/`);
+
+/** Returns whether this group keeps anything in the unit of a name. */
+export function hasUnit(rows: RowReader, name: string): boolean {
+  const unit = unitOf(name);
+  const below = isCutShort(unit) ? unit : `${unit}/`;
+  return (
+    savesOf(rows, unit).length > 0 ||
+    validHoldOf(rows, unit) !== undefined ||
+    Object.values(belongings).some((names) => rows.has(names, [unit])) ||
+    hasNameWith(rows, schedules, alarmsOf(unit)) ||
+    firstIdFrom(rows, below)?.startsWith(below) === true ||
+    belongingWith(rows, below) !== undefined
+  );
+}
+
+/** Returns whether a rule says that the root must not create anything under this name. */
+export function isElsewhere(rows: RowReader, name: string): boolean {
+  const rule = rows.get(homeRules, [kindAbove(name)]);
+  if (rule !== 'spread') return rule === 'zone';
+  const pin = pinOf(rows, kindAbove(name), hashOfUnit(name));
+  return pin === undefined ? !hasUnit(rows, name) : pin[0] !== rootName;
+}

@@ -1,0 +1,21 @@
+/** Asks a home what it has of a kind. Both functions reject as queries do. */
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import type { Home } from '../../../work/homes/homes.ts';
+import type { HomeRule } from '../../../work/homes/names.ts';
+import { unitsPage } from './commands.ts';
+
+/** Resolves with whether a home keeps an agent, run, alarm, stream or document of the kind. */
+export async function keepsKind({ store }: Home, kind: string, options: OrderingOptions): Promise<boolean> {
+  const answer = await store.client.query({ kind: 'homes.check', of: kind, rule: 'zone' }, options);
+  return !answer.ok && answer.data['reason'] === 'has-agents';
+}
+
+/** A settled unit counts without its agents, because nodes would still find it in that home. */
+export async function hasUsed(home: Home, kind: string, rule: HomeRule, options: OrderingOptions): Promise<boolean> {
+  if (await keepsKind(home, kind, options)) return true;
+  if (rule === 'zone') return false;
+  const query = { kind: 'homes.units', after: 0 };
+  for await (const units of home.store.client.pages(query, unitsPage, (page) => page.at(-1)?.[0], options))
+    if (units.some(([, of]) => of === kind)) return true;
+  return false;
+}

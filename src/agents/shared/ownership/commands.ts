@@ -1,0 +1,63 @@
+/** The requests about the hosts of kinds, and their answers. */
+import * as v from 'valibot';
+import { knownNode, node } from '../../../protocols/store/declare.ts';
+import { defineRefusals } from '../../../protocols/store/store.ts';
+
+/**
+ * Nodes in the `hosts` of a kind. More are refused with `INVALID_ARGUMENT`.
+ * @limit Agents
+ */
+export const maxHosts = 32;
+/**
+ * Kinds with `hosts` in a mesh. A further kind does not run, and health says so.
+ * @limit Agents
+ */
+export const maxRules = 1_000;
+/**
+ * Those of them whose rule one node has set.
+ * @limit Agents
+ */
+export const maxRulesOfNode = 200;
+
+/** Such a name stays as it is in the ids of runs and in the names of alarms. */
+export const ruledKind = /^[\w.@-]{1,64}$/;
+
+export const isSameList = (a: readonly string[], b: readonly string[]): boolean =>
+  a.length === b.length && a.every((one, at) => one === b[at]);
+
+/** Has an event when a rule has changed. */
+export const rulesTopic = 'hosts/changed';
+
+const change = {
+  of: v.pipe(v.string(), v.regex(ruledKind)),
+  /** In rising order. An empty list removes the rule. */
+  nodes: v.pipe(
+    v.array(node),
+    v.maxLength(maxHosts),
+    v.check((all) => all.every((one, at) => one > (all[at - 1] ?? ''))),
+  ),
+};
+
+export const hostsCommands = v.variant('kind', [
+  v.strictObject({ kind: v.literal('hosts.set'), ...change }),
+  /** A validator's vote for this rule. Answered with whether it is in force now. */
+  v.strictObject({ kind: v.literal('hosts.vote'), ...change }),
+]);
+export type HostsCommand = v.InferOutput<typeof hostsCommands>;
+
+export const hostsQueries = v.strictObject({ kind: v.literal('hosts.page'), after: v.optional(change.of) });
+export type HostsQuery = v.InferOutput<typeof hostsQueries>;
+
+export const rulesPage = v.object({
+  rules: v.array(v.tuple([v.string(), v.array(knownNode)])),
+  next: v.optional(v.string()),
+});
+
+export const { accepted, refused, tooMany } = defineRefusals({
+  limits: { 'host-rules': 'kinds with hosts', 'host-rules-per-node': 'kinds whose hosts one node has named' },
+  reasons: {
+    'locks-out': 'a node cannot name hosts without naming itself',
+    'has-home':
+      "the kind has a home, and only the root can enforce hosts. Give it another name, or remove an unused home with 'quorate homes unset KIND'",
+  },
+});

@@ -1,0 +1,72 @@
+/**
+ * Lets code and state change apart. Pure.
+ *
+ * A stored state gets the default of each field that it lacks, unless the agent has removed that field. So a state is
+ * stored with the paths of the defaults that it lacks. Fields without a default are never touched, which is how old code
+ * keeps those of newer code.
+ *
+ * Releases up to 0.2.0 stored no such paths, and their programs rely on a removed field staying away. So a kind of
+ * `agents.define` always stores the list, even an empty one, and a state without it gets no defaults there.
+ */
+
+import { copyPayload } from '../../../base/encoding/payload-copy.ts';
+import type { Value } from '../../../base/value.ts';
+import { isPlainObject } from '../../../crdt/registry/record.ts';
+import { migrated, type Path, readVersioned, type Versioning, withVersion } from './versions.ts';
+
+export interface StateShape extends Versioning {
+  readonly initialState: unknown;
+  /** The kind comes from `defineAgent`. */
+  readonly isDefined: boolean;
+}
+
+export interface OpenedState {
+  /** With `initialState`, it shares nothing with the arguments. */
+  readonly state: Value;
+  /** The fields that the agent has removed. Undefined if it lacks defaults, and nobody knows why. */
+  readonly removed: readonly Path[] | undefined;
+}
+
+type Fields = Record<string, unknown>;
+
+/** Returns a stored state as the code of the kind sees it. Throws `WRONG_VERSION`, and what `migrate` throws. */
+export function openState(kind: StateShape, stored: Value): OpenedState {
+  const { initialState, isDefined, stateVersion } = kind;
+  const found = migrated(kind, stored);
+  if (initialState === undefined) return { state: found, removed: undefined };
+  const state = copyPayload(found ?? initialState) as Value;
+  const { version, removed = isDefined ? [] : undefined } = readVersioned(stored);
+  const missing = missingIn(state, initialState);
+  // What `migrate` leaves out, it means to leave out.
+  if (removed === undefined) return { state, removed: missing.length === 0 || version < stateVersion ? [] : undefined };
+  const isRemoved = new Set(removed.map(keyOf));
+  for (const path of missing.filter((path) => !isRemoved.has(keyOf(path)))) {
+    const field = { value: copyPayload(at(initialState, path)), enumerable: true, writable: true, configurable: true };
+    Object.defineProperty(at(state, path.slice(0, -1)), path.at(-1) as string, field);
+  }
+  return { state, removed };
+}
+
+/** Returns a state as it is stored. `removed` is that of `openState`: it may name fields that only newer code knows. */
+export function storedState(kind: StateShape, state: Value, removed: OpenedState['removed']): Value {
+  const { initialState, isDefined, stateVersion } = kind;
+  if (initialState === undefined) return withVersion(stateVersion, state);
+  const missing = missingIn(state, initialState);
+  if (removed === undefined && missing.length > 0) return withVersion(stateVersion, state);
+  const paths = [...missing, ...(removed ?? []).filter((path) => lacks(at(state, path.slice(0, -1)), path.at(-1)))];
+  const unique = [...new Map(paths.map((path) => [keyOf(path), path])).values()];
+  return withVersion(stateVersion, state, isDefined && unique.length === 0 ? undefined : unique);
+}
+
+/** Returns the paths of the defaults that a value lacks. Only plain objects have fields: lists and Maps are whole. */
+export function missingIn(value: unknown, defaults: unknown, path: Path = []): Path[] {
+  if (!isPlainObject(defaults) || !isPlainObject(value)) return [];
+  return Object.keys(defaults).flatMap((name) =>
+    lacks(value, name) ? [[...path, name]] : missingIn(value[name], defaults[name], [...path, name]),
+  );
+}
+
+const keyOf = (path: Path): string => JSON.stringify(path);
+const lacks = (value: unknown, name = ''): boolean => isPlainObject(value) && !Object.hasOwn(value, name);
+const at = (value: unknown, path: Path): unknown =>
+  path.reduce((part, name) => (isPlainObject(part) ? (part as Fields)[name] : undefined), value);

@@ -1,0 +1,337 @@
+/** The store of a strong or sleeping agent: one take of its record by this node, from the command until its release. */
+
+import * as v from 'valibot';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { msToStamp } from '../../../base/runtime/hlc.ts';
+import type { AgentId, Value } from '../../../base/value.ts';
+import type { Answer } from '../../../protocols/store/declare.ts';
+import {
+  isExpected,
+  type KeptLease,
+  type LossReason,
+  leaseFromNow,
+  parseReply,
+  type RetryOptions,
+  type Sent,
+  type Store,
+  subjectField,
+  unwrap,
+} from '../../../protocols/store/store.ts';
+import { holderTopic, type IncarnationId, recordLeaseMs } from '../../../work/holds.ts';
+import { attendedSchema, type ListEdit, type Listing, withdrawnSchema } from './commands.ts';
+import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
+import { defaultZone } from './terms.ts';
+import { fencedAfter, includes, maxStateBytes, type SaveName } from './version-vector.ts';
+
+const whyLost: Partial<Record<LossReason, string>> = {
+  released: 'its run has ended',
+  withdrawn: 'it was deleted',
+  stopped: 'the mesh has stopped',
+};
+const leaseEnded =
+  "this node's lease has ended, because it was paused or could not reach a quorum of validators. The agent starts again from its last saved state";
+
+/** Encoded metadata, and the edition of the code that has made it. */
+export type Made = readonly [edition: number, metadata: string];
+
+/** Returns undefined if there is nothing to list, so that the command is one that every format knows. */
+export const listingOf = ({ zone }: Pick<Store, 'zone'>, [edition, metadata]: Made): Listing | undefined =>
+  zone === defaultZone && edition === 0 ? undefined : [zone, edition, metadata];
+
+/** What one command stores. */
+interface Write {
+  /** The subject of the plain call that saves. */
+  readonly subject?: string | undefined;
+  readonly state: Uint8Array;
+  readonly lists?: readonly ListEdit[];
+  /** That of `state`, for an agent that can sleep. */
+  readonly metadata?: Made;
+  /** The `journal.append` that ends a durable call. If the run cannot end, the answer is `CONFLICT`. */
+  readonly ends?: Sent;
+  /** Called before `saving` resolves. */
+  readonly onStored?: () => void;
+}
+
+export class FencedStore implements StateStore {
+  readonly id: AgentId;
+  readonly kind: string;
+  readonly attempt: number;
+  /** A spec knows the agent. */
+  readonly isSupervised: boolean;
+  token = 0;
+  /** The crashes that counted against the agent at the take. A release, a trial or a minute of holding resets them. */
+  crashes = 0;
+  /**
+   * The lengths of the agent's lists when the record was taken. `isDue` says whether a durable call could go on then.
+   */
+  lists: readonly (readonly [list: string, length: number])[] | undefined;
+  isDue = false;
+  /** The stamp of the agent's deletion, if it had saved nothing since when the record was taken. Otherwise 0. */
+  deletedAt = 0;
+  /** A copy of the take may still be on its way. */
+  isDoubtful = false;
+  /** Set once the record is being given up. Never rejects. */
+  releasing: Promise<void> | undefined;
+  /** The store of the agent's home. */
+  readonly store: Store;
+  readonly #holder: RecordHolder;
+  readonly #lost = new AbortController();
+  /** Aborts the release. */
+  readonly #done = new AbortController();
+  readonly #queue = new SaveQueue(async (next: () => Write) => this.#write(next()));
+  /** The saves that the next one replaces. */
+  #parents: readonly SaveName[] = [];
+  #bytes = 0;
+  #start: readonly [input: Value, state: Value] | undefined;
+
+  constructor(
+    store: Store,
+    holder: RecordHolder,
+    { id, kind, attempt, isSupervised }: Pick<FencedStore, 'id' | 'kind' | 'attempt' | 'isSupervised'>,
+  ) {
+    this.store = store;
+    this.#holder = holder;
+    this.id = id;
+    this.kind = kind;
+    this.attempt = attempt;
+    this.isSupervised = isSupervised;
+    holder.members.set(id, this);
+  }
+
+  /** Aborts when the record is lost or released. The error's `data.reason` is `withdrawn` if the record was deleted. */
+  get signal(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  get isHeld(): boolean {
+    return !this.#holder.isOver && !this.signal.aborted;
+  }
+
+  get saving(): Promise<void> | undefined {
+    return this.#queue.last;
+  }
+
+  /** Makes the next save replace these saves too. That save may have as many `bytes`, even at the quota. */
+  replace(saves: readonly SaveName[], bytes = 0): void {
+    const others = this.#parents.filter((parent) => !saves.some((save) => includes(save, parent)));
+    this.#parents = [...others, ...saves.map(({ savedAt, lineage }) => ({ savedAt, lineage }))];
+    this.#bytes = Math.max(this.#bytes, bytes);
+  }
+
+  /** Returns whether the state of the holder accounts for this save. */
+  includes(save: SaveName): boolean {
+    return save.savedAt === 0 || this.#parents.some((parent) => includes(parent, save));
+  }
+
+  startWith(input: Value, state: Value): void {
+    this.#start = [input, state];
+  }
+
+  /** Returns what `Records.take` has loaded. Call it once: that is not kept. */
+  open(): readonly [input: Value, state: Value] {
+    const start = this.#start;
+    if (start === undefined) throw new Error(`The record of agent '${this.id}' was opened twice.`);
+    this.#start = undefined;
+    return start;
+  }
+
+  /** Resolves when a quorum has this state or a later one. Without a quorum, it waits as long as the lease lasts. */
+  async save(state: Value): Promise<void> {
+    const bytes = encodeState(this.id, state);
+    await this.write(() => ({ state: bytes }));
+  }
+
+  /** Like `save`. `next` is called when its turn comes, unless a later write has replaced it. */
+  async write(next: () => Write): Promise<Answer> {
+    if (!this.isHeld) throw this.signal.reason;
+    if (this.releasing !== undefined) throw this.#lossOf('released');
+    return this.#queue.save(next);
+  }
+
+  /** Records how far the trial of a suspect has come. */
+  async noteTrial(has: 'begun' | 'passed'): Promise<void> {
+    const { id, token, signal } = this;
+    const command = { kind: 'states.trial', id, token, has };
+    unwrap(await this.store.client.repeat(command, resentUntil(signal)));
+  }
+
+  /** Waits for the saves that were begun. Resolves at the latest when the lease ends. A take by this node waits for it. */
+  release({ isUnfinished = false } = {}): Promise<void> {
+    this.releasing ??= this.#release(isUnfinished);
+    return this.releasing;
+  }
+
+  lose(reason: LossReason): void {
+    this.#abort(reason);
+    if (reason !== 'withdrawn') this.#done.abort(this.signal.reason);
+    void this.release();
+  }
+
+  /** Ends a take that has certainly taken nothing. */
+  drop(): void {
+    if (this.#holder.members.get(this.id) === this) this.#holder.members.delete(this.id);
+  }
+
+  async #write({ state, lists = [], metadata, ends, subject, onStored }: Write): Promise<Answer> {
+    const { clock } = this.store;
+    const { id, token, signal } = this;
+    const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));
+    // A save that fails may still be stored, so the next one must be later.
+    this.#parents = [name];
+    const grows = state.length > Math.max(this.#bytes, maxStateBytes) || lists.some(([, , count]) => count > 0);
+    const need = grows && ends === undefined ? 'new' : 'open';
+    const more = { ...(lists.length > 0 && { lists }), ...(ends && { ends }), ...subjectField(subject) };
+    const command = { kind: 'states.write', id, token, save: { ...name, state }, need, ...more };
+    const listing = metadata && listingOf(this.store, metadata);
+    const answer = await this.#send(command, listing, need).catch((error: unknown) => {
+      if (isQuorateError(error, 'STOPPED')) this.#holder.end('stopped');
+      throw signal.aborted ? signal.reason : error;
+    });
+    if (!answer.ok && answer.code === 'STALE_TOKEN') {
+      if (answer.data['isDeleted'] === true) this.lose('withdrawn');
+      else this.#holder.end('expired');
+      throw signal.reason;
+    }
+    if (!answer.ok && answer.code === 'CONFLICT') return answer;
+    unwrap(answer);
+    this.#bytes = state.length;
+    onStored?.();
+    return answer;
+  }
+
+  #send(command: Sent, listing: Listing | undefined, need: 'new' | 'open'): Promise<Answer> {
+    const { client } = this.store;
+    const options = { ...resentUntil(this.signal), need, hasManyValues: true };
+    return client.repeat(listing === undefined ? command : { ...command, listing }, options);
+  }
+
+  async #release(isUnfinished: boolean): Promise<void> {
+    await this.#queue.last;
+    this.#abort('released');
+    const { id, attempt, isDoubtful } = this;
+    const { signal } = this.#done;
+    const command = { kind: 'states.release', turn: this.#holder.turn, id, attempt, isUnfinished, isDoubtful };
+    try {
+      if (signal.aborted) return;
+      const answer = await this.store.client.repeat(command, resentUntil(signal));
+      this.#holder.confirm(parseReply(v.number(), unwrap(answer)));
+    } catch (error) {
+      if (signal.aborted) return;
+      // The validators must not go on counting a record as held that this node has forgotten.
+      this.#holder.end('unknown');
+      if (!isQuorateError(error, 'STOPPED')) this.store.onError(error, `releasing the record of agent ${id}`);
+    } finally {
+      this.drop();
+    }
+  }
+
+  #abort(reason: LossReason): void {
+    if (!this.signal.aborted) this.#lost.abort(this.#lossOf(reason));
+  }
+
+  #lossOf(reason: LossReason): QuorateError {
+    const { id, token } = this;
+    const text = `Agent '${id}' cannot save here any more: ${whyLost[reason] ?? leaseEnded}.`;
+    return new QuorateError(this.isSupervised ? 'NOT_REGISTERED' : 'GRANT_LOST', text, {
+      name: id,
+      agent: id,
+      token,
+      reason,
+    });
+  }
+}
+
+/** Resends until the signal aborts. An attempt has time for a change of the primary. */
+export const resentUntil = (signal: AbortSignal): RetryOptions => ({
+  signal,
+  retryUnsent: true,
+  timeoutMs: recordLeaseMs,
+  withinMs: 2 ** 31 - 1,
+});
+
+/** How long closing the incarnation may delay shutdown. After that, the lease frees the records. Milliseconds. */
+const closeMs = 1_000;
+
+/** One incarnation of this node as a holder of records. It begins with a take, and its lease keeps it alive. */
+export class RecordHolder {
+  readonly turn: IncarnationId;
+  /** The records that are held, or are being taken or released. */
+  readonly members = new Map<AgentId, FencedStore>();
+  readonly #store: Store;
+  readonly #lease: KeptLease;
+  readonly #unsubscribe: () => void;
+  #number: number | undefined;
+  #isOver = false;
+
+  /** The first command that names `turn` opens the incarnation at the validators. It must be sent after this call. */
+  constructor(store: Store, turn: IncarnationId) {
+    this.#store = store;
+    this.turn = turn;
+    this.#lease = store.sessions.keep({
+      leaseMs: recordLeaseMs,
+      lease: leaseFromNow(store.clock, recordLeaseMs),
+      what: 'the records of the agents of this node',
+      renewal: () => this.#renewal(),
+      onAnswer: (answer) => this.#onRenewed(answer),
+      onLost: (reason) => this.end(reason),
+    });
+    this.#unsubscribe = store.client.subscribe(holderTopic(store.self), {
+      onEvent: (payload) => {
+        if (v.is(withdrawnSchema, payload)) this.#withdraw(payload);
+      },
+      onGap: () => undefined, // Each renewal tells what was deleted.
+    });
+  }
+
+  /** Whether the incarnation has ended. Each read checks the lease against this process's clocks. */
+  get isOver(): boolean {
+    this.#lease.check();
+    return this.#isOver;
+  }
+
+  /** Notes the number that the validators have for this turn. Another one than before means that the incarnation had ended. */
+  confirm(number: number): void {
+    this.#number ??= number;
+    if (number !== this.#number) this.end('expired');
+  }
+
+  end(reason: LossReason): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#lease.end();
+    this.#unsubscribe();
+    for (const member of [...this.members.values()]) member.lose(reason);
+  }
+
+  /** Releases all records, if the validators are reachable. */
+  async close(reason: LossReason): Promise<void> {
+    if (this.isOver) return;
+    this.end(reason);
+    try {
+      await this.#store.client.submit({ kind: 'states.close', turn: this.turn }, { timeoutMs: closeMs });
+    } catch (error) {
+      if (!isExpected(error)) this.#store.onError(error, 'releasing the records of agents');
+    }
+  }
+
+  #renewal(): Sent | undefined {
+    if (this.members.size > 0) return { kind: 'states.attend', turn: this.turn };
+    // Without a number, nothing was taken. An incarnation that a late take opens ends with its lease.
+    if (this.#number === undefined) this.end('released');
+    else void this.close('released');
+    return undefined;
+  }
+
+  #onRenewed(answer: Answer): LossReason | undefined {
+    if (!answer.ok) return 'unknown';
+    const { session, withdrawn } = parseReply(attendedSchema, answer.value);
+    this.confirm(session);
+    for (const record of withdrawn) this.#withdraw(record);
+    return undefined;
+  }
+
+  #withdraw([id, token]: readonly [AgentId, number]): void {
+    const member = this.members.get(id);
+    if (member?.token === token) member.lose('withdrawn');
+  }
+}

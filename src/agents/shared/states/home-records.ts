@@ -1,0 +1,101 @@
+/** The records of agents in all homes. */
+import type { AgentId } from '../../../base/value.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import { type Home, type Homes, PerHome } from '../../../work/homes/homes.ts';
+import { askEach, distinct, homesUnder, merged, sumOf } from '../../../work/homes/listing.ts';
+import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
+import type { SavedAgent } from '../../api/agents.ts';
+import { AgentRecords } from './agent-records.ts';
+import type { RecordContent, RecordInfo, RecordListOptions, Records, TakeOptions, TakeResult } from './records.ts';
+
+const idOf = ({ id }: { readonly id: AgentId }): AgentId => id;
+
+export class HomeRecords implements Records {
+  /** Only agents that sleep have a home, so the supervisor takes its records here. */
+  readonly hold: AgentRecords['hold'];
+  readonly #homes: Homes;
+  readonly #records = new PerHome(({ store }) => new AgentRecords(store));
+
+  constructor(homes: Homes) {
+    this.#homes = homes;
+    this.hold = (...wanted) => this.at(homes.root).hold(...wanted);
+  }
+
+  at(home: Home): AgentRecords {
+    return this.#records.at(home);
+  }
+
+  #of<T>(id: AgentId, options: OrderingOptions | undefined, use: (records: AgentRecords) => Promise<T>): Promise<T> {
+    const known = this.#homes.known(id);
+    return known ? use(this.at(known)) : this.#homes.find(id, options).then((home) => use(this.at(home)));
+  }
+
+  async take(id: AgentId, kind: string, options?: TakeOptions): Promise<TakeResult> {
+    return this.at(this.#homes.known(id) ?? (await this.#homes.settle(id, options))).take(id, kind, options);
+  }
+
+  get(id: AgentId, options?: OrderingOptions): Promise<RecordInfo | undefined> {
+    return this.#of(id, options, (records) => records.get(id, options));
+  }
+
+  contentOf(id: AgentId, withState: boolean, options?: OrderingOptions): Promise<RecordContent> {
+    return this.#of(id, options, (records) => records.contentOf(id, withState, options));
+  }
+
+  peek(id: AgentId, kind: string, options: TakeOptions): ReturnType<AgentRecords['peek']> {
+    return this.#of(id, options, (records) => records.peek(id, kind, options));
+  }
+
+  delete(id: AgentId, options?: OrderingOptions): Promise<boolean> {
+    return this.#of(id, options, (records) => records.delete(id, options));
+  }
+
+  keep(id: AgentId, kind: string, options: OrderingOptions): Promise<void> {
+    return this.#of(id, options, (records) => records.keep(id, kind, options));
+  }
+
+  async *list(kind: string, given: RecordListOptions & AcrossHomes = {}): AsyncGenerator<RecordInfo, void> {
+    const { onAbsent, ...options } = given;
+    const homes = await homesUnder(this.#homes, options.prefix || `${kind}/`, options);
+    yield* merged(homes, (home) => this.at(home).list(kind, options), idOf, onAbsent);
+  }
+
+  async *saved(
+    prefix: string,
+    { onAbsent, ...options }: OrderingOptions & AcrossHomes,
+  ): AsyncGenerator<SavedAgent, void> {
+    const homes = await homesUnder(this.#homes, prefix, options);
+    yield* merged(homes, (home) => this.at(home).saved(prefix, options), idOf, onAbsent);
+  }
+
+  count(kind: string, options?: OrderingOptions): Promise<number> {
+    return sumOf(this.#homes.all(kind), (home) => this.at(home).count(kind, options));
+  }
+
+  /** Like `count` for several kinds. A home that is absent for one of them counts for none. */
+  async counts(kinds: readonly string[], { onAbsent, ...options }: OrderingOptions & AcrossHomes): Promise<number[]> {
+    const homesOf = kinds.map((kind) => this.#homes.all(kind));
+    const countIn = (home: Home): Promise<number[]> =>
+      Promise.all(
+        kinds.map((kind, at) =>
+          homesOf[at]?.some(({ name }) => name === home.name) ? this.at(home).count(kind, options) : 0,
+        ),
+      );
+    const counts = await askEach(distinct(homesOf.flat()), countIn, onAbsent);
+    return kinds.map((_, at) => counts.reduce((sum, ofHome) => sum + (ofHome[at] as number), 0));
+  }
+
+  /** Rejects unless all homes answer that may have agents with this prefix. */
+  async requireAll(kind: string, prefix: string, options: OrderingOptions): Promise<void> {
+    await askEach(await homesUnder(this.#homes, prefix, options), (home) => this.at(home).count(kind, options));
+  }
+
+  async deleteAll(kind: string, options: Omit<RecordListOptions, 'after'> = {}): Promise<number> {
+    const homes = await homesUnder(this.#homes, options.prefix || `${kind}/`, options);
+    return sumOf(homes, (home) => this.at(home).deleteAll(kind, options));
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#records.made().map((records) => records.stop()));
+  }
+}

@@ -1,0 +1,399 @@
+/**
+ * The saved states of agents that the validators keep, until the application deletes them.
+ *
+ * Intuition: the saves of eventual agents arrive late and twice, because they are accepted without a quorum. So their
+ * lineages order them, not their arrival. A save replaces those that it includes. Saves that conflict are all kept, for
+ * the agent's next host. A deletion is a save without a state.
+ *
+ * A strong agent *takes* its record, and gets all saves with a token. Until it lets go, only saves with that token
+ * enter. So each of them replaces all that was there.
+ *
+ * Invariant: no save of an agent includes another one that is kept.
+ */
+
+import { isNamedAfter } from '../../../base/access/owned-ids.ts';
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { msToStamp } from '../../../base/runtime/hlc.ts';
+import {
+  type Answer,
+  done,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
+  type RowReader,
+  type RowReducer,
+  refused,
+  shareOf,
+} from '../../../protocols/store/declare.ts';
+import { isSuspect } from '../../../protocols/store/store.ts';
+import { deleteAnswers, sweepAnswers } from '../../../work/endings/answers.ts';
+import {
+  asHolder,
+  attempts,
+  compareIncarnations,
+  crashesOf,
+  endIncarnation,
+  enter,
+  forgetOrphan,
+  hasRuns,
+  type Incarnation,
+  incarnationOf,
+  isDue,
+  isWithdrawn,
+  lease,
+  letGo,
+  onTimer,
+  pageOfOrphans,
+  putHold,
+  validHoldOf,
+  withdraw,
+  withdrawnFrom,
+} from '../../../work/holds.ts';
+import { findRun } from '../../../work/workflows/journal/rows/run.ts';
+import {
+  type Command,
+  type CommandOf,
+  commands,
+  type IndexCommand,
+  type OrderedSave,
+  type Query,
+  queries,
+  sizeOf,
+} from './commands.ts';
+import { keyedMarks, kindMark } from './id-filter.ts';
+import { deleteLists, editLists, listsOf, pageOfItems, sweepLists } from './list-rows.ts';
+import { list } from './listing-rows.ts';
+import { backlogOf, describeKind, relist } from './relisting.ts';
+import {
+  addToFilter,
+  countOf,
+  deletionMs,
+  exists,
+  filterOf,
+  forgetDeletion,
+  hasSaves,
+  inputs,
+  pageOfSaves,
+  payerOfState,
+  published,
+  putSave,
+  removeOnlySave,
+  type StoredSave,
+  savesOf,
+} from './saves.ts';
+import { pageOfCandidates, pageOfKinds } from './search-rows.ts';
+import { fencedAfter, fencedAt, hasSeen, includes, inRank, isFenced, isSameSave } from './version-vector.ts';
+
+/** The most conflicting saves of one agent. They fit into one answer. */
+export const maxConflicts = 3;
+/** The most ids in a page of a list, or in one deletion. With their kinds and holders, they fit into one answer. */
+const pageIds = 100;
+
+/** Whether other reducers keep something of this agent. */
+export type OwnsRows = (rows: RowReader, id: string) => boolean;
+
+export class StatesReducer implements RowReducer<Command | IndexCommand, Query> {
+  readonly name = 'states';
+  readonly commands = commands;
+  readonly queries = queries;
+  readonly renewal = 'states.attend';
+  readonly #ownsRows: OwnsRows;
+
+  constructor(ownsRows: OwnsRows = () => false) {
+    this.#ownsRows = ownsRows;
+  }
+
+  quotaClassOf(command: Command | IndexCommand): QuotaClass {
+    if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';
+    if (['states.keep', 'states.describe', 'states.relist'].includes(command.kind)) return 'open';
+    return 'save' in command && command.save.state !== undefined ? command.need : 'end';
+  }
+
+  apply(command: Command | IndexCommand, context: RowCommandContext): Answer {
+    switch (command.kind) {
+      case 'states.save':
+        return file(command, context);
+      case 'states.write':
+        return write(command, context);
+      case 'states.trial':
+        return noteTrial(command, context);
+      case 'states.keep':
+        return keep(command, context);
+      case 'states.delete':
+        return done(erase(command.id, savesOf(context.rows, command.id), context));
+      case 'states.clear':
+        return clear(command, context);
+      case 'states.describe':
+        return describeKind(command, context);
+      case 'states.relist':
+        return relist(command, context);
+      case 'states.close': {
+        const session = incarnationOf(context.rows, context.client);
+        if (session && compareIncarnations(session.turn, command.turn) === 0) endIncarnation(session, true, context);
+        return done();
+      }
+      default:
+        return asIncarnation(command, this.#ownsRows, context);
+    }
+  }
+
+  query(query: Query, rows: RowReader): Answer {
+    switch (query.kind) {
+      case 'states.get':
+        return done(published(savesOf(rows, query.id)));
+      case 'states.filter':
+        return done(filterOf(rows, query.version));
+      case 'states.record':
+        return done(recordOf(rows, query.id, savesOf(rows, query.id)));
+      case 'states.lists':
+        return done(listsOf(rows, query.id));
+      case 'states.peek': {
+        const { id } = query;
+        return done({ saves: published(savesOf(rows, id)), lists: listsOf(rows, id), input: rows.get(inputs, [id]) });
+      }
+      case 'states.items': {
+        const { id, token, list, start, end } = query;
+        if (token !== 0 && validHoldOf(rows, id)?.token !== token) return refused('STALE_TOKEN', { id, token });
+        return done(pageOfItems(rows, id, list, start, end));
+      }
+      case 'states.count':
+        return done(countOf(rows, query.of));
+      case 'states.orphans':
+        return done(pageOfOrphans(rows, query.of, query.after));
+      case 'states.kinds':
+        return done(pageOfKinds(rows, query.after));
+      case 'states.find':
+        return done(pageOfCandidates(rows, query));
+      case 'states.backlog':
+        return done(backlogOf(rows, query.of));
+      default:
+        return page(query, rows);
+    }
+  }
+
+  expire(deadline: RowDeadline, context: RowContext): void {
+    if (deadline.kind === 'timer') onTimer(deadline, context);
+    else {
+      forgetDeletion(deadline, context);
+      sweepLists(deadline.key as string, context);
+      sweepAnswers(deadline.key as string, context);
+    }
+  }
+
+  lost(node: NodeId, epoch: number, context: RowContext): void {
+    const session = incarnationOf(context.rows, node);
+    if (session !== undefined && session.turn[0] <= epoch) endIncarnation(session, false, context);
+  }
+
+  isBlank(rows: RowReader): boolean {
+    return !hasSaves(rows);
+  }
+}
+
+/** Stores a save without a token. */
+function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answer {
+  const before = savesOf(context.rows, id);
+  if (before.some((other) => (isSameSave(other, save) ? isFenced(other) : replaces(other, save, context))))
+    return done();
+  const stay = before.filter((other) => !replaces(save, other, context));
+  if (stay.length >= maxConflicts || validHoldOf(context.rows, id) !== undefined) return refused('CONFLICT', { id });
+  if (save.state === undefined) {
+    putSave(id, { ...save, until: context.time + deletionMs }, { before, stay }, context);
+    if (!stay.some(exists)) deleteBelongings(id, context);
+    return done();
+  }
+  putSave(id, save, { before, stay }, context);
+  list(save.kind, id, undefined, context);
+  addToFilter([id, kindMark(save.kind)], { node: context.client, name: save.kind }, context);
+  return done();
+}
+
+/** An id has one kind at a time. But a fenced save gives way only to a state that knew of it. */
+function replaces(a: OrderedSave, b: OrderedSave, { features }: RowCommandContext): boolean {
+  if (a.kind !== b.kind) return a.savedAt > b.savedAt && fencedAt(a) >= fencedAt(b);
+  return features.deletionMarks ? includes(a, b) : hasSeen(a, b);
+}
+
+/** Stores a fenced save. */
+function write(command: CommandOf<'write'>, context: RowCommandContext): Answer {
+  const { id, token, save, lists, listing, ends, subject } = command;
+  const { rows, client } = context;
+  const hold = validHoldOf(rows, id);
+  if (hold?.token !== token || hold.node !== client) {
+    const isDeleted = isWithdrawn(rows, incarnationOf(rows, client)?.number ?? 0, id);
+    return refused('STALE_TOKEN', { id, token, isDeleted });
+  }
+  const { kind } = hold;
+  const before = savesOf(rows, id);
+  // This command is a duplicate, or a later save has overtaken it.
+  if (before.some((other) => other.kind === kind && fencedAt(other) >= save.savedAt)) return done();
+  const writer = typeof ends?.['id'] === 'string' ? findRun(rows, ends['id'])?.subject : subject;
+  // In an agent that users share, one save may have the changes of several.
+  if (subject !== undefined && isNamedAfter(id, subject)) context.limitTo(subject);
+  const payer = { node: client, name: kind, share: shareOf(writer, 'agent', id) };
+  if (lists && !editLists(id, lists, payer, context)) return refused('INVALID_ARGUMENT', { id });
+  putSave(id, { ...save, kind }, { before, subject: payerOfState(context, id, before, writer) }, context);
+  list(kind, id, listing, context);
+  if (!before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
+    const isKeyed = hold.crashes !== undefined && id.startsWith(`${kind}/`);
+    addToFilter([kindMark(kind), ...(isKeyed ? keyedMarks(kind) : [id])], { node: client, name: kind }, context);
+  }
+  return ends === undefined ? done() : context.forward(ends, client);
+}
+
+function noteTrial({ id, token, has }: CommandOf<'trial'>, context: RowCommandContext): Answer {
+  const hold = validHoldOf(context.rows, id);
+  if (hold?.token !== token || hold.node !== context.client || hold.crashes === undefined) return done();
+  const crashes = has === 'passed' ? 0 : hold.crashes;
+  putHold(id, { ...hold, crashes, since: context.time, isWaiting: false }, context);
+  return done();
+}
+
+/** Lets the agent's current durable call follow its record. That is never refused. */
+function moveRun(agent: string, how: 'lost' | 'left', context: RowCommandContext): void {
+  const command = { kind: 'journal.follow', agent, how };
+  if (isDue(context.rows, agent)) context.forward(command, context.client);
+}
+
+function deleteBelongings(agent: string, context: RowCommandContext): void {
+  const command = { kind: 'journal.drop', agent };
+  if (hasRuns(context.rows, agent)) context.forward(command, context.client);
+  deleteLists(agent, asHolder(context.client), context);
+  deleteAnswers(agent, context);
+}
+
+function asIncarnation(
+  command: CommandOf<'attend' | 'take' | 'release'>,
+  ownsRows: OwnsRows,
+  context: RowCommandContext,
+): Answer {
+  const { rows } = context;
+  const session = enter(command.turn, context);
+  if (session === undefined) return refused('IDENTITY_IN_USE');
+  if (command.kind === 'states.take') return take(command, session, context);
+  const { number } = session;
+  if (command.kind === 'states.attend') {
+    lease(session, context);
+    return done({ session: number, withdrawn: withdrawnFrom(rows, number) });
+  }
+  const { id, attempt, isUnfinished, isDoubtful } = command;
+  const [last, isKept] = rows.get(attempts, [number, id]) ?? [0, false];
+  if (last > attempt) return done(number);
+  const hold = validHoldOf(rows, id);
+  letGo(session, id, isUnfinished, context);
+  if (hold?.incarnation === number) moveRun(id, 'left', context);
+  const fallsAsleep = hold?.incarnation === number && hold.crashes !== undefined && !isUnfinished;
+  if (fallsAsleep && context.features.dropsBlank) dropIfBlank(id, ownsRows, context);
+  if (isDoubtful || isKept) rows.put(attempts, [number, id], [attempt, true], asHolder(session.node));
+  else rows.delete(attempts, [number, id]);
+  return done(number);
+}
+
+function take(command: CommandOf<'take'>, { node, number: session }: Incarnation, context: RowCommandContext): Answer {
+  const { id, of: kind, mode, attempt, maxLosses } = command;
+  const { rows } = context;
+  let hold = validHoldOf(rows, id);
+  if (hold !== undefined && hold.incarnation !== session) return refused('CONFLICT', { id, node: hold.node });
+  const [last, isKept] = rows.get(attempts, [session, id]) ?? [0, false];
+  // The holder has given this attempt up, or the record was deleted.
+  if (attempt < last || (attempt === last && hold === undefined)) return refused('NOT_FOUND', { id });
+  const before = savesOf(rows, id);
+  if (hold === undefined || attempt > last) {
+    const crashes = crashesOf(kind, id, context);
+    const refusal = mode === 'supervised' ? undefined : admit(command, before, crashes !== undefined, context);
+    if (refusal !== undefined) return refusal;
+    const counted = mode === 'supervised' ? undefined : (crashes ?? 0);
+    const token = command.token ?? context.nextToken();
+    const isWaiting = maxLosses !== undefined && isSuspect(counted ?? 0, maxLosses);
+    hold = { kind, node, incarnation: session, token, crashes: counted, since: context.time, isWaiting };
+    putHold(id, hold, context);
+    if (crashes !== undefined) forgetOrphan(kind, id, context);
+    rows.put(attempts, [session, id], [attempt, isKept], { node, name: kind });
+    moveRun(id, 'lost', context);
+  }
+  const lists = listsOf(rows, id);
+  const more = { ...(lists.length > 0 && { lists }), ...(isDue(rows, id) && { isDue: true }) };
+  const saves = published(before.filter((save) => save.kind === kind));
+  return done({ session, token: hold.token, losses: hold.crashes ?? 0, input: rows.get(inputs, [id]), saves, ...more });
+}
+
+/** Creates the record if that is wanted. Returns a refusal if it may not be taken. */
+function admit(
+  { id, of: kind, mode, input, listing }: Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'listing'>,
+  before: readonly StoredSave[],
+  isOrphan: boolean,
+  context: RowCommandContext,
+): Answer | undefined {
+  const existing = before.filter(exists);
+  if (mode === 'orphan' && !isOrphan) return refused('NOT_FOUND', { id });
+  if (existing.some((save) => save.kind === kind)) return undefined;
+  if (existing[0] !== undefined) return refused('ALREADY_REGISTERED', { id, kind: existing[0].kind });
+  // An agent that only a supervisor has run has no record, and may still have a call that can go on.
+  const isNeeded = mode === 'orphan' && context.features.dueRecords && isDue(context.rows, id);
+  if (mode !== 'create' && !isNeeded) return refused('NOT_FOUND', { id });
+  // A deletion becomes the empty state of the new agent, so that late saves of the deleted one stay out.
+  const [deletion] = inRank(before.filter((save) => save.kind === kind));
+  const stay = before.filter((save) => save !== deletion && save.kind === kind);
+  putSave(id, { kind, savedAt: 0, ...deletion, until: undefined }, { before, stay }, context);
+  list(kind, id, listing, context);
+  if (input !== undefined) context.rows.put(inputs, [id], input, { node: context.client, name: kind });
+  return undefined;
+}
+
+/** An empty input keeps a record from being dropped. The agent may have fallen asleep, and lost its record, already. */
+function keep({ id, of }: CommandOf<'keep'>, context: RowCommandContext): Answer {
+  const { rows, client: node } = context;
+  const before = savesOf(rows, id);
+  const refusal = admit({ id, of, mode: 'create' }, before, false, context);
+  const isBlank = !rows.has(inputs, [id]) && before.every(({ state }) => state === undefined);
+  if (refusal === undefined && isBlank) rows.put(inputs, [id], encodeValue(undefined), { node, name: of });
+  return refusal ?? done();
+}
+
+/** Undoes `admit` for an agent that has kept nothing, so that a mere read of a mistyped key stores nothing. */
+function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext): void {
+  const { rows, time } = context;
+  const before = savesOf(rows, id);
+  const [only, other] = before;
+  if (only === undefined || other !== undefined || only.state !== undefined) return;
+  if (rows.has(inputs, [id]) || hasRuns(rows, id) || ownsRows(rows, id)) return;
+  if (only.savedAt === 0) removeOnlySave(id, only, context);
+  else putSave(id, { ...only, until: time + deletionMs }, { before }, context);
+}
+
+/** Returns whether the agent existed, or was held. */
+function erase(id: string, before: readonly StoredSave[], context: RowCommandContext): boolean {
+  const wasHeld = withdraw(id, context);
+  deleteBelongings(id, context);
+  const [existing] = inRank(before.filter(exists));
+  if (existing === undefined) return wasHeld;
+  const deletion = { ...fencedAfter(before, msToStamp(context.date)), until: context.time + deletionMs };
+  putSave(id, { ...deletion, kind: existing.kind }, { before }, context);
+  return true;
+}
+
+function clear({ of, prefix, after }: CommandOf<'clear'>, context: RowCommandContext): Answer {
+  const { found, next } = pageOfSaves(context.rows, prefix, after, pageIds);
+  const meant = [...found].filter(([, kept]) => kept.some((save) => exists(save) && save.kind === of));
+  for (const [id, kept] of meant) erase(id, kept, context);
+  return done({ deleted: meant.length, next });
+}
+
+/** Describes an agent that exists. Its size is that of its conflicting saves together. */
+function recordOf(rows: RowReader, id: string, kept: readonly StoredSave[]) {
+  const [first] = inRank(kept.filter(exists));
+  if (first === undefined) return undefined;
+  const bytes = kept.reduce((sum, save) => sum + sizeOf(save), 0);
+  return [id, first.kind, bytes, bytes === 0 ? 0 : first.savedAt, validHoldOf(rows, id)?.node] as const;
+}
+
+function page(query: Query & { kind: 'states.page' | 'states.records' }, rows: RowReader): Answer {
+  const { found, next } = pageOfSaves(rows, query.prefix, query.after, pageIds);
+  const more = next === undefined ? {} : { next };
+  const ofKind = (save: StoredSave): boolean => query.kind === 'states.page' || save.kind === query.of;
+  const records = [...found].map(([id, kept]) => recordOf(rows, id, kept.filter(ofKind))).filter((one) => !!one);
+  if (query.kind === 'states.records') return done({ records, ...more });
+  return done({ saves: records.flatMap(([id, kind, bytes]) => (bytes > 0 ? [[id, kind, bytes]] : [])), ...more });
+}

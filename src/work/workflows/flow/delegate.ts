@@ -1,0 +1,95 @@
+/** The side of the run that needs a stand-in. */
+
+import { encodeLarge } from '../../../base/encoding/codec.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { delay } from '../../../base/runtime/clock.ts';
+import { reviveThrown } from '../../../base/thrown.ts';
+import type { Value } from '../../../base/value.ts';
+import { isRetryable, parseReply, unwrap } from '../../../protocols/store/store.ts';
+import { failureIn } from '../failures.ts';
+import type { FlowServices } from '../flow-services.ts';
+import { heldUp } from '../handles/delays.ts';
+import { refusalError } from '../journal/refusals.ts';
+import { delegationReply } from '../journal/stand-in-commands.ts';
+import { inRun, type Tenure } from '../run/tenure.ts';
+import type { Claim } from './claims.ts';
+import { outcomeOf, type StandInRequest, standInWorkflow } from './stand-in-requests.ts';
+import type { Wait, WaitSpec } from './waits.ts';
+
+/** The time for one attempt to reach the root, and the pause before the next. Milliseconds. */
+const askMs = 2_000;
+
+type Patience = Partial<Pick<WaitSpec, 'timeoutMs' | 'signal'>>;
+
+/** As in `Coordinator`. */
+interface Holder {
+  readonly tenure: Tenure;
+  hashOf(call: number, label: string): string;
+  hold(label: string, claim: Claim, patience: Patience): Wait;
+  whileOpen(wait: Wait, name: string, run: (signal: AbortSignal) => Promise<void>): Promise<void>;
+  step<T>(name: string, run: (signal: AbortSignal) => Promise<T>, frees: Wait): Promise<T>;
+}
+
+interface Delegated {
+  readonly wait: Wait;
+  /** Resolves with the token of a lock, or with undefined if the stand-in has an outcome. */
+  readonly answer: Promise<Value>;
+  /** Stores the outcome with a step of this name, which frees the holding. Rejects as the stand-in's call has. */
+  outcome<Outcome>(step: string): Promise<Outcome>;
+}
+
+export function delegate(
+  coordinator: Holder,
+  label: string,
+  request: Pick<StandInRequest, 'what' | 'name' | 'options'>,
+  patience: Patience,
+  check?: Claim['check'],
+): Delegated {
+  const { home, zone, services, clock, client } = coordinator.tenure.run.store;
+  // A dry run has no services, but begins no step either.
+  const workflows = (): ReturnType<FlowServices['workflows']> => (services as FlowServices).workflows();
+  const idAt = (call: number): string => `${standInWorkflow}-${coordinator.hashOf(call, label).slice(0, 32)}`;
+  const input: StandInRequest = { ...request, home, zone };
+  const lock = request.what === 'lock' || request.what === 'semaphore' ? request.name : undefined;
+  const command = (call: number) => ({
+    kind: 'standIns.hold',
+    id: idAt(call),
+    ...(client.isKnownToSupport('reclaims') && { request: encodeLarge(`The ${label}`, input), lock }),
+  });
+  const standIn = async (signal: AbortSignal): Promise<string> => {
+    const holding = idAt(wait.call);
+    if (!(await client.supports('reclaims', { signal }))) return holding;
+    return parseReply(delegationReply, unwrap(await client.query({ kind: 'standIns.get', holding }, { signal })))
+      .standIn;
+  };
+  const wait = coordinator.hold(label, { check, command, errorOf: (refusal) => refusalError(refusal, {}) }, patience);
+  const asking = coordinator.whileOpen(wait, `ask the mesh for ${request.name}`, async (signal) => {
+    for (; !signal.aborted; await delay(clock, askMs, signal)) {
+      try {
+        await workflows().start(standInWorkflow, input, { id: await standIn(signal), signal, timeoutMs: askMs });
+        return;
+      } catch (error) {
+        // An earlier attempt may have run in another zone.
+        if (signal.aborted || isQuorateError(error, 'ALREADY_EXISTS')) return;
+        if (!isRetryable(error)) throw error;
+        const text = `The validators of the whole mesh do not answer. To use those of the home '${home}', pass scope: 'zone'.`;
+        inRun.getStore()?.step?.holdUp(new QuorateError('NO_QUORUM', text, { reason: heldUp }));
+      }
+    }
+  });
+  const answer = wait.outcome.finally(() => asking);
+  return {
+    wait,
+    answer,
+    async outcome<Outcome>(step: string) {
+      await answer;
+      const outcome = await coordinator.step(
+        step,
+        async (signal) => outcomeOf(workflows(), await standIn(signal), signal),
+        wait,
+      );
+      if ('failure' in outcome) throw reviveThrown(failureIn(outcome.failure));
+      return outcome.value as Outcome;
+    },
+  };
+}

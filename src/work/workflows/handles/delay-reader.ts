@@ -1,0 +1,160 @@
+/** Finds the delays of the runs in one status or one page of a list. It asks nothing twice, and reads no journal. */
+import { agentOfRun } from '../../../base/access/owned-ids.ts';
+import type { ReadOptions } from '../../../protocols/store/options.ts';
+import { type CommandClient, parseReply } from '../../../protocols/store/store.ts';
+import { decoded, failureIn, stuckError } from '../failures.ts';
+import { type Activity, activitiesSchema } from '../journal/activity.ts';
+import { definedSchema, foundSchema, type Head, maxActivities, versionsSchema } from '../journal/commands.ts';
+import { accepted } from '../journal/refusals.ts';
+import { isApproval } from '../journal/rows/questions.ts';
+import * as delays from './delays.ts';
+import { loadIfKept } from './journal-pages.ts';
+
+/** What a node knows of sleeping agents without asking. */
+export interface AgentFacts {
+  isHosted(kind: string): boolean;
+  /** Returns why no host can wake an agent. It takes the agent as the ids of its runs have it. */
+  whyUnwakeable(agent: string): string | undefined;
+  /** Returns why an agent of this kind cannot wake, if more agents fail than are known by name. */
+  whyOthersFail(kind: string): string | undefined;
+}
+
+type Delay = delays.Delay | undefined;
+type Found = { readonly head: Head; readonly outcome?: Uint8Array | undefined };
+
+/** A delay follows this many runs that wait for each other. They may form a cycle. */
+const maxDepth = 4;
+
+export class DelayReader {
+  readonly #client: CommandClient;
+  readonly #home: string | undefined;
+  readonly #agents: AgentFacts | undefined;
+  readonly #options: ReadOptions | undefined;
+  readonly #heads: ReadonlyMap<string, Head>;
+  readonly #running: readonly string[];
+  readonly #answers = new Map<string, Promise<unknown>>();
+
+  /** `heads` are those that the caller has read. */
+  constructor(
+    parts: { readonly client: CommandClient; readonly home?: string; readonly agents?: AgentFacts },
+    heads: readonly Head[],
+    options: ReadOptions | undefined,
+  ) {
+    this.#client = parts.client;
+    this.#home = parts.home;
+    this.#agents = parts.agents;
+    this.#options = options;
+    this.#heads = new Map(heads.map((head) => [head.id, head]));
+    this.#running = heads.flatMap(({ id, state }) => (state === 'running' || state === 'undoing' ? [id] : []));
+  }
+
+  /** Saves the query for a run whose outcome the caller has read. */
+  knowing(found: Found): this {
+    this.#answers.set(`run ${found.head.id}`, Promise.resolve(found));
+    return this;
+  }
+
+  /** Resolves with undefined if the run makes progress, has ended, or has changed its state since it was read. */
+  async of(head: Head, depth = 0): Promise<Delay> {
+    if (head.endedAt !== undefined) return undefined;
+    if (head.state === 'paused') return delays.paused();
+    if (head.state === 'stuck') return this.#ofStuck(head);
+    if (head.state === 'waiting') return this.#ofWaiting(head, depth);
+    // A host owns the call for a moment whenever it tries to wake the agent.
+    return (head.node === undefined ? undefined : this.#ofAgent(head)) ?? this.#ofRunning(head, depth);
+  }
+
+  async #ofStuck(head: Head): Promise<Delay> {
+    const found = await this.#find(head.id);
+    if (found?.head.state !== 'stuck') return undefined;
+    return delays.stuck(stuckError(head, decoded(await this.#load(found.outcome))).message);
+  }
+
+  async #ofWaiting(head: Head, depth: number): Promise<Delay> {
+    const { id, workflow } = head;
+    // Only the run itself says whether a name like KIND.METHOD is that of a durable method.
+    if (!workflow.includes('.')) return this.#ofUnserved(head);
+    // The calls of one agent have one queue, so one of them speaks for all.
+    const ask = () => this.#find(id);
+    const shared = await this.#once(`queue ${workflow} ${agentOfRun(id) ?? id}`, ask);
+    const found = shared?.head.state === 'waiting' && shared.outcome !== undefined ? shared : await ask();
+    if (found?.head.state !== 'waiting') return undefined;
+    if (found.outcome === undefined) return this.#ofUnserved(head);
+    const first = String(decoded(found.outcome));
+    if (first !== id) return delays.queued(first, await this.#ofOther(first, depth));
+    const kind = agentOfRun(id)?.split('/', 1)[0] ?? workflow.slice(0, workflow.lastIndexOf('.'));
+    if (this.#agents?.isHosted(kind) === false) return delays.kindUnhosted(kind);
+    return this.#ofAgent(head) ?? delays.waking(this.#agents?.whyOthersFail(kind));
+  }
+
+  #ofAgent({ id }: Head): Delay {
+    const agent = agentOfRun(id);
+    const why = agent === undefined ? undefined : this.#agents?.whyUnwakeable(agent);
+    return why === undefined ? undefined : delays.cannotWake(why);
+  }
+
+  #ofUnserved(head: Head): Promise<Delay> {
+    const { workflow, version } = head;
+    return this.#once(`served ${version} ${workflow}`, async () => {
+      const ranges = parseReply(versionsSchema, await this.#query({ kind: 'journal.versions', workflow }));
+      const names = ranges.length
+        ? [workflow]
+        : parseReply(definedSchema, await this.#query({ kind: 'journal.defined' }));
+      return delays.unserved(head, names, ranges, this.#home);
+    });
+  }
+
+  async #ofRunning({ id, waits }: Head, depth: number): Promise<Delay> {
+    const { retry, sleep, child, doubted, isWorking = false } = (await this.#activityOf(id)) ?? {};
+    if (doubted !== undefined) return delays.doubted(doubted);
+    const ofChild = child === undefined ? undefined : delays.child(child, await this.#ofOther(child, depth));
+    if (ofChild?.needsRepair) return ofChild;
+    if (retry !== undefined) return delays.retrying(retry, failureIn(await this.#load(retry.error)));
+    const [label] = waits.find(([name]) => isApproval(name)) ?? (isWorking ? [] : waits[0]) ?? [];
+    if (label !== undefined) return delays.asking(label);
+    if (isWorking) return undefined;
+    return ofChild ?? (sleep && delays.sleeping(Object(decoded(await this.#load(sleep))).until));
+  }
+
+  /** The runs that the caller has read share their queries. */
+  async #activityOf(id: string): Promise<Activity | undefined> {
+    const isListed = this.#running.includes(id);
+    const ids = isListed ? this.#running : [id];
+    return (await this.#once(isListed ? 'activity' : `activity ${id}`, () => this.#activities(ids)))[ids.indexOf(id)];
+  }
+
+  async #activities(ids: readonly string[]): Promise<Activity[]> {
+    const all: Activity[] = [];
+    while (all.length < ids.length) {
+      const query = { kind: 'journal.activity', ids: ids.slice(all.length, all.length + maxActivities) };
+      const reply = await this.#query(query);
+      all.push(...parseReply(activitiesSchema, reply));
+    }
+    return all;
+  }
+
+  async #load(stored: Uint8Array | undefined): Promise<Uint8Array | undefined> {
+    return stored && loadIfKept(this.#client, stored, this.#options);
+  }
+
+  async #ofOther(id: string, depth: number): Promise<Delay> {
+    const head = depth < maxDepth ? (this.#heads.get(id) ?? (await this.#find(id))?.head) : undefined;
+    return head && this.of(head, depth + 1);
+  }
+
+  #find(id: string): Promise<Found | undefined> {
+    return this.#once(`run ${id}`, async () => {
+      const answer = await this.#client.query({ kind: 'journal.get', id }, this.#options);
+      return !answer.ok && answer.code === 'NOT_FOUND' ? undefined : parseReply(foundSchema, accepted(answer));
+    });
+  }
+
+  async #query(query: { readonly kind: string; readonly [field: string]: string | readonly string[] }) {
+    return accepted(await this.#client.query(query, this.#options));
+  }
+
+  #once<T>(key: string, ask: () => Promise<T>): Promise<T> {
+    if (!this.#answers.has(key)) this.#answers.set(key, ask());
+    return this.#answers.get(key) as Promise<T>;
+  }
+}

@@ -1,0 +1,124 @@
+/** Decides from which step a run is repeated. */
+import { didYouMean } from '../../../base/checks/known-names.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { thrownIn } from '../../../base/thrown.ts';
+import type { Value } from '../../../base/value.ts';
+import { abortCode, type StuckReason } from '../failures.ts';
+import type { Entry, Head } from '../journal/commands.ts';
+import { isApproval } from '../journal/rows/questions.ts';
+
+/** An error lists this many steps. */
+const maxListed = 20;
+
+const isWait = (label: string): boolean => isApproval(label) || label.startsWith('event ');
+const bare = (label: string): string => label.replace(/^(approval|event|run) /, '');
+
+export class RerunPlan {
+  readonly #head: Head;
+  /** The result or the error of the run, or why it is stuck. */
+  readonly #outcome: Value;
+  /** By call. */
+  readonly #names = new Map<number, string>();
+  /** The steps that failed or were undone. A wait that has timed out or lost a race is no failure of itself. */
+  readonly #faults = new Set<number>();
+  /** By the code of the error that it may have caused, the last wait that ended. */
+  readonly #lastWaits = new Map<string | undefined, number>();
+  /** The waits that have taken something which a later step frees. */
+  readonly #holdings = new Set<number>();
+  #calls = 0;
+
+  constructor(head: Head, outcome: Value) {
+    this.#head = head;
+    this.#outcome = outcome;
+    const { call = 0, was = '' } = this.#stuckReason;
+    if (call > 0) this.#name(call - 1, was);
+  }
+
+  get #stuckReason(): Partial<StuckReason> {
+    return this.#head.state === 'stuck' ? { ...(this.#outcome as object) } : {};
+  }
+
+  learn({ kind, call, name, tries }: Entry): void {
+    if (call === undefined || name === undefined) return;
+    if (kind === 'done' && tries === undefined && /^(lock|vote|auction) /.test(name)) this.#holdings.add(call);
+    this.#name(call, name);
+    if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && !isWait(name))) this.#faults.add(call);
+    else if (kind === 'failed') this.#lastWaits.set('TIMED_OUT', call).set(abortCode, call);
+    else if (kind === 'done' && isApproval(name)) this.#lastWaits.set('NOT_PERMITTED', call);
+  }
+
+  #name(call: number, name: string): void {
+    this.#names.set(call, name);
+    this.#calls = Math.max(this.#calls, call + 1);
+  }
+
+  /** Returns how many calls come before the step `from`. */
+  reusedBefore(from: string | number | undefined): number {
+    if (from === undefined) return this.#beforeHoldings(this.#byDefault());
+    if (typeof from === 'number' && from > this.#calls + 1) throw this.#noSuchStep(from, '');
+    const reused = typeof from === 'string' ? this.#byName(from) : from - 1;
+    const step = this.#beforeHoldings(reused) + 1;
+    if (step > reused) return reused;
+    const { id } = this.#head;
+    const text = `Run '${id}' cannot go on from there: it had '${this.nameOf(step)}' then, which a rerun must take anew. Run it again with from: ${step}.`;
+    throw new QuorateError('NOT_PERMITTED', text, { id, step, reason: 'spoiled' });
+  }
+
+  /** A rerun holds nothing, so it goes back to the last call before which the run held nothing either. */
+  #beforeHoldings(reused: number): number {
+    const open: string[] = [];
+    let first = reused;
+    for (let call = 0; call < reused && this.#holdings.size > 0; call++) {
+      const name = this.#names.get(call) ?? '';
+      if (this.#holdings.has(call)) {
+        if (open.length === 0) first = call;
+        open.push(name.replace(/^lock /, 'release ').replace(/^(vote|auction) /, 'outcome of '));
+      } else if (open.includes(name)) open.splice(open.indexOf(name), 1);
+    }
+    return open.length === 0 ? reused : first;
+  }
+
+  #byDefault(): number {
+    const { id, state } = this.#head;
+    if (state === 'stuck') return (this.#stuckReason.call || this.#calls + 1) - 1;
+    const wait = state === 'failed' ? this.#lastWaits.get(thrownIn(this.#outcome).code) : undefined;
+    const first = [...this.#faults].reduce((a, b) => Math.min(a, b), wait ?? this.#calls);
+    if (state !== 'done' || first < this.#calls) return first;
+    const text = `Run '${id}' is done, and none of its steps has failed. Pass 'from': a step's name, or its number. It has ${this.#listed()}.`;
+    throw new QuorateError('INVALID_ARGUMENT', text, { id, fields: { from: 'is needed for a run without a failure' } });
+  }
+
+  #byName(from: string): number {
+    const all = [...this.#names].sort(([a], [b]) => a - b);
+    const exact = all.filter(([, name]) => name === from);
+    const calls = (exact.length > 0 ? exact : all.filter(([, name]) => bare(name) === from)).map(([call]) => call);
+    if (calls.length === 0) throw this.#noSuchStep(from, didYouMean(from, this.#distinct()));
+    const stuck = (this.#stuckReason.call ?? 0) - 1;
+    const meant = calls.length === 1 ? calls[0] : calls.find((call) => call === stuck || this.#faults.has(call));
+    if (meant !== undefined) return meant;
+    const { id } = this.#head;
+    const steps = calls.slice(0, maxListed).map((call) => call + 1);
+    const text = `Run '${id}' has ${calls.length} steps named '${from}'. Pass the number of one as 'from': ${steps.join(', ')}${calls.length > maxListed ? ', …' : ''}.`;
+    throw new QuorateError('INVALID_ARGUMENT', text, { id, steps, fields: { from: 'must name one step' } });
+  }
+
+  nameOf(step: number): string | undefined {
+    return this.#names.get(step - 1);
+  }
+
+  #distinct(): readonly string[] {
+    return [...new Set(this.#names.values())];
+  }
+
+  #listed(): string {
+    const names = this.#distinct();
+    const shown = names.slice(0, maxListed).map((name) => `'${name}'`);
+    return `${this.#calls} steps${names.length > 0 ? ': ' : ''}${shown.join(', ')}${names.length > maxListed ? ', …' : ''}`;
+  }
+
+  #noSuchStep(from: string | number, hint: string): QuorateError {
+    const { id } = this.#head;
+    const text = `Run '${id}' has no step ${typeof from === 'string' ? `'${from}'` : from}${hint}. It has ${this.#listed()}.`;
+    return new QuorateError('NOT_FOUND', text, { id, from, steps: this.#distinct().slice(0, maxListed) });
+  }
+}

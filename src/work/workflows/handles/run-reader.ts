@@ -1,0 +1,159 @@
+/** Reads what the validators know of runs, and turns it into statuses: with the ids of questions, and with reasons. */
+
+import type * as v from 'valibot';
+import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { OrderingOptions, ReadOptions } from '../../../protocols/store/options.ts';
+import { type CommandClient, type ErrorMessages, parseReply, type Store } from '../../../protocols/store/store.ts';
+import { decoded } from '../failures.ts';
+import { definedSchema, foundSchema, type Head, listSchema, questionSchema } from '../journal/commands.ts';
+import { accepted } from '../journal/refusals.ts';
+import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from '../workflows.ts';
+import { type AgentFacts, DelayReader } from './delay-reader.ts';
+import { type Delay, queuedBehind } from './delays.ts';
+import { loadIfKept } from './journal-pages.ts';
+
+export type Found = v.InferOutput<typeof foundSchema>;
+/** The store of a node that has agents also knows why their calls wait. */
+export type ReaderStore = Store & { readonly agents?: AgentFacts };
+export const noSuchRun = (id: unknown): string =>
+  `There is no run '${id}'. Check the id. An ended run is kept for the 'keepMs' of its workflow: by default a week, or less when storage is short.`;
+const messages: ErrorMessages = { NOT_FOUND: ({ id }) => noSuchRun(id) };
+
+export const isQueued = ({ head, outcome }: Found): boolean =>
+  head.state === 'waiting' && outcome !== undefined && decoded(outcome) !== head.id;
+
+/** The same warning is not repeated until this many others were logged. */
+const maxWarnings = 100;
+
+export class RunReader {
+  readonly #store: ReaderStore;
+  readonly #client: CommandClient;
+  readonly #warn: (message: string) => void;
+  readonly #warned = new Set<string>();
+
+  constructor(store: ReaderStore, warn: (message: string) => void) {
+    this.#store = store;
+    this.#client = store.client;
+    this.#warn = warn;
+  }
+
+  async find(id: string, options: OrderingOptions | undefined): Promise<Found> {
+    const answer = await this.#client.query({ kind: 'journal.get', id, details: true }, options);
+    return parseReply(foundSchema, accepted(answer, messages));
+  }
+
+  async statusOf(found: Found, largeValues: boolean, options: OrderingOptions | undefined): Promise<WorkflowStatus> {
+    const { head } = found;
+    const delay = await this.#delayOf(found, options);
+    return statusOf(largeValues ? await this.#withQuestions(head, options) : head, delay);
+  }
+
+  async list({
+    workflow,
+    agent,
+    subject,
+    seenBy,
+    open,
+    state,
+    limit,
+    ...options
+  }: ListRunsOptions & ReadOptions & { limit: number }): Promise<WorkflowStatus[]> {
+    const query = {
+      kind: 'journal.list',
+      ...(workflow !== undefined && { workflow }),
+      ...(agent !== undefined && { agent }),
+      ...(subject !== undefined && { subject }),
+      ...(seenBy !== undefined && { seenBy }),
+      ...(open !== undefined && { open }),
+      details: true,
+      state,
+    };
+    const found: WorkflowStatus[] = [];
+    for await (const { runs } of this.#client.pages(query, listSchema, ({ next }) => next, options)) {
+      const heads = runs.slice(0, limit - found.length);
+      const delays = new DelayReader(this.#store, heads, options);
+      found.push(...(await Promise.all(heads.map(async (head) => statusOf(head, await delays.of(head))))));
+      if (found.length === limit) break;
+    }
+    return found;
+  }
+
+  async defined(options: OrderingOptions | undefined): Promise<readonly string[]> {
+    return parseReply(definedSchema, accepted(await this.#client.query({ kind: 'journal.defined' }, options)));
+  }
+
+  /** Returns why a run is waiting or stuck. */
+  async reasonFor(found: Found, options: OrderingOptions | undefined): Promise<string | undefined> {
+    return reasonOf(found.head, await this.#delayOf(found, options));
+  }
+
+  #delayOf(found: Found, options: OrderingOptions | undefined): Promise<Delay | undefined> {
+    return new DelayReader(this.#store, [found.head], options).knowing(found).of(found.head);
+  }
+
+  /** Logs why a run is waiting, once for all runs with this reason. */
+  warn(id: string, reason: string): void {
+    if (this.#warned.has(reason)) return;
+    if (this.#warned.size >= maxWarnings) this.#warned.clear();
+    this.#warned.add(reason);
+    this.#warn(`Run '${id}' is waiting. ${reason}`);
+  }
+
+  /** Returns a copy of a head with the questions that did not fit into it, up to the size of one value in all. */
+  async #withQuestions(head: Head, options: OrderingOptions | undefined): Promise<Head> {
+    const waits = [...head.waits];
+    let room = maxLargeValueBytes;
+    for (const [index, [name, since, question]] of head.waits.entries()) {
+      const [wait, bytes = 0] = head.asks?.[index] ?? [];
+      if (question !== undefined || bytes === 0 || bytes > room) continue;
+      room -= bytes;
+      const answer = await this.#client.query({ kind: 'journal.question', id: head.id, wait }, options);
+      const stored = parseReply(questionSchema, accepted(answer, messages));
+      waits[index] = [name, since, stored && (await loadIfKept(this.#client, stored, options))];
+    }
+    return { ...head, waits };
+  }
+}
+
+export function waitsIn({ waits, asks }: Head): readonly WorkflowWait[] {
+  return waits.flatMap(([label, since, question], index) => {
+    // Nobody answers the wait for a lock or a vote through the run, so only `delay` shows it.
+    if (!/^(event|approval) /.test(label)) return [];
+    const [id = '', bytes = 0] = asks?.[index] ?? [];
+    const [kind, name] = [label.split(' ', 1)[0] as WorkflowWait['kind'], label.slice(label.indexOf(' ') + 1)];
+    const omitted = question === undefined && bytes > 0 && { omittedBytes: bytes };
+    return { id, kind, name, since, question: decoded(question), ...omitted };
+  });
+}
+
+/** `delay` quotes the error, which clients must not see. */
+const heldByLimit = 'A rate limit, a budget or a breaker holds one of its steps back.';
+
+function reasonOf({ state }: Head, delay: Delay | undefined): string | undefined {
+  if (state !== 'waiting' && state !== 'stuck') return undefined;
+  // The command line of 0.2.0 takes the id from this sentence.
+  return delay?.kind === 'queued' ? queuedBehind(`${delay.run}`) : delay?.message;
+}
+
+function statusOf(head: Head, delay: Delay | undefined): WorkflowStatus {
+  const { id, workflow, version, state, startedAt, endedAt, parent, continued = 0, rerunOf, rerunAs } = head;
+  const [node, steps, waitsFor] = [head.node as NodeId | undefined, head.done, waitsIn(head)];
+  return {
+    id,
+    workflow,
+    version,
+    state,
+    reason: delay?.kind === 'limit' ? heldByLimit : reasonOf(head, delay),
+    delay,
+    node,
+    startedAt,
+    endedAt,
+    steps,
+    waitsFor,
+    parent,
+    continued,
+    rerunOf,
+    rerunAs,
+  };
+}

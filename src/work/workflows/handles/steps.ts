@@ -1,0 +1,141 @@
+/** Reads a journal as a list of calls, for people. */
+import * as v from 'valibot';
+import { wholeFrom } from '../../../base/checks/arguments.ts';
+import { valueBytes } from '../../../base/encoding/value-reference.ts';
+import { thrownIn } from '../../../base/thrown.ts';
+import type { Value } from '../../../base/value.ts';
+import type { CommandClient } from '../../../protocols/store/store.ts';
+import { orderingOptions } from '../../../protocols/store/store.ts';
+import { decoded } from '../failures.ts';
+import { type Entry, isLargeValue } from '../journal/commands.ts';
+import type { Shown } from '../run/jobs.ts';
+import type { WorkflowStep } from '../step.ts';
+import { loadIfKept, maxListedBytes, type Page, type ReadPage } from './journal-pages.ts';
+
+type Role = 'question' | 'shown' | 'result' | 'error';
+
+/** A step without its values, and the entries that have them. */
+interface Draft {
+  readonly label: string;
+  isWait: boolean;
+  state: WorkflowStep['state'];
+  startedAt: number;
+  endedAt: number | undefined;
+  tries: number | undefined;
+  readonly values: Map<Role, readonly [index: number, entry: Entry]>;
+}
+
+export const stepsArguments = v.object({
+  last: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), Number.MAX_SAFE_INTEGER),
+  before: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), Number.MAX_SAFE_INTEGER),
+  largeValues: v.optional(v.boolean('must be true or false'), true),
+  ...orderingOptions,
+});
+
+export async function stepsIn(
+  client: CommandClient,
+  read: ReadPage,
+  { last, before, largeValues, ...options }: v.InferOutput<typeof stepsArguments>,
+): Promise<readonly WorkflowStep[]> {
+  const drafts = new Map<number, Draft>();
+  for (let after: number | undefined = 0; after !== undefined; ) {
+    const { entries, next }: Page = await read({ kind: 'journal.outline', after });
+    for (const [at, entry] of entries.entries()) {
+      if ((entry.call ?? -1) + 1 < before) note(drafts, entry, after + at);
+    }
+    after = next;
+  }
+  let page: { readonly from: number; readonly entries: readonly Entry[] } = { from: 0, entries: [] };
+  let room = maxListedBytes;
+  /** Returns the size of a value that is left out. */
+  const load = async (index: number, { value }: Entry): Promise<Uint8Array | number | undefined> => {
+    if (typeof value === 'number') {
+      if (value > room) return value;
+      if (page.entries[index - page.from] === undefined)
+        page = { ...(await read({ kind: 'journal.read', after: index })), from: index };
+    }
+    const stored = typeof value === 'number' ? page.entries[index - page.from]?.value : value;
+    if (typeof stored !== 'object') return undefined;
+    if (isLargeValue(stored) && !largeValues) return valueBytes(stored);
+    room -= valueBytes(stored);
+    return loadIfKept(client, stored, options);
+  };
+  const steps: WorkflowStep[] = [];
+  for (const [call, draft] of [...drafts].sort(([a], [b]) => a - b).slice(-last)) {
+    const values = new Map<Role, Uint8Array | number | undefined>();
+    for (const [role, [index, entry]] of draft.values) values.set(role, await load(index, entry));
+    steps.push(stepOf(call, draft, values));
+  }
+  return steps;
+}
+
+function note(drafts: Map<number, Draft>, entry: Entry, index: number): void {
+  const { kind, at, call, name: label = '', tries, tookMs = 0, value } = entry;
+  if (call === undefined) {
+    if (kind !== 'ended' && kind !== 'cancel' && kind !== 'failing') return;
+    for (const open of drafts.values()) {
+      const isOver = open.endedAt === undefined && (kind === 'ended' || open.state === 'waiting');
+      if (isOver) Object.assign(open, { state: 'withdrawn', endedAt: at });
+    }
+    return;
+  }
+  const known = drafts.get(call);
+  const state = label === 'sleep' ? 'waiting' : 'running';
+  const draft: Draft =
+    known?.label === label
+      ? known
+      : { label, isWait: false, state, startedAt: at, endedAt: undefined, tries, values: new Map() };
+  drafts.set(call, draft);
+  const keep = (role: Role): void => {
+    if (value !== undefined) draft.values.set(role, [index, entry]);
+  };
+  if (kind === 'began') keep('shown');
+  else if (kind === 'waits') {
+    Object.assign(draft, { isWait: true, state: 'waiting' });
+    keep('question');
+  } else if (kind === 'retrying') {
+    if (draft.endedAt === undefined) Object.assign(draft, { state: kind, tries });
+    keep('error');
+  } else if (kind === 'done' || kind === 'failed') {
+    Object.assign(draft, { state: kind, tries, startedAt: Math.min(draft.startedAt, at - tookMs), endedAt: at });
+    keep(kind === 'done' ? 'result' : 'error');
+  } else if (kind === 'undone' || kind === 'notUndone') {
+    draft.state = kind;
+    if (kind === 'notUndone') keep('error');
+  }
+}
+
+const kinds = { event: 'event', approval: 'approval', run: 'child' } as const;
+
+function stepOf(call: number, draft: Draft, values: Map<Role, Uint8Array | number | undefined>): WorkflowStep {
+  const { label, isWait, endedAt, tries } = draft;
+  const read = (role: Role): Value => {
+    const value = values.get(role);
+    return typeof value === 'number' ? undefined : decoded(value);
+  };
+  const omittedBytes = [...values.values()].reduce<number>((sum, one) => sum + (typeof one === 'number' ? one : 0), 0);
+  const { input = read('question'), child, agoMs } = { ...(read('shown') as object) } as Partial<Shown>;
+  const notedAt = draft.values.get('shown')?.[1].at ?? draft.startedAt;
+  const failure = read('error');
+  const error = failure === undefined ? undefined : thrownIn(failure);
+  const isWithdrawn = isWait && error?.data?.['reason'] === 'withdrawn';
+  const [, prefix, rest = label] = /^(event|approval|run) (.+)$/s.exec(label) ?? [];
+  // A step may have such a name, too: 'run tests'.
+  const isStep = child === undefined && !isWait && (tries !== undefined || endedAt === undefined);
+  const other = label === 'sleep' && tries === undefined ? 'sleep' : 'step';
+  const kind = (isStep ? undefined : kinds[prefix as keyof typeof kinds]) ?? other;
+  return {
+    number: call + 1,
+    kind,
+    name: kind === 'step' ? label : rest,
+    state: isWithdrawn ? 'withdrawn' : draft.state,
+    startedAt: Math.min(draft.startedAt, notedAt - (typeof agoMs === 'number' ? agoMs : 0)),
+    endedAt,
+    tries,
+    input,
+    result: read('result'),
+    error: isWithdrawn ? undefined : error,
+    child: typeof child === 'string' ? child : undefined,
+    ...(omittedBytes > 0 && { omittedBytes }),
+  };
+}

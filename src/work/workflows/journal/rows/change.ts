@@ -1,0 +1,225 @@
+/** One command or deadline of the journal, and what it has touched. Nothing here outlives it. */
+
+import type { Value } from '../../../../base/value.ts';
+import { type RowContext, type Rows, shareOf } from '../../../../protocols/store/declare.ts';
+import { runsOfAgent } from '../../../holds.ts';
+import { levelOfRun } from './large-runs.ts';
+import {
+  agentOf,
+  canGoOn,
+  isHalted,
+  isSame,
+  ownerKeyOf,
+  packRun,
+  payerOf,
+  payerWith,
+  type Run,
+  stateOf,
+  subjectOf,
+  unpackRun,
+} from './run.ts';
+import {
+  beside,
+  bySubject,
+  byWorkflow,
+  free,
+  halted,
+  heads,
+  lines,
+  numbers,
+  open,
+  owned,
+  part,
+  places,
+  queued,
+  ready,
+} from './tables.ts';
+import { endTurn } from './turns.ts';
+import { Workers } from './workers.ts';
+
+/** The most runs that one change assigns or cancels. Each takes about ten rows. */
+export const maxRunsAtOnce = 64;
+
+export class Change {
+  readonly context: RowContext;
+  readonly rows: Rows;
+  /** Leases and deadlines count in agreed time. Entries, and all that follows from them, have the agreed date. */
+  readonly time: number;
+  readonly date: number;
+  readonly runs: Runs;
+  readonly workers: Workers;
+  /** Runs with work that may be long: children to cancel, or rows to delete. See `deferred-work.ts`. */
+  readonly deferred = new Set<Run>();
+  /** The agents whose next run may be able to go on. See `owners.ts`. */
+  readonly agents = new Set<string>();
+  /** The workflows whose lines may be able to move. See `lines.ts`. */
+  readonly lines = new Set<string>();
+
+  constructor(context: RowContext) {
+    this.context = context;
+    this.rows = context.rows;
+    this.time = context.time;
+    this.date = context.date;
+    this.runs = new Runs(context.rows);
+    this.workers = new Workers(context.rows);
+  }
+
+  save(): void {
+    this.runs.save();
+    this.workers.save();
+  }
+}
+
+/** The indexes in which a head appears. */
+interface IndexKeys {
+  readonly isKnown: boolean;
+  readonly isOpen: boolean;
+  readonly isReady: boolean;
+  readonly halted: [state: string, run: number] | undefined;
+  readonly owned: [owner: string, token: number] | undefined;
+  readonly free: [workflow: string, large: number, version: number, run: number] | undefined;
+  readonly line: [workflow: string, version: number, place: number, run: number] | undefined;
+}
+
+const unindexed: IndexKeys = {
+  isKnown: false,
+  isOpen: false,
+  isReady: false,
+  halted: undefined,
+  owned: undefined,
+  free: undefined,
+  line: undefined,
+};
+
+function indexKeysOf(run: Run): IndexKeys {
+  const { number, workflow, version, owner, token, ended, isForgotten, isInLine, place = 0 } = run;
+  // A stuck run waits until it is resumed.
+  const isFree = owner === undefined && ended === undefined && canGoOn(run);
+  const state = stateOf(run);
+  return {
+    isKnown: !isForgotten,
+    isOpen: ended === undefined,
+    isReady: run.isBeside && ended === undefined && canGoOn(run),
+    halted: isHalted(state) ? [state, number] : undefined,
+    owned: owner === undefined ? undefined : [ownerKeyOf(run), token],
+    line: isFree && isInLine ? [workflow, version, place, number] : undefined,
+    free: isFree && !isInLine && run.agent === undefined ? [workflow, levelOfRun(run), version, number] : undefined,
+  };
+}
+
+interface Loaded {
+  readonly run: Run;
+  /** The head as it is stored now. */
+  stored: readonly Value[] | undefined;
+  keys: IndexKeys;
+}
+
+/** The runs that one change touches. Each head is read once and written once, with its indexes. */
+class Runs {
+  readonly #rows: Rows;
+  readonly #loaded = new Map<number, Loaded>();
+
+  constructor(rows: Rows) {
+    this.#rows = rows;
+  }
+
+  find(id: string): Run | undefined {
+    const number = this.#rows.get(numbers, [id]);
+    return number === undefined ? undefined : this.get(number);
+  }
+
+  get(number: number): Run | undefined {
+    const loaded = this.#loaded.get(number);
+    if (loaded !== undefined) return loaded.run;
+    const stored = this.#rows.get(heads, [number, part.head]);
+    if (stored === undefined) return undefined;
+    const run = unpackRun(number, stored);
+    this.#loaded.set(number, { run, stored, keys: indexKeysOf(run) });
+    return run;
+  }
+
+  add(run: Run): void {
+    this.#loaded.set(run.number, { run, stored: undefined, keys: unindexed });
+  }
+
+  /** Deletes the head of a forgotten run, and what the indexes still say of it. */
+  remove(run: Run): void {
+    this.#index(run, this.#loaded.get(run.number)?.keys ?? unindexed, unindexed);
+    this.#loaded.delete(run.number);
+    this.#rows.delete(heads, [run.number, part.head]);
+  }
+
+  /** Writes the heads that have changed. Call it before reading an index, and at the end. */
+  save(): void {
+    for (const { run } of this.#loaded.values()) this.saveOne(run);
+  }
+
+  saveOne(run: Run): void {
+    const loaded = this.#loaded.get(run.number) as Loaded;
+    const stored = packRun(run);
+    if (isSame(stored, loaded.stored)) return;
+    this.#rows.put(heads, [run.number, part.head], stored, payerOf(run));
+    const keys = indexKeysOf(run);
+    this.#index(run, loaded.keys, keys);
+    loaded.stored = stored;
+    loaded.keys = keys;
+  }
+
+  #indexLine(run: Run, before: IndexKeys['line'], now: IndexKeys['line']): void {
+    const { workflow, subject = '', number } = run;
+    if (before !== undefined) {
+      this.#rows.delete(lines, before);
+      this.#rows.delete(places, [workflow, subject, before[2], number]);
+    }
+    if (now !== undefined) {
+      this.#rows.put(lines, now, true, payerOf(run));
+      this.#rows.put(places, [workflow, subject, now[2], number], true, payerOf(run));
+    }
+  }
+
+  #indexByOwner(run: Run, before: IndexKeys, now: IndexKeys): void {
+    for (const [index, has, owner] of [
+      [runsOfAgent, 'isKnown', agentOf(run)],
+      [run.isBeside ? beside : queued, 'isOpen', run.agent],
+      [ready, 'isReady', run.agent],
+      [bySubject, 'isKnown', subjectOf(run)],
+    ] as const) {
+      if (owner === undefined || now[has] === before[has]) continue;
+      // So a subject has a share in each agent that keeps one of its calls.
+      const payer = index === runsOfAgent ? payerWith(run, shareOf(run.subject, 'agent', owner)) : payerOf(run);
+      if (now[has]) this.#rows.put(index, [owner, run.number], true, payer);
+      else this.#rows.delete(index, [owner, run.number]);
+    }
+    if (!now.isOpen && (before.isOpen || before === unindexed)) endTurn(this.#rows, run);
+  }
+
+  #index(run: Run, before: IndexKeys, now: IndexKeys): void {
+    const rows = this.#rows;
+    const { number, id, workflow } = run;
+    const payer = payerOf(run);
+    if (now.isKnown && !before.isKnown) {
+      rows.put(numbers, [id], number, payer);
+      rows.put(byWorkflow, [workflow, number], true, payer);
+    } else if (before.isKnown && !now.isKnown) {
+      rows.delete(numbers, [id]);
+      rows.delete(byWorkflow, [workflow, number]);
+    }
+    if (now.isOpen && !before.isOpen)
+      rows.put(open, [number], workflow, payerWith(run, shareOf(run.subject, 'openRun', id)));
+    else if (before.isOpen && !now.isOpen) rows.delete(open, [number]);
+    if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now);
+    if (!isSame(before.halted, now.halted)) {
+      if (before.halted !== undefined) rows.delete(halted, before.halted);
+      if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);
+    }
+    if (!isSame(before.owned, now.owned)) {
+      if (before.owned !== undefined) rows.delete(owned, before.owned);
+      if (now.owned !== undefined) rows.put(owned, now.owned, number, payer);
+    }
+    if (!isSame(before.line, now.line)) this.#indexLine(run, before.line, now.line);
+    if (!isSame(before.free, now.free)) {
+      if (before.free !== undefined) rows.delete(free, before.free);
+      if (now.free !== undefined) rows.put(free, now.free, true, payer);
+    }
+  }
+}

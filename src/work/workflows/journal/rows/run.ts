@@ -1,0 +1,295 @@
+/** The head of a run: what the journal must know about it without reading its entries. */
+
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Value } from '../../../../base/value.ts';
+import { type Payer, type RowReader, shareOf } from '../../../../protocols/store/declare.ts';
+import { asHost, type Head } from '../commands.ts';
+import { heads, numbers, part } from './tables.ts';
+
+export interface Run {
+  /** Higher than the number of every earlier run. */
+  readonly number: number;
+  readonly id: string;
+  readonly workflow: string;
+  /** The node that started the run. */
+  readonly starter: NodeId;
+  /** The number of the run that started this one as a child. It matters only while that run is open. */
+  readonly parent: number | undefined;
+  /** For a run that has continued as new, the start of the first. */
+  readonly startedAt: number;
+  /** The workflow version, fixed by the first step. It is 0 while the run has neither steps nor an owner. */
+  version: number;
+  /** The fencing token of the latest owner; 0 until a node has taken the run. */
+  token: number;
+  owner: NodeId | undefined;
+  /** The number of entries. */
+  length: number;
+  /** The agreed date of the last entry. */
+  lastAt: number;
+  /** The agreed date at which the run was last taken or resumed. */
+  runningSince: number;
+  /** The index of the last `taken` entry. */
+  taken: number | undefined;
+  /** How many calls have ended. */
+  settled: number;
+  /** The calls below this number ended in the order of their numbers, and need no row that says so. */
+  inOrder: number;
+  /** How many calls wait for a signal or an approval. */
+  waiting: number;
+  /** How many signals were ever buffered. */
+  signalled: number;
+  isPaused: boolean;
+  /** Not every node can execute the run (`large-runs.ts`): for its values, its length, or its keys. */
+  isLarge: boolean;
+  /** The index of the `refused` entry, while the run is stuck. */
+  refusal: number | undefined;
+  /** A former owner that holds results which found no room. */
+  holder: NodeId | undefined;
+  /** Why the completed steps are being undone, if they are. */
+  undoing: 'failed' | 'cancelled' | undefined;
+  /** The node that cancelled the run, or reported its failure. */
+  undoneBy: NodeId | undefined;
+  /** While the children are being cancelled: the number of the last one that was, or 0. */
+  cancelledUpTo: number | undefined;
+  ended: 'done' | 'failed' | 'cancelled' | undefined;
+  /** The retention that the last owner's definition chose, if any. */
+  keepMs: number | undefined;
+  /** A durable call whose key no caller has chosen. Its `isGenerated` is always set. */
+  isKeyless: boolean;
+  /** When the retention of an ended run ends. */
+  expiresAt: number | undefined;
+  /** The retention has ended, but somebody may still need the result. */
+  isOverdue: boolean;
+  /** No command or query finds the run any more. Its rows are being deleted. */
+  isForgotten: boolean;
+  /** How many of the entries are notes. */
+  notes: number;
+  /** The library made the id up, so nobody needs to remember it. */
+  isGenerated: boolean;
+  /** An earlier run may have had this id. */
+  isReused: boolean;
+  /** The keys of the run's steps contain its number, to set them apart from those of an earlier run with this id. */
+  isMarked: boolean;
+  /** The parent may undo this run after it has ended. */
+  isUndoable: boolean;
+  /** How often the run has continued as new. */
+  continued: number;
+  /** The digest of the first input, if the run has continued as new. */
+  firstInput: string | undefined;
+  /** The key of the run's mailbox, if that has or had rows. */
+  mailbox: number | undefined;
+  /** How many unread events were put back into the mailbox. */
+  returned: number;
+  /** The lowest call whose outcome no rerun may use, because it was undone or is not stored. */
+  spoiled: number | undefined;
+  /** For a rerun: the number and id of the original, and the number of calls whose outcomes it takes from there. */
+  source: number | undefined;
+  rerunOf: string | undefined;
+  reused: number;
+  /** The index of the original's next entry, while a rerun copies its outcomes. */
+  copying: number | undefined;
+  /** For an original: the id of its latest rerun, and how many reruns are still copying. */
+  rerunAs: string | undefined;
+  copiers: number;
+  /** For a rerun: the copying has passed an entry that is not reused. Later failures may be due to that. */
+  hasDiverged: boolean;
+  /** The agreed time at which the run's waits are next checked for timeouts. */
+  timeoutAt: number | undefined;
+  /** For a durable method (`owners.ts`): its agent, and the token of the record that its latest owner held. */
+  agent: string | undefined;
+  hold: number | undefined;
+  parkedUntil: number | undefined;
+  /** The date that `parkedUntil` stands for, if that differs from it. */
+  parkedDate: number | undefined;
+  /** For a workflow that a durable method has started, also through others: the agent with which it is deleted. */
+  forAgent: string | undefined;
+  /** The user for whom the run works. */
+  subject: string | undefined;
+  /** The keys of the run's steps come from their names. It is fixed before the run has its first owner. */
+  hasNamedKeys: boolean;
+  /** How many rows it has in `holdings`. */
+  holdings: number;
+  /** The run answers an invitation. It changes no state, so it need not wait in its agent's queue. */
+  isBeside: boolean;
+  /** Its place among the calls of its agent, while subjects take turns there (`turns.ts`). */
+  turn: number | undefined;
+  /** It gets no owner, because one of its locks is in doubt (`doubts.ts`). */
+  isSuspended: boolean;
+  /** The workers that serve it are full, and it waits at this place (`lines.ts`). */
+  isInLine: boolean;
+  place: number | undefined;
+}
+
+export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
+  number: given.number,
+  id: given.id,
+  workflow: given.workflow,
+  starter: given.starter,
+  startedAt: given.startedAt,
+  version: 0,
+  token: 0,
+  owner: undefined,
+  length: 0,
+  lastAt: 0,
+  runningSince: 0,
+  taken: undefined,
+  settled: 0,
+  inOrder: 0,
+  isGenerated: false,
+  ended: undefined,
+  expiresAt: undefined,
+  keepMs: undefined,
+  isKeyless: false,
+  parent: given.parent,
+  notes: 0,
+  waiting: 0,
+  signalled: 0,
+  isPaused: false,
+  isLarge: false,
+  refusal: undefined,
+  holder: undefined,
+  undoing: undefined,
+  undoneBy: undefined,
+  cancelledUpTo: undefined,
+  isOverdue: false,
+  isForgotten: false,
+  isReused: false,
+  isMarked: false,
+  isUndoable: false,
+  continued: 0,
+  firstInput: undefined,
+  mailbox: undefined,
+  returned: 0,
+  spoiled: undefined,
+  source: undefined,
+  rerunOf: undefined,
+  reused: 0,
+  copying: undefined,
+  rerunAs: undefined,
+  copiers: 0,
+  hasDiverged: false,
+  timeoutAt: undefined,
+  agent: undefined,
+  hold: undefined,
+  parkedUntil: undefined,
+  parkedDate: undefined,
+  forAgent: undefined,
+  subject: undefined,
+  hasNamedKeys: false,
+  holdings: 0,
+  isBeside: false,
+  turn: undefined,
+  isSuspended: false,
+  isInLine: false,
+  place: undefined,
+});
+
+// Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
+
+// biome-ignore format: a table
+const fieldsOf = (run: Run): Value[] => [
+  run.id, run.workflow, run.starter, run.startedAt, run.version, run.token, run.owner === run.starter || run.owner,
+  run.length, run.lastAt, run.runningSince, run.taken, run.settled, run.inOrder, run.isGenerated,
+  run.ended, run.expiresAt, run.keepMs, run.parent, run.notes, run.waiting, run.signalled,
+  run.isPaused, run.isLarge, run.refusal, run.holder, run.undoing, run.undoneBy, run.cancelledUpTo,
+  run.isOverdue, run.isForgotten, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
+  run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
+  run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
+  run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
+  run.isInLine, run.place,
+];
+
+/** The fields before `ended`. They are always stored. */
+const usualFields = 14;
+
+/** Each step writes this row. So it ends with its last field that is set, and most runs set none of the later ones. */
+export function packRun(run: Run): readonly Value[] {
+  const fields = fieldsOf(run);
+  let { length } = fields;
+  while (length > usualFields && fields[length - 1] === unset[length - 1]) length -= 1;
+  return fields.slice(0, length);
+}
+
+// biome-ignore format: a table
+export const unpackRun = (number: number, at: readonly Value[]): Run => ({
+  number,
+  id: at[0], workflow: at[1], starter: at[2], startedAt: at[3], version: at[4],
+  token: at[5], owner: at[6] === true ? at[2] : at[6], length: at[7], lastAt: at[8], runningSince: at[9],
+  taken: at[10], settled: at[11], inOrder: at[12], isGenerated: at[13], ended: at[14],
+  expiresAt: at[15], keepMs: at[16], parent: at[17], notes: at[18] ?? 0, waiting: at[19] ?? 0,
+  signalled: at[20] ?? 0, isPaused: at[21] ?? false, isLarge: at[22] ?? false, refusal: at[23], holder: at[24],
+  undoing: at[25], undoneBy: at[26], cancelledUpTo: at[27], isOverdue: at[28] ?? false, isForgotten: at[29] ?? false,
+  isReused: at[30] ?? false, isMarked: at[31] ?? false, isUndoable: at[32] ?? false, continued: at[33] ?? 0,
+  firstInput: at[34], mailbox: at[35], returned: at[36] ?? 0, spoiled: at[37], source: at[38], rerunOf: at[39],
+  reused: at[40] ?? 0, copying: at[41], rerunAs: at[42], copiers: at[43] ?? 0, hasDiverged: at[44] ?? false,
+  timeoutAt: at[45], agent: at[46], hold: at[47], parkedUntil: at[48], forAgent: at[49], subject: at[50],
+  hasNamedKeys: at[51] ?? false, holdings: at[52] ?? 0, isBeside: at[53] ?? false, turn: at[54],
+  isSuspended: at[55] ?? false, parkedDate: at[56],
+  isKeyless: at[57] ?? false, isInLine: at[58] ?? false, place: at[59],
+}) as Run;
+
+const unset = fieldsOf(unpackRun(0, []));
+
+/** Returns whether two packed rows or keys have the same fields. */
+export const isSame = (a: readonly Value[] | undefined, b: readonly Value[] | undefined): boolean =>
+  a === undefined || b === undefined ? a === b : a.length === b.length && a.every((item, at) => item === b[at]);
+
+export function readRun(rows: RowReader, number: number): Run | undefined {
+  const stored = rows.get(heads, [number, part.head]);
+  return stored && unpackRun(number, stored);
+}
+
+export function findRun(rows: RowReader, id: string): Run | undefined {
+  const number = rows.get(numbers, [id]);
+  return number === undefined ? undefined : readRun(rows, number);
+}
+
+export function stateOf(run: Run): Head['state'] {
+  const { ended, refusal, isPaused, undoing, owner, parkedUntil, isSuspended, isInLine } = run;
+  if (ended !== undefined) return ended;
+  if (refusal !== undefined) return 'stuck';
+  if (isPaused) return 'paused';
+  if (owner === undefined && parkedUntil === undefined && !isSuspended && !isInLine) return 'waiting';
+  return undoing === undefined ? 'running' : 'undoing';
+}
+
+/** Returns whether nothing but its turn keeps an open call of an agent from going on. */
+export const canGoOn = (run: Run): boolean =>
+  (run.parkedUntil ?? run.refusal ?? run.copying) === undefined && !run.isSuspended;
+
+/** Runs in these states are few among many, and wait for a person. So they have an index. */
+export const isHalted = (state: Head['state'] | undefined): state is 'waiting' | 'paused' | 'stuck' =>
+  state === 'waiting' || state === 'paused' || state === 'stuck';
+
+/** Returns the key of the run's mailbox, for writing to it. */
+export function mailboxOf(run: Run): number {
+  run.mailbox ??= run.number;
+  return run.mailbox;
+}
+
+/** Returns whether a run has ended in a way that its parent can take back. It keeps all its rows for that. */
+export const mayReopen = (run: Run): boolean => run.isUndoable && run.ended === 'done' && !run.isForgotten;
+
+/** Returns the payer of a row of this run that `node` caused. */
+export const payerOf = (run: Run, node: string = run.starter): Payer => ({
+  node: node as NodeId,
+  name: run.workflow,
+  share: shareOf(run.subject, 'run', run.id),
+});
+
+/** Returns the payer of a row that belongs to another share than the run's, or that outlasts the run and has none. */
+export const payerWith = (run: Run, share?: Payer['share']): Payer => ({
+  node: run.starter,
+  name: run.workflow,
+  share,
+});
+
+/** Returns the name under which the owner of a run finds it. */
+export const ownerKeyOf = ({ owner, agent }: Run): string => (agent === undefined ? `${owner}` : asHost(`${owner}`));
+
+/** Returns the agent to which a run belongs, as its call or as a descendant of one. */
+export const agentOf = (run: Run): string | undefined => run.agent ?? run.forAgent;
+
+/** Returns the subject that has started a workflow itself, and not as a child or a durable call. */
+export const subjectOf = (run: Run): string | undefined =>
+  (run.agent ?? run.parent) === undefined ? run.subject : undefined;

@@ -1,0 +1,199 @@
+/** The nodes that execute runs, as one command or deadline sees them: what they serve, and which one gets a run. */
+
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Payer, RowReader, Rows } from '../../../../protocols/store/declare.ts';
+import { hostsOf, kindAbove } from '../../../host-rules.ts';
+import { levelOfRun, levelOfWorker } from './large-runs.ts';
+import { isSame, type Run } from './run.ts';
+import { loads, type Offer, offers, type Served, served, spare, workers } from './tables.ts';
+
+export interface Worker {
+  readonly node: NodeId;
+  readonly epoch: number;
+  readonly turn: number;
+  /** The node's runs up to this token are from an earlier session, and are being reassigned. */
+  readonly floor: number;
+  name: string | undefined;
+  /** The agreed time at which the worker's lease ends. */
+  until: number;
+  /** How many runs the worker owns in this session. */
+  load: number;
+  /** The token of the last run that the worker was given. */
+  latest: number;
+  /** Set for a guest, which gets only the runs whose ids are below these kinds. */
+  kinds?: readonly string[] | undefined;
+}
+
+type Stored = readonly [number, number, number, string | undefined, number, number, number, (readonly string[])?];
+
+function pack(it: Worker): Stored {
+  const fields = [it.epoch, it.turn, it.floor, it.name, it.until, it.load, it.latest] as const;
+  return it.kinds === undefined ? fields : [...fields, it.kinds];
+}
+
+export function readWorker(rows: RowReader, node: NodeId): Worker | undefined {
+  const stored = rows.get(workers, [node]) as Stored | undefined;
+  if (stored === undefined) return undefined;
+  const [epoch, turn, floor, name, until, load, latest, kinds] = stored;
+  return { node, epoch, turn, floor, name, until, load, latest, kinds };
+}
+
+/** Returns the payer of a node's rows that belong to no single workflow. */
+export const asWorker = (node: NodeId): Payer => ({ node, name: '' });
+
+interface Candidate {
+  readonly worker: Worker;
+  readonly offers: readonly Offer[];
+}
+
+export interface Choice {
+  readonly worker: Worker;
+  readonly version: number;
+  readonly keepMs: number | undefined;
+  readonly hasNamedKeys: boolean;
+  readonly hasLimit: boolean;
+}
+
+export interface PlacementHints {
+  /** This node is chosen only if there is no other. */
+  readonly last?: NodeId | undefined;
+  /** This node is chosen if it serves the run, and has room. */
+  readonly to?: NodeId | undefined;
+  /** This node wins a tie, and needs no event: it learns of the run from the answer to its command. */
+  readonly claimant?: NodeId | undefined;
+}
+
+export class Workers {
+  readonly #rows: Rows;
+  /** The workers that this change has read or added, each with its row as it is stored now. */
+  readonly #held = new Map<NodeId, { readonly worker: Worker; readonly stored: Stored | undefined }>();
+  readonly #candidates = new Map<string, readonly Candidate[]>();
+
+  constructor(rows: Rows) {
+    this.#rows = rows;
+  }
+
+  get(node: NodeId): Worker | undefined {
+    const held = this.#held.get(node);
+    if (held !== undefined) return held.worker;
+    const worker = readWorker(this.#rows, node);
+    if (worker !== undefined) this.#held.set(node, { worker, stored: pack(worker) });
+    return worker;
+  }
+
+  add(worker: Worker): Worker {
+    this.#held.set(worker.node, { worker, stored: undefined });
+    return worker;
+  }
+
+  remove(node: NodeId): void {
+    this.serve(node, []);
+    this.#held.delete(node);
+    this.#rows.delete(workers, [node]);
+  }
+
+  servedBy(node: NodeId): readonly Served[] {
+    return this.#rows.get(served, [node]) ?? [];
+  }
+
+  /** Replaces what a node serves. */
+  serve(node: NodeId, serves: readonly Served[]): void {
+    const rows = this.#rows;
+    const before = this.servedBy(node);
+    this.#candidates.clear();
+    if (before.length === serves.length && before.every((one, at) => isSame(one, serves[at]))) return;
+    for (const [workflow, since] of before) {
+      rows.delete(offers, [workflow, node]);
+      rows.delete(spare, [workflow, node, since]);
+    }
+    for (const [workflow, same] of Map.groupBy(serves, ([name]) => name)) {
+      const offered = same.map(([, since, latest, keepMs, ...more]): Offer => [since, latest, keepMs, ...more]);
+      rows.put(offers, [workflow, node], offered, { node, name: workflow });
+    }
+    if (serves.length === 0) rows.delete(served, [node]);
+    else rows.put(served, [node], serves, asWorker(node));
+  }
+
+  /** Chooses among the nodes that serve a run: the one that holds results for it, or else the emptiest that has room. */
+  choose(run: Run, { last, to = run.holder, claimant }: PlacementHints): Choice | 'full' | 'unserved' {
+    // The results of a child go into its agent's state, so only those who may host the agent execute it.
+    const hosts = hostsOf(this.#rows, run.forAgent ?? '') ?? hostsOf(this.#rows, run.id);
+    const able = this.#candidatesFor(run.workflow).filter(
+      ({ worker }) =>
+        levelOfWorker(worker) >= levelOfRun(run) &&
+        worker.kinds?.includes(kindAbove(run.id)) !== false &&
+        hosts?.includes(worker.node) !== false,
+    );
+    const version = run.version || firstVersion(able, run);
+    let best: Choice | undefined;
+    let least = 0;
+    let isServed = false;
+    for (const { worker, offers: offered } of able) {
+      const offer = offered.find(([since, latest]) => version >= since && version <= latest);
+      if (offer === undefined) continue;
+      const load = worker.node === claimant ? worker.load - 0.5 : worker.load;
+      const rank = worker.node === to ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : load;
+      if (best !== undefined && rank >= least) continue;
+      const [, , keepMs, hasNamedKeys = false, limit] = offer;
+      const hasLimit = limit !== undefined;
+      isServed = true;
+      const isFull = hasLimit && (this.#rows.get(loads, [run.workflow, worker.node, version])?.[0] ?? 0) >= limit;
+      if (isFull && worker.node !== run.holder) continue;
+      best = { worker, version, keepMs, hasNamedKeys, hasLimit };
+      least = rank;
+    }
+    return best ?? (isServed ? 'full' : 'unserved');
+  }
+
+  /** Counts a run against the limit of the node that has just got it. */
+  count({ workflow, version, token }: Run, { worker: { node }, hasLimit }: Choice): void {
+    const [runs, since] = this.#rows.get(loads, [workflow, node, version]) ?? [0, token];
+    if (hasLimit || runs > 0)
+      this.#rows.put(loads, [workflow, node, version], [runs + 1, since], { node, name: workflow });
+  }
+
+  uncount({ workflow, version, token }: Run, node: NodeId): void {
+    const [runs, since] = this.#rows.get(loads, [workflow, node, version]) ?? [0, Number.POSITIVE_INFINITY];
+    if (token < since) return;
+    if (runs === 1) this.#rows.delete(loads, [workflow, node, version]);
+    else this.#rows.put(loads, [workflow, node, version], [runs - 1, since], { node, name: workflow });
+  }
+
+  save(): void {
+    for (const [node, { worker, stored }] of this.#held) {
+      const now = pack(worker);
+      if (!isSame(now, stored)) this.#rows.put(workers, [node], now, asWorker(node));
+    }
+  }
+
+  /** Returns the nodes that serve any version of a workflow, in the order of their ids. */
+  #candidatesFor(workflow: string): readonly Candidate[] {
+    const known = this.#candidates.get(workflow);
+    if (known !== undefined) return known;
+    const found: Candidate[] = [];
+    for (const [[, node], all] of this.#rows.range(offers, [workflow])) {
+      const valid = all.filter(([since, latest]) => since <= latest);
+      if (valid.length > 0) found.push({ worker: this.get(node) as Worker, offers: valid });
+    }
+    this.#candidates.set(workflow, found);
+    return found;
+  }
+}
+
+/**
+ * Returns the version for a new run: the latest one of the starting node, or else the most common latest version. Using
+ * the highest version would let one node take all runs by announcing a high number. A run that continues or
+ * repeats another takes the higher of the two, so that it does not stay behind with its starter.
+ */
+function firstVersion(candidates: readonly Candidate[], { starter, continued, source }: Run): number {
+  let own = 0;
+  const counts = new Map<number, number>();
+  for (const { worker, offers: offered } of candidates) {
+    const version = Math.max(...offered.map(([, latest]) => latest));
+    if (worker.node === starter) own = version;
+    if (own > 0 && continued === 0 && source === undefined) return own;
+    counts.set(version, (counts.get(version) ?? 0) + 1);
+  }
+  const [[usual] = [0]] = [...counts].sort(([a, nodes], [b, others]) => others - nodes || b - a);
+  return Math.max(own, usual);
+}

@@ -1,0 +1,92 @@
+/**
+ * A lock, barrier, vote or auction of the whole mesh is in the root, and no command spans two homes. So a run in another
+ * home has a *stand-in*: a run in the root that takes the thing for it, and ends when the first run frees its holding.
+ * While that home is cut off, the stand-in keeps what it has, because the run may still rely on it. It also ends
+ * when an operator gives that home up. After a restore, `stand-in-reconciler.ts` brings the two together again.
+ */
+import * as v from 'valibot';
+import { ignoring, reportUnless } from '../../../base/catching.ts';
+import { OwnContext } from '../../../base/runtime/own-context.ts';
+import { firstOf } from '../../../base/runtime/waiting.ts';
+import type { Value } from '../../../base/value.ts';
+import { graceMs } from '../../../protocols/coordination/primitives/grants/grace.ts';
+import { isExpected, parseReply, unwrap } from '../../../protocols/store/store.ts';
+import type { Homes } from '../../homes/homes.ts';
+import { encodeFailure } from '../failures.ts';
+import { resendForever } from '../flow/claims.ts';
+import type { Coordinator } from '../flow/coordinating.ts';
+import { partsOfFlow } from '../flow/flow.ts';
+import { type StandInOutcome, type StandInRequest, standInWorkflow } from '../flow/stand-in-requests.ts';
+import { freedTopic } from '../journal/stand-in-commands.ts';
+import type { MeshFlow } from '../mesh-flow.ts';
+import type { Workflows } from '../workflows.ts';
+
+/** The interval of reads that make up for a lost event. Milliseconds. */
+const readMs = 10_000;
+
+export function defineStandIn(homes: Homes, workflows: Workflows): void {
+  const context = new OwnContext();
+  const code = async (flow: MeshFlow, request: StandInRequest): Promise<StandInOutcome | undefined> => {
+    const { coordinator } = partsOfFlow(flow);
+    const { client } = homes.at(request.home).store;
+    const over = new AbortController();
+    const freed = flow.event('freed').then(() => over.abort()) as Promise<undefined>;
+    const answer = (token?: number): Promise<void> =>
+      coordinator.step('answer', async (stopping) => {
+        const signal = firstOf(stopping, over.signal);
+        const sending = client.repeat({ kind: 'standIns.answer', id: flow.id, token }, { ...resendForever, signal });
+        await sending.then(
+          unwrap,
+          ignoring(() => over.signal.aborted),
+        );
+      });
+    const work = async (): Promise<StandInOutcome | undefined> => {
+      // A parked stand-in does not hear that it is freed. In the queue of a lock, it may learn that at its turn.
+      if (request.what !== 'lock' && request.what !== 'semaphore') coordinator.tenure.listeners += 1;
+      const outcome = await take(coordinator, request).catch((error: unknown) => ({ failure: encodeFailure(error) }));
+      if (typeof outcome === 'number') coordinator.tenure.listeners += 1;
+      await answer(typeof outcome === 'number' ? outcome : undefined);
+      return typeof outcome === 'number' ? freed : outcome;
+    };
+    context.run(signalWhenFreed, undefined, coordinator, flow.id, request);
+    return Promise.race([work(), freed]);
+  };
+
+  /** A step would count each restart against the run, and keep a node from stopping at once. */
+  function signalWhenFreed({ tenure }: Coordinator, id: string, { home }: StandInRequest): void {
+    if (tenure.run.onVerdict !== undefined) return;
+    const { client, onError } = homes.at(home).store;
+    // What this node has read in a home must not take effect after the grace period of a restored one.
+    const soon = { timeoutMs: graceMs / 2 };
+    const end = (): Promise<unknown> =>
+      workflows.get(id).signal('freed', undefined, soon).catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'));
+    const following = client.follow({
+      topics: [freedTopic],
+      key: id,
+      everyMs: readMs,
+      async read(signal) {
+        const isHeld = async (): Promise<boolean> =>
+          parseReply(v.boolean(), unwrap(await client.query({ kind: 'standIns.isHeld', id }, { signal })));
+        if (homes.isForgotten(home) || !(await isHeld())) await end();
+      },
+      onError: reportUnless(onError, `the stand-in '${id}'`, isExpected),
+    });
+    const unsubscribe = homes.onChange(() => homes.isForgotten(home) && following.read());
+    tenure.over.listen(() => {
+      following.stop();
+      unsubscribe();
+    });
+  }
+
+  workflows.define(standInWorkflow, code, { concurrency: 10_000, namedKeys: true });
+}
+
+/** Resolves with the token of a lock, or with the outcome. */
+async function take(
+  coordinator: Coordinator,
+  { what, name, options, zone }: StandInRequest,
+): Promise<number | StandInOutcome> {
+  if (what === 'arrive') return { value: (await coordinator.arrive(name, options, zone)) as unknown as Value };
+  if (what === 'lock' || what === 'semaphore') return (await coordinator[what](name, options as never)).token;
+  return { value: (await (await coordinator[what](name, options as never)).certificate()) as unknown as Value };
+}

@@ -1,0 +1,463 @@
+/** Runs the functions of one run's steps and undos: with retries and timeouts, when a slot is free and no pause holds. */
+
+import { encodeLarge } from '../../../base/encoding/codec.ts';
+import { isQuorateError, limitedForMs, type QuorateError, stopped } from '../../../base/errors.ts';
+import type { EagerPermit } from '../../../base/forwarding.ts';
+import { during, type Work } from '../../../base/reporting/telemetry.ts';
+import { Backoff } from '../../../base/runtime/backoff.ts';
+import { pause } from '../../../base/runtime/clock.ts';
+import type { Semaphore } from '../../../base/runtime/semaphore.ts';
+import type { Turns } from '../../../base/runtime/turns.ts';
+import { Deadline, firstOf, hasLeft, untilAborted } from '../../../base/runtime/waiting.ts';
+import { isNonRetryable } from '../../../base/thrown.ts';
+import type { Value } from '../../../base/value.ts';
+import { underLease } from '../../../protocols/store/store.ts';
+import type { StepContext, StepOptions } from '../calls.ts';
+import { encodeAbort, encodeFailure, tooLate } from '../failures.ts';
+import type { OwnJournal } from './own-journal.ts';
+import type { RunClock } from './run-clock.ts';
+import { inRun, type OwnedRun, type Tenure } from './tenure.ts';
+import { WideAbort } from './wide-abort.ts';
+
+type AttemptOptions = {
+  readonly [Name in 'timeoutMs' | 'retries' | 'backoffMs' | 'key' | 'signal']?: StepOptions<never>[Name] | undefined;
+};
+
+export interface AttemptParts extends OwnedRun {
+  /** Limits the concurrent steps of all runs of this definition on this node. */
+  readonly slots: Semaphore;
+  /** Makes the runs of this node yield to the event loop. */
+  readonly turns: Turns;
+  /** How long this node keeps its runs without renewing its lease. */
+  readonly leaseMs: number;
+  /** Returns this node's estimate of the agreed date. */
+  readonly agreedNow: () => number;
+}
+
+export interface Step {
+  readonly name: string;
+  readonly options: AttemptOptions;
+  readonly isChild: boolean;
+  readonly run: (context: StepContext) => unknown;
+  /** The call whose holding is freed together with this step's outcome. */
+  readonly frees?: number | undefined;
+  /** What the run's history shows of the step: its input, and the id of a child. */
+  readonly shown?: { readonly input?: Value; readonly child?: string } | undefined;
+}
+
+export interface Undo extends Pick<Step, 'options' | 'isChild'> {
+  readonly run: (result: Value, context: StepContext) => unknown;
+}
+
+/** The attempts that have failed, and the time of the last failure. */
+export interface Failures {
+  readonly tries: number;
+  readonly at: number;
+}
+
+export interface Job {
+  readonly options: AttemptOptions;
+  readonly call: number;
+  readonly key: string;
+  readonly name: string;
+  readonly run: (context: StepContext) => unknown;
+  /** The job only waits for a child run. It takes no slot, because the child may need one. */
+  readonly isChild: boolean;
+  readonly isUndo: boolean;
+  /** The attempts of earlier owners. */
+  readonly earlier: Failures | undefined;
+  /** Called before each attempt. The attempt waits for a promise that it returns. */
+  readonly onBegin: () => Promise<void> | undefined;
+}
+
+export interface Tried {
+  readonly kind: 'done' | 'failed';
+  readonly value: Uint8Array;
+  readonly tries: number;
+  readonly error?: unknown;
+}
+
+export const abandoned = new Error('The job has no outcome on this node.');
+
+/** A step that takes this long is noted while it runs, in milliseconds. A quicker one costs no second command. */
+export const noteAfterMs = 1_000;
+
+const longestBackoffMs = 60_000;
+/** The most notes of what one attempt waits for, so that a link which comes and goes cannot fill the journal. */
+const maxHoldUps = 16;
+
+export class Attempts {
+  readonly #parts: AttemptParts;
+  readonly #clock: RunClock;
+  readonly #journal: OwnJournal;
+  readonly #tenure: Tenure;
+  /** The run is being handed over. A step that waits for a retry is left to another node. */
+  #isLeaving = false;
+  /** Aborts when the run is handed over, or the tenure ends. */
+  readonly #gone = new WideAbort();
+  /** Aborts together with `#gone`, or earlier when the run starts to be undone. */
+  readonly #halted = new WideAbort();
+  /** The jobs that are running, each with the `isDetached` that `track` was given. */
+  readonly #running = new Map<Promise<boolean>, boolean>();
+  /** Set while the run is paused. */
+  #pause: PromiseWithResolvers<void> | undefined;
+  /** How many jobs wait for a slot, and how many hold one. */
+  #queued = 0;
+  #withSlot = 0;
+  /** The jobs that wait for a retry, each with its date. */
+  #retries: Map<Job, number> | undefined;
+  /** The call whose first attempt a client has begun on a reserved slot, while that call is being made. */
+  #eager: number | undefined;
+
+  constructor(parts: AttemptParts, clock: RunClock, journal: OwnJournal, tenure: Tenure) {
+    this.#parts = parts;
+    this.#clock = clock;
+    this.#journal = journal;
+    this.#tenure = tenure;
+  }
+
+  /** Identifies the attempt in which the calling code runs, if that is one of this run. */
+  get current(): object | undefined {
+    const place = inRun.getStore();
+    return place?.tenure === this.#tenure ? place.step : undefined;
+  }
+
+  get isQueued(): boolean {
+    return this.#queued > 0 && this.#withSlot === 0;
+  }
+
+  get hasSlot(): boolean {
+    return this.#withSlot > 0;
+  }
+
+  /** Whether every running job only waits for a child. */
+  get isWithChildren(): boolean {
+    return this.#running.size > 0 && this.#steps().length === 0;
+  }
+
+  /** No step runs, or is about to. */
+  get isResting(): boolean {
+    return this.#pause !== undefined ? this.#withSlot === 0 : this.#steps().length === 0;
+  }
+
+  /** Every step waits for its retry. */
+  get isBackingOff(): boolean {
+    return this.#steps().length === this.#retries?.size;
+  }
+
+  /** The date at which a step that waits for a slot or a retry could begin. Infinite if there is none, or during a pause. */
+  get nextAttemptAt(): number {
+    if (this.isResting) return Number.POSITIVE_INFINITY;
+    const dates = this.isBackingOff ? this.#retries?.values() : undefined;
+    return dates?.reduce((first, date) => Math.min(first, date)) ?? this.#clock.date;
+  }
+
+  /** Blocks new steps until `resume`. */
+  hold(): void {
+    this.#pause ??= Promise.withResolvers();
+  }
+
+  resume(): void {
+    this.#pause?.resolve();
+    this.#pause = undefined;
+  }
+
+  /** Abandons the steps that wait for their turn. Undos and the waits for children go on. */
+  halt(reason: unknown): void {
+    this.#halted.abort(reason);
+  }
+
+  /** Abandons all jobs that wait for their turn. */
+  stop(reason: unknown): void {
+    this.#gone.abort(reason);
+    this.halt(reason);
+  }
+
+  /** Starts no more steps, and resolves when the running ones have ended. Child runs continue without this node. */
+  async drain(): Promise<void> {
+    this.#isLeaving = true;
+    this.stop(stopped());
+    for (let left = this.#steps(); left.length > 0; left = this.#steps()) await Promise.all(left);
+  }
+
+  #steps(): Promise<boolean>[] {
+    return [...this.#running].flatMap(([one, isDetached]) => (isDetached ? [] : [one]));
+  }
+
+  /** Resolves when nothing is running. */
+  async idle(): Promise<void> {
+    while (this.#running.size > 0) await Promise.all(this.#running.keys());
+  }
+
+  /**
+   * Counts a step or an undo as running until it has settled. Resolves with false if it was abandoned. `drain` does not
+   * wait for work that `isDetached`.
+   */
+  track(work: Promise<void>, isDetached = false): Promise<boolean> {
+    const running: Promise<boolean> = work.then(
+      () => this.#running.delete(running),
+      (error: unknown) => {
+        this.#running.delete(running);
+        const isHalted = this.#gone.aborted || (this.#halted.aborted && error === this.#halted.share().reason);
+        if (error !== abandoned && !isHalted) this.#parts.store.onError(error, `workflow run '${this.#parts.id}'`);
+        return false;
+      },
+    );
+    this.#running.set(running, isDetached);
+    return running;
+  }
+
+  /** Takes a slot for the first attempt of the next call, if that could begin now. */
+  reserve(call: number): Omit<EagerPermit, 'keys'> | undefined {
+    const isHeld = this.#halted.aborted || this.#pause !== undefined || this.#journal.isBehind;
+    if (isHeld || !this.#parts.slots.tryAcquire()) return undefined;
+    this.#withSlot += 1;
+    const reserved = Promise.withResolvers<void>();
+    void this.track(reserved.promise);
+    return {
+      use: (make) => {
+        this.#eager = call;
+        make();
+        if (this.isEager(call)) this.#freeSlot(); // The call was refused.
+        this.#eager = undefined;
+        reserved.resolve();
+      },
+      release: () => {
+        this.#freeSlot();
+        reserved.resolve();
+      },
+    };
+  }
+
+  isEager(call: number): boolean {
+    return this.#eager === call;
+  }
+
+  #freeSlot(): void {
+    this.#withSlot -= 1;
+    this.#parts.slots.release();
+  }
+
+  /** Runs a job until it succeeds or has no attempts left. Rejects if it is abandoned. */
+  async try(job: Job, unwanted: WideAbort): Promise<Tried> {
+    const { call, name, earlier } = job;
+    const { backoffMs = 1_000, signal } = job.options;
+    const { store } = this.#parts;
+    const backoff = new Backoff(store.rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
+    const needless = job.isChild || job.isUndo ? this.#gone : this.#halted;
+    let waitMs = 0;
+    for (let past = Math.min(earlier?.tries ?? 0, 32); past > 0; past--) waitMs = backoff.next();
+    if (earlier !== undefined) waitMs = this.#clock.endOf(earlier.at, waitMs) - this.#clock.date;
+    let isLimitShown = false;
+    for (let attempt = (earlier?.tries ?? 0) + 1; ; ) {
+      try {
+        if (waitMs > 0) {
+          this.#retries ??= new Map();
+          this.#retries.set(job, Math.ceil(this.#clock.date + waitMs));
+          await pause(store.clock, waitMs, firstOf(needless.share(), signal));
+        }
+      } catch (error) {
+        if (signal === undefined || needless.aborted) throw error;
+        return { kind: 'failed', value: encodeAbort(signal), tries: Math.max(1, attempt - 1) };
+      } finally {
+        this.#retries?.delete(job);
+      }
+      const tried = await this.#attempt(job, attempt, unwanted, needless);
+      if (tried.isFinal) return tried;
+      const { error, value } = tried;
+      if (error === abandoned || (this.#isLeaving && isShutdown(error))) throw error;
+      const limitedMs = limitedForMs(error);
+      if (!isRetried(job, attempt, error)) return tried;
+      const counts = isCounted(error);
+      if (counts) attempt += 1;
+      waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
+      // A spent budget may hold a step for weeks. One note says so, however often the step asks.
+      const showsLimit: boolean = limitedMs !== undefined && limitedMs >= noteAfterMs && !isLimitShown;
+      if (counts || showsLimit) {
+        isLimitShown = showsLimit;
+        await this.#journal.write({ kind: 'retrying', call, name, tries: attempt - 1, value });
+      }
+      await tried.left; // An attempt that timed out may still be running.
+    }
+  }
+
+  async #attempt(
+    job: Job,
+    attempt: number,
+    unwanted: WideAbort,
+    needless: WideAbort,
+  ): Promise<Tried & { readonly isFinal: boolean; readonly left?: Promise<void> | undefined }> {
+    const { call, key, name, run } = job;
+    const { timeoutMs, signal } = job.options;
+    const { store, id, token, leaseMs, turns } = this.#parts;
+    const { clock, telemetry } = store;
+    // An eager attempt is under way, so it is seen to its end even if the run has begun to pause or to leave.
+    const isEager = this.isEager(call);
+    if (isEager) this.#eager = undefined;
+    const leave = isEager ? () => this.#freeSlot() : await this.#enter(job, needless);
+    const noted = job.onBegin();
+    if (noted !== undefined) await noted;
+    for (let turn = turns.wait(), since = turn && clock.now(), ahead = 1; turn !== undefined; turn = turns.wait()) {
+      await turn;
+      if (this.#tenure.isOfAgent) store.load?.onWaited(clock.now() - (since as number), ahead++);
+    }
+    if (needless.aborted && !isEager) {
+      leave();
+      needless.throwIfAborted();
+    }
+    const late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
+    const context = new AttemptContext(
+      key,
+      token,
+      attempt,
+      unwanted,
+      signal ? firstOf(late?.signal, signal) : late?.signal,
+    );
+    const work = async (): Promise<unknown> => run(context);
+    const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
+    let notes: string[] | undefined;
+    const holdUp = (why: QuorateError): void => {
+      context.signal.throwIfAborted();
+      needless.throwIfAborted();
+      notes ??= [];
+      if (notes.at(-1) === why.message || notes.length === maxHoldUps) return;
+      notes.push(why.message);
+      void this.#journal.write({ kind: 'retrying', call, name, tries: attempt - 1, value: encodeFailure(why) });
+    };
+    const step = {
+      call,
+      key,
+      holdUp,
+      isUndo: job.isUndo,
+      isRetried: (error: unknown) => isRetried(job, attempt, error),
+    };
+    let blocked: QuorateError | undefined;
+    const running = underLease(
+      () => inRun.run({ tenure: this.#tenure, step }, traced),
+      `Step '${name}'`,
+      leaseMs,
+      store,
+      (error) => {
+        blocked = error;
+        store.onError(error, `workflow run '${id}'`);
+      },
+    );
+    /** An aborted attempt keeps its slot until this resolves: when it ends, or after a grace period. */
+    let left: Promise<void> | undefined;
+    const linger = (): void => {
+      left ??= hasLeft(clock, running, context.signal).then(leave);
+    };
+    unwanted.listen(linger);
+    let hasReturned = false;
+    try {
+      const result = await untilAborted(running, late?.signal);
+      hasReturned = true; // The work is done. If its result cannot be stored, a retry would do it twice.
+      return { kind: 'done', value: encodeLarge('The result of a step', result), tries: attempt, isFinal: true };
+    } catch (error) {
+      if (late?.signal.aborted) {
+        linger();
+        void this.track(left as Promise<void>, true);
+      }
+      // The step blocked the event loop until the lease was lost. A retry would do the same.
+      if (blocked !== undefined && this.#tenure.over.aborted) {
+        return { kind: 'failed', value: encodeFailure(blocked), tries: attempt, isFinal: true };
+      }
+      unwanted.throwIfAborted();
+      if (error !== abandoned) store.onThrown?.(error, `Step '${name}' of run '${id}'`);
+      return { kind: 'failed', value: encodeFailure(error), tries: attempt, error, isFinal: hasReturned, left };
+    } finally {
+      late?.[Symbol.dispose]();
+      unwanted.unlisten(linger);
+      if (left === undefined) leave();
+    }
+  }
+
+  #workOn(step: string, key: string): Work {
+    const { workflow, id } = this.#parts;
+    // The process that started the run may be gone, so the parent span comes from the journal.
+    const { name: traceparent } = this.#journal.entries[0] ?? {};
+    const labels = { 'quorate.workflow': workflow, 'quorate.step': step };
+    return {
+      name: `${workflow} ${step}`,
+      kind: 'internal',
+      parent: traceparent === undefined ? undefined : { traceparent },
+      details: { 'quorate.run': id, 'quorate.key': key },
+      duration: { metric: 'quorate.step.duration', labels },
+    };
+  }
+
+  /**
+   * Waits until the run is not paused, a slot is free, and the results of earlier steps do not pile up. Returns a function
+   * that frees the slot.
+   */
+  async #enter({ isChild }: Job, needless: WideAbort): Promise<() => void> {
+    const { slots } = this.#parts;
+    const leave = (): void => {
+      if (!isChild) this.#freeSlot();
+    };
+    for (;;) {
+      needless.throwIfAborted();
+      if (this.#pause !== undefined) await untilAborted(this.#pause.promise, needless.share());
+      if (!isChild) {
+        if (!slots.tryAcquire()) await this.#queue(needless);
+        this.#withSlot += 1;
+      }
+      while (this.#journal.isBehind && !this.#tenure.over.aborted) await this.#journal.written();
+      if (this.#pause === undefined) return leave;
+      leave();
+    }
+  }
+
+  async #queue(needless: WideAbort): Promise<void> {
+    this.#queued += 1;
+    try {
+      await this.#parts.slots.acquire(needless.share(), this.#tenure.run.subject);
+    } finally {
+      this.#queued -= 1;
+    }
+  }
+}
+
+const isCounted = (error: unknown): boolean => limitedForMs(error) === undefined && !lacksQuorum(error);
+
+const isRetried = ({ options: { retries = 0 } }: Job, attempt: number, error: unknown): boolean =>
+  !isCounted(error) || (attempt <= retries && !isPermanent(error));
+
+const isPermanent = (error: unknown): boolean =>
+  isNonRetryable(error) ||
+  (isQuorateError(error) && (error.code === 'PAYLOAD_TOO_LARGE' || error.data['reason'] === 'called-in-step'));
+
+const isShutdown = (error: unknown): boolean =>
+  isQuorateError(error) && (error.code === 'STOPPED' || error.data['reason'] === 'stopped');
+
+const lacksQuorum = (error: unknown): boolean => isQuorateError(error, 'NO_QUORUM');
+
+/** What the function of a step receives. Its signal is made only if the step reads it. */
+class AttemptContext implements StepContext {
+  /** The signal is an own property, so that a spread copies it. A getter for each object would be much slower. */
+  static readonly #lazySignal = {
+    enumerable: true,
+    configurable: true,
+    get(this: AttemptContext): AbortSignal {
+      this.#signal ??= firstOf(this.#unwanted.share(), this.#late);
+      return this.#signal;
+    },
+  };
+
+  readonly key: string;
+  readonly token: number;
+  readonly attempt: number;
+  declare readonly signal: AbortSignal;
+  readonly #unwanted: WideAbort;
+  readonly #late: AbortSignal | undefined;
+  #signal: AbortSignal | undefined;
+
+  constructor(key: string, token: number, attempt: number, unwanted: WideAbort, late: AbortSignal | undefined) {
+    this.key = key;
+    this.token = token;
+    this.attempt = attempt;
+    this.#unwanted = unwanted;
+    this.#late = late;
+    Object.defineProperty(this, 'signal', AttemptContext.#lazySignal);
+  }
+}

@@ -1,0 +1,142 @@
+/** A run's calls of other workflows. Only the end of the child ends such a call: no trouble of the mesh does. */
+
+import { isQuorateError } from '../../../base/errors.ts';
+import { pause } from '../../../base/runtime/clock.ts';
+import type { Value } from '../../../base/value.ts';
+import { maxNameLength } from '../../../protocols/store/declare.ts';
+import { parseReply } from '../../../protocols/store/store.ts';
+import {
+  childIdTooLong,
+  decoded,
+  type EndOf,
+  isUnstorable,
+  type RunEnd,
+  resultOf,
+  waitsForItself,
+} from '../failures.ts';
+import { foundSchema, runTopic } from '../journal/commands.ts';
+import { accepted } from '../journal/refusals.ts';
+import { abandoned } from './attempts.ts';
+import type { OwnedRun } from './tenure.ts';
+
+export interface Child {
+  readonly id: string;
+  /** The library made up the id. */
+  readonly isGenerated: boolean;
+  readonly workflow: string;
+  readonly input: Uint8Array;
+  /** The parent may undo the child after it is done. */
+  readonly isUndoable: boolean;
+  readonly subject?: string | undefined;
+}
+
+export interface ChildrenParts extends OwnedRun {
+  readonly startChild: (child: Child, signal: AbortSignal) => Promise<void>;
+  /** Returns the children of a run, if this node executes it. */
+  readonly childrenOf: (id: string) => Children | undefined;
+  readonly endOf: EndOf;
+}
+
+/** Delay before asking again after the validators have refused, in milliseconds. */
+const refusedMs = 5_000;
+/** The refusals that the code has caused. */
+const startMistakes: readonly string[] = ['ALREADY_EXISTS', 'INVALID_ARGUMENT', 'PAYLOAD_TOO_LARGE'];
+const undoMistakes: readonly string[] = ['NOT_FOUND', 'INVALID_ARGUMENT'];
+const retryForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
+
+export class Children {
+  /** The ids of the runs that this run waits for. */
+  readonly awaited = new Set<string>();
+  readonly #parts: ChildrenParts;
+  /** Returns a signal that aborts when this node stops executing the parent. */
+  readonly #over: () => AbortSignal;
+
+  constructor(parts: ChildrenParts, over: () => AbortSignal) {
+    this.#parts = parts;
+    this.#over = over;
+  }
+
+  /**
+   * Starts a child unless it exists, and returns its result. A parent that is `ending` can start none. It still waits for
+   * those that it has, so that their undoing comes before its own.
+   */
+  async run(child: Child, ending: AbortSignal): Promise<Value> {
+    const { id, startChild, childrenOf } = this.#parts;
+    if (child.id.length > maxNameLength) throw childIdTooLong();
+    const over = this.#over();
+    this.awaited.add(child.id);
+    try {
+      const { head, outcome } = await this.#persist(over, startMistakes, async () => {
+        await startChild(child, over);
+        if (withAwaited(child.id, childrenOf).has(id)) throw waitsForItself(id, child.id);
+        return this.#endOf(child.id, ending).catch(async (error: unknown) => {
+          if (!ending.aborted) throw error;
+          if (!(await this.#isOwn(child, over))) throw abandoned;
+          return this.#endOf(child.id, over);
+        });
+      });
+      return resultOf(head, decoded(outcome));
+    } finally {
+      this.awaited.delete(child.id);
+    }
+  }
+
+  /** Has a child that is done undo its steps, and waits for that. */
+  async undo(id: string): Promise<void> {
+    const { client } = this.#parts.store;
+    const signal = this.#over();
+    await this.#persist(signal, undoMistakes, async () => {
+      const answer = await client.repeat({ kind: 'journal.tell', id, what: 'undo' }, { signal, ...retryForever });
+      const text = (): string => `Run '${id}' cannot be undone: it is gone, or another run has started it.`;
+      accepted(answer, { NOT_FOUND: text, INVALID_ARGUMENT: text });
+      await this.#endOf(id, signal);
+    });
+  }
+
+  /** A run that existed before under the same id is not cancelled with this one. */
+  async #isOwn({ id }: Child, signal: AbortSignal): Promise<boolean> {
+    const { client } = this.#parts.store;
+    const query = { kind: 'journal.get', id, details: true };
+    const answer = await client.retry((within) => client.query(query, within), { signal, ...retryForever });
+    return parseReply(foundSchema, accepted(answer)).head.parent === this.#parts.id;
+  }
+
+  /** A child that is stuck has not ended: somebody may repair and resume it. */
+  async #endOf(id: string, signal: AbortSignal): Promise<RunEnd> {
+    const { client } = this.#parts.store;
+    const end = await this.#parts.endOf(id, signal);
+    if (end !== undefined) return end;
+    return client.until({
+      topic: runTopic(id),
+      signal,
+      async read(within) {
+        const answer = await client.query({ kind: 'journal.get', id }, { signal: within });
+        const { head, outcome } = parseReply(foundSchema, accepted(answer));
+        if (head.endedAt === undefined) return undefined;
+        return { head, outcome: outcome && (await client.load(outcome, { signal: within })) };
+      },
+    });
+  }
+
+  async #persist<T>(over: AbortSignal, mistakes: readonly string[], attempt: () => Promise<T>): Promise<T> {
+    const { store, id } = this.#parts;
+    for (let isTold = false; ; isTold = true) {
+      try {
+        return await attempt();
+      } catch (error) {
+        const code = isQuorateError(error) ? error.code : '';
+        if (over.aborted || code === 'STALE_TOKEN' || code === 'STOPPED') throw abandoned;
+        if (error === abandoned || isUnstorable(error) || mistakes.includes(code)) throw error;
+        if (!isTold) store.onError(error, `a child of workflow run '${id}'`);
+      }
+      await pause(store.clock, refusedMs, over);
+    }
+  }
+}
+
+/** Returns `id`, and the ids of all runs that it waits for through runs of this node. */
+function withAwaited(id: string, childrenOf: ChildrenParts['childrenOf']): ReadonlySet<string> {
+  const found = new Set([id]);
+  for (const run of found) for (const child of childrenOf(run)?.awaited ?? []) found.add(child);
+  return found;
+}

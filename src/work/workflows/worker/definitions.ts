@@ -1,0 +1,114 @@
+/** The workflows that this process defines. */
+import * as v from 'valibot';
+import { checkCall, checked, functionOf, wholeFrom } from '../../../base/checks/arguments.ts';
+import { copies, type WatchCopies } from '../../../base/copies.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { forwarded } from '../../../base/forwarding.ts';
+import type { Semaphore } from '../../../base/runtime/semaphore.ts';
+import { heapLimitBytes } from '../../../base/runtimes.ts';
+import { givenName } from '../../../protocols/store/store.ts';
+import { maxServed } from '../journal/commands.ts';
+import type { MeshFlow } from '../mesh-flow.ts';
+import { type PatchList, patchList } from '../patches.ts';
+import type { WorkflowOptions } from '../workflows.ts';
+
+export interface Definition {
+  readonly name: string;
+  readonly version: number;
+  readonly since: number;
+  readonly keepMs: number | undefined;
+  readonly optimistic: boolean;
+  readonly namedKeys: boolean;
+  readonly patches: PatchList;
+  readonly slots: Semaphore;
+  readonly waitingInMemory: number;
+  readonly code: (flow: MeshFlow, input: never) => unknown;
+}
+
+/**
+ * Waiting runs of one workflow that a process keeps in memory (`waitingInMemory`), or two for each MiB of a heap below
+ * 1 GiB. The others stay in storage.
+ * @limit Workflows
+ */
+const usualWaitingInMemory = 2_000;
+/** A run takes about 40 KB, so those of one workflow fill less than a tenth of the heap. */
+const heapBytesPerRun = 512 * 1024;
+const defaultWaitingInMemory = (): number =>
+  Math.min(usualWaitingInMemory, Math.ceil(heapLimitBytes() / heapBytesPerRun));
+
+const versions = wholeFrom(1, Number.MAX_SAFE_INTEGER);
+const isRetention = (ms: unknown): boolean =>
+  ms === Number.POSITIVE_INFINITY || (Number.isSafeInteger(ms) && (ms as number) >= 1_000);
+const definitionArguments = v.object({
+  name: givenName,
+  code: functionOf(),
+  version: v.optional(versions, 1),
+  since: v.optional(versions),
+  concurrency: v.optional(wholeFrom(1, 10_000), 100),
+  waitingInMemory: v.optional(wholeFrom(1, 1_000_000), defaultWaitingInMemory),
+  keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 1000, or Infinity')),
+  optimistic: v.optional(v.boolean('must be true or false'), false),
+  namedKeys: v.optional(v.boolean('must be true or false'), false),
+  patches: patchList,
+  replace: v.optional(v.boolean('must be true or false'), false),
+});
+
+export class Definitions {
+  readonly #newSlots: (count: number) => Semaphore;
+  #all: readonly Definition[] = [];
+
+  constructor(newSlots: (count: number) => Semaphore) {
+    this.#newSlots = newSlots;
+  }
+
+  get all(): readonly Definition[] {
+    return this.#all;
+  }
+
+  find(workflow: string, version: number): Definition | undefined {
+    return this.#all.find((one) => one.name === workflow && one.since <= version && version <= one.version);
+  }
+
+  /** Returns the new definition, and those that it has replaced. */
+  add(name: string, code: Definition['code'], options: WorkflowOptions): readonly [Definition, readonly Definition[]] {
+    const given = checkCall('define', definitionArguments, options, { name, code });
+    const { version, since = version, concurrency, keepMs, optimistic, namedKeys, patches, replace } = given;
+    checked(v.object({ since: wholeFrom(1, version) }), { since });
+    if (forwarded in code && this.#all.some((one) => one.name === name && !(forwarded in one.code)))
+      throw new QuorateError('ALREADY_EXISTS', `The node's own code defines '${name}'. Serve another name.`, { name });
+    const replaced = this.#all.filter((one) => one.name === name && one.since <= version && since <= one.version);
+    const [same] = replaced;
+    if (same !== undefined && !replace) {
+      const text = `This process already defines version ${same.version} of workflow '${name}'. Give the new code a different 'version', or pass 'replace: true'.`;
+      throw new QuorateError('ALREADY_EXISTS', text, { name, version: same.version });
+    }
+    if (this.#all.length - replaced.length >= maxServed) {
+      const text = `A process can define at most ${maxServed} workflows, counting each version. Remove unused versions.`;
+      throw new QuorateError('LIMIT_EXCEEDED', text, { limit: maxServed });
+    }
+    // The steps that the old code has begun still count.
+    same?.slots.resize(concurrency);
+    const added = {
+      name,
+      version,
+      since,
+      keepMs,
+      optimistic,
+      namedKeys,
+      patches,
+      code,
+      waitingInMemory: given.waitingInMemory,
+      slots: same?.slots ?? this.#newSlots(concurrency),
+    };
+    if (copies in code) (code[copies] as WatchCopies)((count) => added.slots.resize(concurrency * count));
+    this.#all = [...this.#all.filter((one) => !replaced.includes(one)), added];
+    return [added, replaced];
+  }
+
+  /** Returns false if it was removed or replaced before. */
+  remove(definition: Definition): boolean {
+    const { length } = this.#all;
+    this.#all = this.#all.filter((one) => one !== definition);
+    return this.#all.length < length;
+  }
+}

@@ -1,0 +1,53 @@
+/** Tries runs dry against the workflows that this process defines. */
+
+import { forwarded } from '../../../base/forwarding.ts';
+import type { Store } from '../../../protocols/store/store.ts';
+import type { PatchList } from '../patches.ts';
+import type { Definitions } from './definitions.ts';
+import { type DryRunOptions, dryRun, type Replayed, type Replayer, type RunToReplay, readingStore } from './dry-run.ts';
+
+export class WorkflowReplayer implements Replayer {
+  readonly #store: Store;
+  readonly #definitions: Definitions;
+
+  constructor(store: Store, definitions: Definitions) {
+    this.#store = store;
+    this.#definitions = definitions;
+  }
+
+  get hasCode(): boolean {
+    return this.#definitions.all.length > 0;
+  }
+
+  defines({ workflow, agent }: RunToReplay): boolean {
+    return agent === undefined && this.#definitions.all.some(({ name }) => name === workflow);
+  }
+
+  isForwarded({ workflow }: RunToReplay): boolean {
+    return this.#definitions.all.some(({ name, code }) => name === workflow && forwarded in code);
+  }
+
+  patchesOf(run: RunToReplay): PatchList {
+    return this.#definitions.find(run.workflow, this.#versionOf(run))?.patches;
+  }
+
+  /** A run without a version takes that of its next owner. */
+  #versionOf({ workflow, version }: RunToReplay): number {
+    return version || Math.max(...this.#definitions.all.map((one) => (one.name === workflow ? one.version : 0)));
+  }
+
+  async replay(run: RunToReplay, options: DryRunOptions): Promise<Replayed> {
+    const { id, workflow } = run;
+    const version = this.#versionOf(run);
+    const definition = this.#definitions.find(workflow, version);
+    if (definition === undefined) {
+      return {
+        problem: `Run '${id}' has version ${version} of workflow '${workflow}', which this code does not continue. Define it with since: ${version}.`,
+      };
+    }
+    if (!run.hasBegun) return {};
+    const { code, patches } = definition;
+    const store = readingStore(this.#store, options.reader);
+    return dryRun(store, { ...run, version }, { code: (flow, input) => code(flow, input), patches }, options);
+  }
+}

@@ -1,0 +1,352 @@
+/** The side of a node that executes runs: it defines workflows, runs what it is assigned, and hands runs over. */
+
+import { stopped } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { OwnContext } from '../../../base/runtime/own-context.ts';
+import { Semaphore } from '../../../base/runtime/semaphore.ts';
+import { Turns } from '../../../base/runtime/turns.ts';
+import { within } from '../../../base/runtime/waiting.ts';
+import type { Value } from '../../../base/value.ts';
+import { isExpected, type Store } from '../../../protocols/store/store.ts';
+import { notOwner, type RunEnd } from '../failures.ts';
+import { flowOver } from '../flow/flow.ts';
+import type { Written } from '../journal/commands.ts';
+import type { Child } from '../run/children.ts';
+import { Execution, type ExecutionParts } from '../run/execution.ts';
+import { SlowSteps } from '../run/jobs.ts';
+import { UnwrittenOutcomes } from '../run/unwritten-outcomes.ts';
+import type { WorkflowOptions } from '../workflows.ts';
+import { type Definition, Definitions } from './definitions.ts';
+import type { Audit } from './dry-run.ts';
+import { type ActiveRun, LoadSharing } from './load-sharing.ts';
+import { type Assignment, OwnedRuns, type OwnedRunsParts } from './owned-runs.ts';
+import { Rescue } from './rescue.ts';
+import { Room } from './room.ts';
+import { leaseMs, type RegistrationParts, WorkerRegistration } from './worker-registration.ts';
+import { WorkflowReplayer } from './workflow-replayer.ts';
+
+export interface WorkerParts {
+  readonly store: Store;
+  /** The worker aborts this controller when it has stopped. */
+  readonly stopping: AbortController;
+  /** This node's worker for another home, whose definitions and slots this one shares. */
+  readonly beside?: WorkflowWorker | undefined;
+  /** Set in a shard to which this node does not belong (`shard-work.ts`). */
+  readonly guest?: Required<Pick<RegistrationParts, 'kinds' | 'served'>>;
+  readonly startChild: (
+    child: Child,
+    parent: readonly [id: string, token: number],
+    signal: AbortSignal,
+  ) => Promise<void>;
+}
+
+/** What differs between the runs of workflows and those of durable methods. */
+type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches'> &
+  Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead'> & {
+    /** Called when the code has returned or continues as new. If it throws, the run fails. */
+    readonly beforeEnd?: () => void;
+    /** Returns what a durable call would commit. */
+    readonly changes?: () => Value;
+  };
+
+/** At shutdown: the time that running steps get to finish, and the timeout for notifying the validators. */
+const drainMs = 5_000;
+const leaveMs = 1_000;
+
+export class WorkflowWorker {
+  readonly store: Store;
+  readonly replayer: WorkflowReplayer;
+  /** Set in tests that replay each finished run. The worker beside this one uses it too. */
+  audit: Audit | undefined;
+  /** The definitions are only collected for dry runs, so this node takes no runs. */
+  isCollecting = false;
+  /** Called when a definition is added or removed. */
+  onDefinitions: (() => void) | undefined;
+  readonly #rescue: Rescue;
+  readonly #parts: WorkerParts;
+  readonly #definitions: Definitions;
+  /** All that share the definitions, this one among them. */
+  readonly #workers: Set<WorkflowWorker>;
+  readonly #loadSharing: LoadSharing;
+  readonly #registration: WorkerRegistration;
+  readonly #outcomes = new UnwrittenOutcomes();
+  /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
+  readonly #context = new OwnContext();
+  readonly #turns: Turns;
+  readonly #slowSteps: SlowSteps;
+  readonly #activeRuns = new WeakMap<Execution, ActiveRun>();
+  readonly #handOvers = new WeakMap<Execution, Promise<void>>();
+  readonly #rooms = new WeakMap<Definition, Room>();
+  #owned: OwnedRuns | undefined;
+  #ofAgents: OwnedRuns | undefined;
+  #isLeaving = false;
+  /** Settles when the validators have been told of the last change of the definitions. */
+  #announced = Promise.resolve();
+
+  constructor(parts: WorkerParts) {
+    const { store } = parts;
+    const stopping = parts.stopping.signal;
+    this.store = store;
+    this.#parts = parts;
+    this.#turns = new Turns(store.clock);
+    this.#slowSteps = new SlowSteps(store.clock, stopping);
+    const { beside } = parts;
+    this.#workers = beside === undefined ? new Set() : beside.#workers;
+    this.#workers.add(this);
+    this.#loadSharing = new LoadSharing({
+      store,
+      stopping,
+      definitions: () => this.#definitions.all,
+      runsOf: (definition) => this.#runsOf(definition).filter(({ execution }) => !this.#handOvers.has(execution)),
+      handOver: (execution, to) => void this.#handOver(execution, to),
+    });
+    const onFirstWaiter = (): void => {
+      for (const worker of this.#workers) {
+        worker.#registration.withdrawOffers();
+        worker.#loadSharing.wake();
+      }
+    };
+    const watcher = { now: () => store.clock.now(), onFirstWaiter };
+    this.#definitions =
+      beside === undefined ? new Definitions((count) => new Semaphore(count, watcher)) : beside.#definitions;
+    this.replayer = new WorkflowReplayer(store, this.#definitions);
+    this.#rescue = new Rescue(store, this.replayer);
+    this.#registration = new WorkerRegistration({
+      store,
+      stopping,
+      ...parts.guest,
+      served: () => this.served,
+      limitOf: (definition) => {
+        const room = this.#roomOf(definition);
+        room.watch();
+        return room.limit;
+      },
+      onBegin: () => {
+        this.#owned = new OwnedRuns(store, { execute: (assignment) => this.#execute(assignment) });
+        this.#rescue.look();
+      },
+      onEnd: () => {
+        this.#owned?.stop();
+        this.#owned = undefined;
+      },
+    });
+    if (this.#definitions.all.length > 0) this.#onDefined([]);
+  }
+
+  get isLeaving(): boolean {
+    return this.#isLeaving;
+  }
+
+  /** The definitions whose runs this worker takes. */
+  get served(): readonly Definition[] {
+    const { beside, guest } = this.#parts;
+    if (this.#isLeaving || (beside ?? this).isCollecting) return [];
+    return guest?.served() ?? this.#definitions.all;
+  }
+
+  /** Tells the validators what a guest serves now, and hands over its other runs once their steps have ended. */
+  async review(): Promise<void> {
+    if (this.#isLeaving) return;
+    this.#announced = this.#registration.announce();
+    await this.#announced;
+    const unserved = new Set(this.#definitions.all).difference(new Set(this.served));
+    await Promise.all(unserved.values().map((definition) => this.#retire(definition)));
+  }
+
+  /** Returns the version, and the function that removes the definition. */
+  define(name: string, code: Definition['code'], options: WorkflowOptions): readonly [number, () => Promise<void>] {
+    const [definition, replaced] = this.#definitions.add(name, code, options);
+    for (const worker of this.#workers) worker.#onDefined(replaced);
+    let retired: Promise<unknown> | undefined;
+    const dispose = async (): Promise<void> => {
+      if (this.#definitions.remove(definition) && !this.#isLeaving)
+        retired = Promise.all(this.#workers.values().map((worker) => worker.#onRemoved(definition)));
+      await retired;
+    };
+    return [definition.version, dispose];
+  }
+
+  #onDefined(replaced: readonly Definition[]): void {
+    this.onDefinitions?.();
+    this.#announced = this.#registration.announce();
+    // A run that is resumed earlier would go to another node.
+    if (this.#owned !== undefined) void this.#announced.then(() => this.#rescue.look());
+    for (const former of replaced) void this.#retire(former);
+  }
+
+  #onRemoved(definition: Definition): Promise<unknown> {
+    this.onDefinitions?.();
+    this.#announced = this.#registration.announce();
+    return Promise.all([this.#announced, this.#retire(definition)]);
+  }
+
+  /**
+   * Returns a function if a start of this workflow should claim its run. Pass it the answer. If none comes, the periodic
+   * check finds the run.
+   */
+  claim({ id, workflow, input, subject }: Child): ((answer: Value, trace: string | undefined) => void) | undefined {
+    const owned = this.#owned;
+    const isServed = !this.#isLeaving && this.#definitions.all.some(({ name }) => name === workflow);
+    if (owned === undefined || !isServed) return undefined;
+    return (answer, trace) => {
+      if (owned === this.#owned) owned.adopt({ id, workflow, input, trace, subject }, answer);
+      // The token may be from a registration that has ended.
+      else if (answer !== undefined) this.#owned?.look();
+    };
+  }
+
+  /** See `Tenure.whenEnded`. Returns undefined if this node does not execute the run. */
+  endOf(id: string, signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
+    return this.#find(id)?.tenure.whenEnded(signal);
+  }
+
+  #find(id: string): Execution | undefined {
+    return this.#owned?.executions.get(id) ?? this.#ofAgents?.executions.get(id);
+  }
+
+  /** Follows the runs that are assigned to the agents of this node, until it stops. */
+  followAgents(execute: OwnedRunsParts['execute']): OwnedRuns {
+    this.#ofAgents = new OwnedRuns(this.store, { execute, ofAgents: true });
+    return this.#ofAgents;
+  }
+
+  /** Lets running steps finish, and hands the runs over to other nodes. */
+  async stop(): Promise<void> {
+    const { store, stopping } = this.#parts;
+    this.#isLeaving = true;
+    this.#rescue.stop();
+    if (this.#registration.hasBegun) {
+      void this.#registration.announce({ timeoutMs: leaveMs });
+      await this.#drain();
+    }
+    stopping.abort(stopped());
+    this.#workers.delete(this);
+    this.#ofAgents?.stop();
+    this.#registration.end();
+    if (this.#registration.hasBegun) {
+      // On failure, the lease expires instead.
+      await store.client.submit({ kind: 'journal.leave' }, { timeoutMs: leaveMs }).catch((error: unknown) => {
+        if (!isExpected(error)) store.onError(error, 'giving back the runs of workflows');
+      });
+    }
+  }
+
+  get #executions(): readonly Execution[] {
+    return [...(this.#owned?.executions.values() ?? [])];
+  }
+
+  async #drain(): Promise<void> {
+    await within(this.#parts.store.clock, drainMs, Promise.all(this.#executions.map((execution) => execution.drain())));
+  }
+
+  #runsOf(definition: Definition): readonly ActiveRun[] {
+    const all = this.#executions.flatMap((execution) => this.#activeRuns.get(execution) ?? []);
+    return all.filter((run) => run.definition === definition);
+  }
+
+  #handOver(execution: Execution, to?: NodeId): Promise<void> {
+    const handing = this.#handOvers.get(execution) ?? execution.handOver(to);
+    this.#handOvers.set(execution, handing);
+    return handing;
+  }
+
+  #roomOf(definition: Definition): Room {
+    const park = (execution: Execution): void => {
+      if (!this.#handOvers.has(execution)) this.#handOvers.set(execution, this.#park(execution));
+    };
+    const room = this.#rooms.get(definition) ?? new Room({ store: this.store, park }, definition);
+    this.#rooms.set(definition, room);
+    return room;
+  }
+
+  async #park(execution: Execution): Promise<void> {
+    await execution.park();
+    execution.stop(notOwner());
+    this.#owned?.forget(execution);
+  }
+
+  /** Hands over the runs of a definition that this node no longer has. */
+  async #retire(definition: Definition): Promise<void> {
+    await Promise.all(this.#runsOf(definition).map(({ execution }) => this.#handOver(execution)));
+  }
+
+  /** Gives back a run that was assigned just as its definition was removed. On failure, the next check finds it again. */
+  async #decline({ id, token }: Assignment): Promise<void> {
+    const { store, stopping } = this.#parts;
+    await this.#announced;
+    try {
+      await store.client.submit({ kind: 'journal.append', id, token, entries: [{ kind: 'left' }] }, stopping);
+    } catch (error) {
+      if (!isExpected(error)) store.onError(error, `workflow run '${id}'`);
+    }
+  }
+
+  #execute(assignment: Assignment): Execution | undefined {
+    const { workflow, version } = assignment;
+    if (this.#isLeaving) return undefined;
+    const definition = this.#definitions.find(workflow, version);
+    if (definition === undefined) {
+      void this.#decline(assignment);
+      return undefined;
+    }
+    const execution = this.executionOf(assignment, this.#owned as OwnedRuns, {
+      code: definition.code,
+      slots: definition.slots,
+      optimistic: definition.optimistic,
+      patches: definition.patches,
+      context: this.#context,
+      agreedNow: () => this.#registration.agreedNow(),
+    });
+    this.#activeRuns.set(execution, { execution, definition, version });
+    this.#roomOf(definition).enter(execution);
+    return execution;
+  }
+
+  executionOf(
+    { id, workflow, version, token, mark, hasNamedKeys, subject, agent }: Assignment,
+    owned: OwnedRuns,
+    hosting: Hosting,
+  ): Execution {
+    const { store, startChild } = this.#parts;
+    const { code, slots, optimistic, context, agreedNow, onEntry, sendEnd } = hosting;
+    const beforeEnd = (end: Written): Promise<void> | undefined => {
+      hosting.beforeEnd?.();
+      const { audit } = this.#parts.beside ?? this;
+      const run = audit && { id, workflow, version, subject, agent: agent?.id, hasBegun: true };
+      return run && audit?.(execution, run, { end, changes: hosting.changes?.() });
+    };
+    const execution: Execution = new Execution({
+      store,
+      id,
+      workflow,
+      token,
+      subject,
+      slots,
+      optimistic,
+      patches: hosting.patches,
+      mayLookAhead: hosting.mayLookAhead,
+      leaseMs,
+      context,
+      mark,
+      hasNamedKeys,
+      turns: this.#turns,
+      slowSteps: this.#slowSteps,
+      outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
+      code: (self, input) =>
+        code(
+          // A replay gives the run a new token, so that what its code writes begins again too.
+          flowOver(self, { version, subject, agent: agent?.id }, () => void this.#handOver(self, store.self)),
+          input as never,
+        ),
+      childrenOf: (run) => this.#find(run)?.children,
+      endOf: (run, signal) => this.endOf(run, signal),
+      onEnded: () => owned.forget(execution),
+      startChild: (child, signal) => startChild({ ...child, subject }, [id, token], signal),
+      agreedNow,
+      onEntry,
+      beforeEnd,
+      sendEnd,
+    });
+    return execution;
+  }
+}
