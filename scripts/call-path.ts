@@ -1,6 +1,7 @@
 /**
  * Lists the source files that one warm durable call runs through, from a client to a validator's disk and back.
  * A file counts if each of several calls runs one of its functions, which leaves out the work of timers.
+ * `--functions` also lists those functions, each with its line and the number of times that one call runs it.
  */
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -16,18 +17,24 @@ inspector.connect();
 await inspector.post('Profiler.enable');
 await inspector.post('Profiler.startPreciseCoverage', { callCount: true });
 // V8 counts only the functions that it compiles from now on.
-const { createMesh, durable } = await import('../src/index.ts');
+const { createMesh, defineAgent } = await import('../src/index.ts');
 const { serveClients } = await import('../src/http.ts');
 const { connect } = await import('../src/client.ts');
 
 const dataDir = mkdtempSync(join(tmpdir(), 'quorate-path-'));
 const mesh = await createMesh({ mode: 'cluster', discover: false, dataDir, coordination: { validators: ['self'] } });
-mesh.agents.define(
-  'account',
-  ({ state }) => ({
-    topUp: durable(async (flow, amount: number) => (state.credits += await flow.step('charge', () => amount))),
+mesh.agents.host(
+  defineAgent({
+    name: 'account',
+    state: { credits: 0 },
+    clients: ['topUp'],
+    actions: {
+      async topUp({ state, flow }, amount: number) {
+        state.credits += await flow.step('charge', () => amount);
+        return state.credits;
+      },
+    },
   }),
-  { idleMs: 60_000, initialState: { credits: 0 } },
 );
 const server = createServer().listen(0, '127.0.0.1');
 await once(server, 'listening');
@@ -36,21 +43,46 @@ const token = await mesh.access.grant({ subject: 'ada', agents: ['account/ada'] 
 const client = await connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, { token });
 
 const source = new URL('../src/', import.meta.url).href;
-let common: Set<string> | undefined;
-for (let call = 0; call < 12; call++) {
+
+interface Entered {
+  readonly file: string;
+  readonly name: string;
+  readonly offset: number;
+  readonly times: number;
+}
+
+/** Returns the functions of `src` that have run since it was last called. */
+async function takeEntered(): Promise<Entered[]> {
+  const { result } = await inspector.post('Profiler.takePreciseCoverage');
+  return result
+    .filter(({ url }) => url.startsWith(source))
+    .flatMap(({ url, functions }) =>
+      functions.flatMap(({ functionName: name, ranges: [whole] }) =>
+        whole?.count ? [{ file: url.slice(source.length), name, offset: whole.startOffset, times: whole.count }] : [],
+      ),
+    );
+}
+
+const calls: Map<string, Entered[]>[] = [];
+while (calls.length < 12) {
   await client.call('account/ada', 1, { method: 'topUp' });
   await pause(20);
-  const { result } = await inspector.post('Profiler.takePreciseCoverage');
-  const ran = result.filter(
-    ({ url, functions }) => url.startsWith(source) && functions.some(({ ranges }) => ranges[0]?.count),
-  );
-  const files = new Set(ran.map(({ url }) => url));
-  common = common?.intersection(files) ?? files;
+  calls.push(Map.groupBy(await takeEntered(), ({ file }) => file));
 }
-for (const url of [...(common ?? [])].sort()) {
-  console.log(String(readFileSync(new URL(url), 'utf8').split('\n').length).padStart(4), url.slice(source.length));
+const files = calls.map((call) => new Set(call.keys())).reduce((common, next) => common.intersection(next));
+
+for (const file of [...files].sort()) {
+  const text = readFileSync(new URL(file, source), 'utf8');
+  console.log(String(text.split('\n').length).padStart(4), file);
+  if (!process.argv.includes('--functions')) continue;
+  const entered = calls.flatMap((call) => call.get(file) ?? []);
+  for (const [offset, runs] of Map.groupBy(entered, ({ offset }) => offset)) {
+    if (runs.length < calls.length) continue;
+    const line = text.slice(0, offset).split('\n').length;
+    console.log(`       ${runs[0]?.name || '(anonymous)'}:${line} ×${Math.min(...runs.map(({ times }) => times))}`);
+  }
 }
-console.log(`${common?.size} files`);
+console.log(`${files.size} files`);
 await client.close();
 await mesh.stop();
 server.close();
