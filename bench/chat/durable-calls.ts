@@ -2,29 +2,43 @@
 import { quantile } from '../harness.ts';
 import { measure } from '../peers/measure.ts';
 import { allSystems } from '../peers/systems.ts';
-import type { Figures } from '../peers/work.ts';
+import type { Figures, Job, Part } from '../peers/work.ts';
 
-const names = ['quorate', 'restate', 'rivet'] as const;
-type Name = (typeof names)[number];
+interface Comparison {
+  readonly system: Job['system'];
+  readonly part: Part;
+  /** The names under which the rate of 64 callers, and the time of a lone call, are reported. */
+  readonly rate: string;
+  readonly time: string;
+}
+
+const comparisons: readonly Comparison[] = [
+  { system: 'quorate', part: 'objects', rate: 'durableCallsPerSec', time: 'durableCallMs' },
+  { system: 'quorateRemote', part: 'objects', rate: 'remoteDurableCallsPerSec', time: 'remoteDurableCallMs' },
+  { system: 'restate', part: 'objects', rate: 'restateObjectCallsPerSec', time: 'restateObjectCallMs' },
+  { system: 'quorate', part: 'plainObjects', rate: 'plainActionsPerSec', time: 'plainActionMs' },
+  { system: 'quorateRemote', part: 'plainObjects', rate: 'remotePlainActionsPerSec', time: 'remotePlainActionMs' },
+  { system: 'restate', part: 'plainObjects', rate: 'restatePlainCallsPerSec', time: 'restatePlainCallMs' },
+  { system: 'rivet', part: 'plainObjects', rate: 'rivetActorCallsPerSec', time: 'rivetActorCallMs' },
+];
 
 export async function measureDurableCalls(rounds: number, seconds: number): Promise<Record<string, number | null>> {
-  const samples = new Map<Name, Figures[]>();
-  for (const name of names) {
-    const missing = allSystems[name].missing();
-    if (missing === undefined) samples.set(name, []);
-    else console.error(`${name} is left out: it needs ${missing} (see bench/README.md).`);
+  const samples = new Map<Comparison, Figures[]>();
+  for (const comparison of comparisons) {
+    const missing = allSystems[comparison.system].missing();
+    if (missing === undefined) samples.set(comparison, []);
+    else console.error(`${comparison.rate} is left out: it needs ${missing} (see bench/README.md).`);
   }
   for (let round = 0; round < rounds; round++) {
-    for (const [name, all] of samples) all.push(await measure(name, 'objects', { seconds, tasks: 0, runs: 0 }));
+    for (const [{ system, part }, all] of samples)
+      all.push(await measure(system, part, { seconds, tasks: 0, runs: 0 }));
   }
-  const medianOf = (name: Name, figure: keyof Figures): number | null =>
-    quantile(samples.get(name)?.flatMap((figures) => figures[figure] ?? []) ?? [], 0.5);
-  return {
-    durableCallsPerSec: medianOf('quorate', 'callsPerSec'),
-    restateObjectCallsPerSec: medianOf('restate', 'callsPerSec'),
-    rivetActorCallsPerSec: medianOf('rivet', 'callsPerSec'),
-    durableCallMs: medianOf('quorate', 'callMs'),
-    restateObjectCallMs: medianOf('restate', 'callMs'),
-    rivetActorCallMs: medianOf('rivet', 'callMs'),
-  };
+  const medianOf = (comparison: Comparison, figure: keyof Figures): number | null =>
+    quantile(samples.get(comparison)?.flatMap((figures) => figures[figure] ?? []) ?? [], 0.5);
+  return Object.fromEntries(
+    comparisons.flatMap((comparison) => [
+      [comparison.rate, medianOf(comparison, 'callsPerSec')],
+      [comparison.time, medianOf(comparison, 'callMs')],
+    ]),
+  );
 }

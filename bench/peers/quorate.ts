@@ -1,7 +1,10 @@
 /** Validators with disks, each a process. The client is an ordinary member. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
 import type { Flow } from '../../src/index.ts';
 import { ReplicaGroup } from '../pbft/group.ts';
-import type { Client, Input, System } from './system.ts';
+import type { Client, Counters, Input, System } from './system.ts';
 
 export function quorateWith(validators: number): System {
   return {
@@ -15,8 +18,27 @@ export function quorateWith(validators: number): System {
   };
 }
 
+/** The validator, the agents' host and the caller are three processes. */
+export const quorateRemote: System<Counters> = {
+  missing: () => undefined,
+  async serve(place) {
+    const address = await quorateWith(1).serve(place);
+    const host = place.own(fork(join(import.meta.dirname, 'quorate-counter.ts'), [address], { cwd: place.folder }));
+    const [word] = await Promise.race([once(host, 'message'), once(host, 'close')]);
+    if (word !== 'ready') throw new Error('The host of the counters ended before it was ready.');
+    return address;
+  },
+  async connect(address) {
+    const { createMesh } = await import('../../src/index.ts');
+    const { counter } = await import('./quorate-counter.ts');
+    const mesh = await createMesh({ mode: 'cluster', ...JSON.parse(address) });
+    return { counters: (method) => (key) => mesh.agents.get(counter, key)[method]() };
+  },
+};
+
 async function connect(address: string): Promise<Client> {
-  const { createMesh, defineAgent } = await import('../../src/index.ts');
+  const { createMesh } = await import('../../src/index.ts');
+  const { counter } = await import('./quorate-counter.ts');
   const mesh = await createMesh({ mode: 'cluster', ...JSON.parse(address) });
   const code = async (flow: Flow, steps: number) => {
     let sum = 0;
@@ -34,19 +56,9 @@ async function connect(address: string): Promise<Client> {
         done: async () => (await mesh.coordination.queues()).find(({ queue }) => queue === name)?.tasks.done ?? 0,
       };
     },
-    counters() {
-      const counter = defineAgent({
-        name: 'counter',
-        state: { count: 0 },
-        actions: {
-          async add({ state, flow }) {
-            state.count += await flow.step('one', () => 1);
-            return state.count;
-          },
-        },
-      });
+    counters(method) {
       const counters = mesh.agents.host(counter);
-      return (key) => counters.get(key).add();
+      return (key) => counters.get(key)[method]();
     },
     runOptimistic: async (steps) => (await optimistic.start(steps)).result(),
     run: async (steps) => (await workflow.start(steps)).result(),

@@ -94,8 +94,13 @@ async function deploy(admin: string, queues: ReadonlyMap<string, Lanes>): Promis
     context.set('count', count);
     return count;
   };
+  const addPlain = async (context: Context): Promise<number> => {
+    const count = ((await context.get<number>('count')) ?? 0) + 1;
+    context.set('count', count);
+    return count;
+  };
   const services = [
-    object({ name: 'counter', handlers: { add } }),
+    object({ name: 'counter', handlers: { add, addPlain } }),
     object({ name: 'lane', handlers }),
     workflow({ name: 'steps', handlers: { run } }),
   ];
@@ -137,7 +142,7 @@ async function connect(urls: string): Promise<Client> {
         },
       };
     },
-    counters: () => async (key) => Number(await post(`/counter/${key}/add`)),
+    counters: (method) => async (key) => Number(await post(`/counter/${key}/${method}`)),
     run: async (steps) => Number(await post(`/steps/run-${runs++}/run`, steps)),
   };
 }

@@ -17,9 +17,12 @@ export interface Client extends Counters {
   readonly runOptimistic?: Client['run'];
 }
 
+/** `add` runs one step, if the system has steps. `addPlain` runs none. */
+export type CounterMethod = 'add' | 'addPlain';
+
 export interface Counters {
-  /** Returns a durable call that runs one step if the system has steps, adds 1 to the state of a key, and resolves with the stored sum. */
-  counters?(): (key: string) => Promise<number>;
+  /** Returns a durable call that adds 1 to the state of a key, and resolves with the stored sum. */
+  counters?(method: CounterMethod): (key: string) => Promise<number>;
 }
 
 export interface Input {

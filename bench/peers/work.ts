@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { quantile } from '../harness.ts';
 import { inParallel, until } from './loops.ts';
-import type { Client, Counters } from './system.ts';
+import type { Client, CounterMethod, Counters } from './system.ts';
 import type { allSystems } from './systems.ts';
 
 export interface Sizes {
@@ -46,15 +46,8 @@ export const parts = {
     const more = runOptimistic && { optimisticStepMs: (await medianMs(() => run(200, runOptimistic))) / 200 };
     return { stepMs: longMs / 200, workflowsPerSec: (runs * 1_000) / manyMs, ...more };
   },
-  async objects(client: Counters, { seconds }: Sizes): Promise<Figures> {
-    const add = client.counters?.();
-    if (add === undefined) return {};
-    await callsPerSec(add, 'warm', 64, seconds);
-    return {
-      callsPerSec: await callsPerSec(add, 'many', 64, seconds),
-      callMs: 1_000 / (await callsPerSec(add, 'one', 1, seconds / 4)),
-    };
-  },
+  objects: (client: Counters, { seconds }: Sizes): Promise<Figures> => callFigures(client, 'add', seconds),
+  plainObjects: (client: Counters, { seconds }: Sizes): Promise<Figures> => callFigures(client, 'addPlain', seconds),
 };
 export type Part = keyof typeof parts;
 
@@ -93,6 +86,16 @@ async function drain(
   const done = isAll ? count : await queue.done(false);
   if (done > handled.size) throw new Error(`${done} tasks are done, but only ${handled.size} were handled.`);
   return { addPerSec, perSec: (done * 1_000) / (performance.now() - began) };
+}
+
+async function callFigures(client: Counters, method: CounterMethod, seconds: number): Promise<Figures> {
+  const add = client.counters?.(method);
+  if (add === undefined) return {};
+  await callsPerSec(add, 'warm', 64, seconds);
+  return {
+    callsPerSec: await callsPerSec(add, 'many', 64, seconds),
+    callMs: 1_000 / (await callsPerSec(add, 'one', 1, seconds / 4)),
+  };
 }
 
 /** Each key has one caller, who waits for each answer and checks it. */
