@@ -4,8 +4,8 @@
  */
 
 import type { HostNode, PlacementRules, PlacementView, SupervisedAgent } from '../src/agents/api/placement.ts';
-import { plan } from '../src/agents/shared/placement/plan.ts';
-import { rebalance } from '../src/agents/shared/placement/rebalance.ts';
+import { plan } from '../src/agents/supervised/placement/plan.ts';
+import { rebalance } from '../src/agents/supervised/placement/rebalance.ts';
 import type { NodeId } from '../src/base/identity/node-id.ts';
 import { benchArguments, quantile, report } from './harness.ts';
 

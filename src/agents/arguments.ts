@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { invalid, text as textUpTo } from '../base/checks/arguments.ts';
 import { encodeHeld } from '../base/encoding/codec.ts';
 import { QuorateError } from '../base/errors.ts';
-import { agentIdProblem } from '../crdt/registry/record.ts';
+import { checkAgentId } from '../crdt/registry/record.ts';
 import { orderingOptions, signalArguments } from '../protocols/store/store.ts';
 import { acrossHomes } from '../work/homes/listing.ts';
 
@@ -52,8 +52,7 @@ export const allArguments = v.object({ ...rangeArguments.entries, after: v.optio
 const maxInputBytes = 8_192; // Input and state together fit into one entry.
 
 export function checkStart(id: unknown, input: unknown): void {
-  const problem = agentIdProblem(id);
-  if (problem !== undefined) throw new QuorateError('INVALID_ARGUMENT', `The id of an agent ${problem}.`, { id });
+  checkAgentId(id);
   const { length } = input === undefined ? new Uint8Array() : encodeHeld(input);
   if (length <= maxInputBytes) return;
   const text = `The input of agent '${id}' takes ${length} bytes, and ${maxInputBytes} is the limit. Store it elsewhere and pass a key.`;

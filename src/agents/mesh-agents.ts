@@ -8,6 +8,7 @@ import type { Rng } from '../base/runtime/clock.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
+import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
 import type { FindOptions, FoundAgents } from '../crdt/registry/search.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
@@ -63,7 +64,7 @@ import { invitedMethods } from './durable/calls/invited.ts';
 import { factsOf, isAgentDefinition, kindOf } from './durable/definition/hosting.ts';
 import { Deploys } from './durable/deploys/deploys.ts';
 import { AgentSearch } from './durable/search/agent-search.ts';
-import { kindOfId, type SleepingKinds } from './durable/sleep/kinds.ts';
+import type { SleepingKinds } from './durable/sleep/kinds.ts';
 import { isClaimOfWake } from './durable/sleep/requests.ts';
 import { Sleep, type SleepParts } from './durable/sleep/sleep.ts';
 import { StoredKinds } from './durable/sleep/stored-kinds.ts';
@@ -71,23 +72,23 @@ import { serveViews } from './durable/views/view-host.ts';
 import { ViewWatches } from './durable/views/view-watches.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
 import type { KnownHomes } from './shared/homes/known-homes.ts';
+import type { KindHosts } from './shared/hosts/kind-hosts.ts';
 import type { AgentFeatures, PlainContext } from './shared/kinds/context.ts';
-import type { KindHosts } from './shared/kinds/kind-hosts.ts';
 import { type HostedKind, kindConfig } from './shared/kinds/kind-options.ts';
-import { rebalance } from './shared/placement/rebalance.ts';
 import { byId } from './shared/placement/residents.ts';
-import { OrderedStates, type OrderedStatesParts } from './shared/states/ordered-states.ts';
-import { SavedStates, type SavedStatesParts } from './shared/states/saved-states.ts';
-import { namedValuesOf } from './supervised/named-values.ts';
-import { type PlacementRequest, Placer } from './supervised/placer.ts';
-import { SpecStore } from './supervised/spec-store.ts';
+import { type PlacementRequest, Placer } from './supervised/placement/placer.ts';
+import { rebalance } from './supervised/placement/rebalance.ts';
+import { OrderedStates, type OrderedStatesParts } from './supervised/saves/ordered-states.ts';
+import { SavedStates, type SavedStatesParts } from './supervised/saves/saved-states.ts';
+import { namedValuesOf } from './supervised/specs/named-values.ts';
+import { SpecStore } from './supervised/specs/spec-store.ts';
 import {
   type MoveOptions,
   type StartRequest,
   SupervisedAgents,
   type WaitOptions,
 } from './supervised/supervised-agents.ts';
-import { Supervisor, type SupervisorParts } from './supervised/supervisor.ts';
+import { Supervisor, type SupervisorParts } from './supervised/supervisor/supervisor.ts';
 import { makeTeam, type TeamTools } from './teams/make-team.ts';
 
 export interface MeshAgentsParts
@@ -308,7 +309,7 @@ export class MeshAgents implements Agents {
 
   async delete(id: AgentId, given: WaitOptions & DeleteAgentOptions = {}): Promise<boolean> {
     checkCall('delete', deleteArguments, given, { id });
-    checkStart(id, undefined);
+    checkAgentId(id);
     this.#parts.rules.require(id);
     const { keepDocuments, ...options } = given;
     const { resources, documents } = this.#parts.features;
@@ -430,7 +431,7 @@ export class MeshAgents implements Agents {
     const key = isAgentDefinition(of) ? keyIn(kind, which) : which;
     checked(getArguments, { kind, key }, 'agents.get needs a key and a kind');
     const id = `${kind}/${key}`;
-    checkStart(id, undefined);
+    checkAgentId(id);
     const defined = isAgentDefinition(of) ? factsOf(of) : undefined;
     return keyedRef<Api>(this.#refs, kind, id, defined);
   }
@@ -438,7 +439,7 @@ export class MeshAgents implements Agents {
   messagingFor(id: AgentId): KeyedMessaging | undefined {
     const [kind, { kinds }] = [kindOfId(id), this.#sleep];
     if (!kinds.has(kind) && kinds.hosts.of(kind).length === 0) return undefined;
-    checkStart(id, undefined);
+    checkAgentId(id);
     const record = this.#parts.registry.lookup(id);
     return record === undefined || record.kind === kind ? keyedTarget(this.#refs, kind, id) : undefined;
   }

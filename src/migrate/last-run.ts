@@ -1,6 +1,6 @@
 /** Releases before 40d65591 wrote no report of the supervisor. Their members and kinds show which nodes outlived one. */
-import { isKindKey } from '../agents/supervised/entries.ts';
-import { entriesOf, joined, keptIn, type LastRun, membersIn } from '../agents/supervised/last-run.ts';
+import { isKindKey } from '../agents/shared/hosts/entries.ts';
+import { entriesOf, joined, keptIn, type LastRun, membersIn } from '../agents/supervised/resumption/last-run.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { FormerFeed } from '../crdt/feeds/feed-file.ts';
 import { accuseKey } from '../protocols/membership/entries.ts';

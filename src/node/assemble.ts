@@ -11,13 +11,13 @@ import { OrderedDocuments } from '../agents/shared/documents/ordered-documents.t
 import { screenBy } from '../agents/shared/guard/screens.ts';
 import { homesFindings } from '../agents/shared/homes/findings.ts';
 import { KnownHomes } from '../agents/shared/homes/known-homes.ts';
+import { mayBeOfKind, onDeploy } from '../agents/shared/hosts/deploys.ts';
 import { hostsFindings } from '../agents/shared/ownership/findings.ts';
 import { KnownRules } from '../agents/shared/ownership/known-rules.ts';
 import { HomeRecords } from '../agents/shared/states/home-records.ts';
-import type { OwnStore } from '../agents/shared/states/own-store.ts';
-import type { StatePeers } from '../agents/shared/states/peers.ts';
-import { mayBeOfKind, onDeploy } from '../agents/supervised/deploys.ts';
-import { noResumption, type Resumption } from '../agents/supervised/resumption.ts';
+import { noResumption, type Resumption } from '../agents/supervised/resumption/resumption.ts';
+import type { OwnStore } from '../agents/supervised/saves/own-store.ts';
+import type { StatePeers } from '../agents/supervised/saves/peers.ts';
 import { isOneOf } from '../base/catching.ts';
 import { stopped } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';

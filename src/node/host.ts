@@ -1,4 +1,4 @@
-import type { OpenStates } from '../agents/shared/states/own-store.ts';
+import type { OpenStates } from '../agents/supervised/saves/own-store.ts';
 import type { Identity } from '../base/identity/identity.ts';
 import type { Network } from '../p2p/network.ts';
 import type { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';

@@ -1,7 +1,7 @@
 /** The parts of a mesh in every mode. `assemble` returns them, and `mesh.ts` wraps them. */
 
 import type { Agents, FailedAgent, StuckAgents } from '../agents/api/agents.ts';
-import type { StoppedNode } from '../agents/supervised/last-run.ts';
+import type { StoppedNode } from '../agents/supervised/resumption/last-run.ts';
 import type { Access } from '../base/access/access-control.ts';
 import { didYouMean } from '../base/checks/known-names.ts';
 import { QuorateError } from '../base/errors.ts';

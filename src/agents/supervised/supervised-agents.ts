@@ -15,10 +15,10 @@ import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { AgentStatus, Agents, StuckAgents } from '../api/agents.ts';
 import type { StartOptions } from '../api/starting.ts';
-import { inlineOf } from '../shared/states/inline.ts';
-import type { Placer } from './placer.ts';
-import type { Spec } from './spec.ts';
-import type { Supervisor, SupervisorParts } from './supervisor.ts';
+import type { Placer } from './placement/placer.ts';
+import { inlineOf } from './saves/inline.ts';
+import type { Spec } from './specs/spec.ts';
+import type { Supervisor, SupervisorParts } from './supervisor/supervisor.ts';
 
 export interface SupervisedAgentsParts extends Pick<SupervisorParts, 'clock' | 'entries' | 'resumption' | 'settled'> {
   readonly registry: Pick<Registry, 'lookup'>;

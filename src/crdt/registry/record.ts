@@ -1,5 +1,6 @@
 /** Agent records, and which of two claims to an id wins. record-fields.ts validates their fields. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 
@@ -185,3 +186,15 @@ export const anyReplicaOf = (kind: string): AgentId => kind + anyReplicaSuffix;
 /** Returns the kind if the id stands for any of its replicas. */
 export const kindOfReplicas = (id: AgentId): string | undefined =>
   id.endsWith(anyReplicaSuffix) ? id.slice(0, -anyReplicaSuffix.length) : undefined;
+
+/** Returns the part of `KIND/KEY` before the slash, or '' for another id. */
+export function kindOfId(id: AgentId): string {
+  const slash = id.indexOf('/');
+  return slash < 0 || slash === id.length - 1 ? '' : id.slice(0, slash);
+}
+
+/** Throws `INVALID_ARGUMENT` unless an agent can have this id. */
+export function checkAgentId(id: unknown): void {
+  const problem = agentIdProblem(id);
+  if (problem !== undefined) throw new QuorateError('INVALID_ARGUMENT', `The id of an agent ${problem}.`, { id });
+}

@@ -1,7 +1,9 @@
 /** Restores the states and inputs that the archived specs of agents name, and that the agreed state does not hold. */
-import { isShort, OwnStore } from '../../agents/shared/states/own-store.ts';
-import { agentOfKey, readSpec } from '../../agents/supervised/entries.ts';
-import { newestOf, type WrittenSpec } from '../../agents/supervised/spec.ts';
+
+import { agentOfKey } from '../../agents/shared/hosts/entries.ts';
+import { isShort, OwnStore } from '../../agents/supervised/saves/own-store.ts';
+import { readSpec } from '../../agents/supervised/specs/entries.ts';
+import { newestOf, type WrittenSpec } from '../../agents/supervised/specs/spec.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';

@@ -1,7 +1,7 @@
 /** Writes the directory of a node that continues from a point in an archive, as the only validator of a new group. */
 
 import { join } from 'node:path';
-import { statesName } from '../../agents/shared/states/own-store.ts';
+import { statesName } from '../../agents/supervised/saves/own-store.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { dateOf } from '../../protocols/pbft/replicated.ts';

@@ -1,5 +1,5 @@
 /** The SQLite files of a data directory. */
-import { statesName } from '../../agents/shared/states/own-store.ts';
+import { statesName } from '../../agents/supervised/saves/own-store.ts';
 import { documentsName } from '../../storage/document-records.ts';
 
 /** The stores that every node may have, validator or not. */

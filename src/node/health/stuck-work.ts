@@ -4,12 +4,13 @@
  * Only a validator looks for runs. It reads its own copy of the state, and only if that has changed, so no message is
  * sent. Every node knows the agents from the shared entries.
  */
-import { kindOfId } from '../../agents/durable/sleep/kinds.ts';
+
 import type { Unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
+import { kindOfId } from '../../crdt/registry/record.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';

@@ -3,10 +3,10 @@
  * A stopping node first ends its calls, then announces that it is leaving, and then closes its connections.
  */
 
-import { OwnStore } from '../../agents/shared/states/own-store.ts';
-import { StatePeers } from '../../agents/shared/states/peers.ts';
-import type { MeshResumption } from '../../agents/supervised/resumption.ts';
-import { isSuperseded } from '../../agents/supervised/superseded.ts';
+import type { MeshResumption } from '../../agents/supervised/resumption/resumption.ts';
+import { OwnStore } from '../../agents/supervised/saves/own-store.ts';
+import { StatePeers } from '../../agents/supervised/saves/peers.ts';
+import { isSuperseded } from '../../agents/supervised/specs/superseded.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';

@@ -1,5 +1,5 @@
 /** The platform of a single-process mesh: the same registry and messaging cores, without other nodes. */
-import { OwnStore } from '../../agents/shared/states/own-store.ts';
+import { OwnStore } from '../../agents/supervised/saves/own-store.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import { defaultNodeName } from '../../base/identity/node-name.ts';
 import { formats } from '../../base/version.ts';

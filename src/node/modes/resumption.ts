@@ -1,6 +1,6 @@
 /** Connects the wait for the latest saved states of agents to a member's bootstrap list, network and validators. */
 
-import { MeshResumption } from '../../agents/supervised/resumption.ts';
+import { MeshResumption } from '../../agents/supervised/resumption/resumption.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { inferLastRun } from '../../migrate/last-run.ts';

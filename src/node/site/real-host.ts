@@ -2,7 +2,7 @@
 
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type OpenStates, statesName } from '../../agents/shared/states/own-store.ts';
+import { type OpenStates, statesName } from '../../agents/supervised/saves/own-store.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
 import { Libp2pNetwork } from '../../p2p/libp2p/network.ts';
 import type { Libp2pNetworkOptions } from '../../p2p/libp2p/network-options.ts';

@@ -4,7 +4,7 @@
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { StoppedNode } from '../../agents/supervised/last-run.ts';
+import type { StoppedNode } from '../../agents/supervised/resumption/last-run.ts';
 import { readFeedFile } from '../../crdt/feeds/feed-file.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { cipherOfDirectory } from '../../storage/encryption/directory-key.ts';

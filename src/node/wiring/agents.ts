@@ -2,7 +2,7 @@
 
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
 import type { HomeAlarms } from '../../agents/shared/alarms/home-alarms.ts';
-import type { Resumption } from '../../agents/supervised/resumption.ts';
+import type { Resumption } from '../../agents/supervised/resumption/resumption.ts';
 import { type Surroundings, surroundings } from '../../base/forwarding.ts';
 import { stacksTo } from '../../base/reporting/log.ts';
 import type { Warn } from '../../base/reporting/warn-once.ts';

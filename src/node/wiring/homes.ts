@@ -1,5 +1,5 @@
 /** Connects the homes with health: this node reports on the one that it validates, and reads the reports on all. */
-import type { KindHosts } from '../../agents/shared/kinds/kind-hosts.ts';
+import type { KindHosts } from '../../agents/shared/hosts/kind-hosts.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Groups, Home, Homes } from '../../work/homes/homes.ts';

@@ -1,12 +1,13 @@
 /** Builds breakers, limits and monitors on the shared entries, and applies them to outgoing calls. */
 
-import { kindOfId, type SleepingKinds } from '../../agents/durable/sleep/kinds.ts';
+import type { SleepingKinds } from '../../agents/durable/sleep/kinds.ts';
 import { ignoring } from '../../base/catching.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import type { AgentId } from '../../base/value.ts';
 import { equalValues } from '../../crdt/registry/criteria.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
+import { kindOfId } from '../../crdt/registry/record.ts';
 import type { Quotas } from '../../protocols/coordination/primitives/quotas/quotas.ts';
 import { Breakers } from '../../protocols/infrastructure/breaker/breakers.ts';
 import { Limiters } from '../../protocols/infrastructure/limiter/limiters.ts';

@@ -1,7 +1,6 @@
 /** Lets votes and auctions invite agents that may be asleep. */
 import { isAwaited } from '../../agents/durable/sleep/held-up.ts';
-import { kindOfId } from '../../agents/durable/sleep/kinds.ts';
-import { kindKey } from '../../agents/supervised/entries.ts';
+import { kindKey } from '../../agents/shared/hosts/entries.ts';
 import { startSuffix } from '../../base/access/owned-ids.ts';
 import { whenSettled } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
@@ -9,6 +8,7 @@ import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { delay } from '../../base/runtime/clock.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
+import { kindOfId } from '../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Sleepers } from '../../protocols/store/store.ts';

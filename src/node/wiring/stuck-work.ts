@@ -1,8 +1,9 @@
 /** Connects what the nodes share about agents with the statuses of runs, and both with health. */
-import { kindOfId } from '../../agents/durable/sleep/kinds.ts';
+
 import { unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
-import { kindKey } from '../../agents/supervised/entries.ts';
+import { kindKey } from '../../agents/shared/hosts/entries.ts';
 import { agentInIds } from '../../base/access/owned-ids.ts';
+import { kindOfId } from '../../crdt/registry/record.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { rootName } from '../../work/homes/names.ts';
 import type { AgentFacts } from '../../work/workflows/handles/delay-reader.ts';

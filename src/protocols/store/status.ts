@@ -139,3 +139,7 @@ export interface ReplicaHealth extends Progress {
   /** How many batches this replica lags behind, according to the other validators. */
   readonly behind: number;
 }
+
+/** A node that knows of no group yet has a quorum of 0, and can decide nothing. */
+export const hasQuorum = ({ present, quorum }: Pick<OrderingStatus, 'present' | 'quorum'>): boolean =>
+  present.length >= Math.max(1, quorum);

@@ -1,8 +1,8 @@
 /** The option `hosts` through the life of a kind, and the ids of stored agents. `organisations.test.ts` attacks them. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { StoredIds } from '../../../src/agents/durable/sleep/stored-ids.ts';
 import { MeshWaker } from '../../../src/agents/durable/sleep/waker.ts';
 import { maxHosts } from '../../../src/agents/shared/ownership/commands.ts';
-import { StoredIds } from '../../../src/agents/shared/ownership/stored-ids.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { verifyDecision } from '../../../src/certificates.ts';

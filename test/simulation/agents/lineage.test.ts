@@ -6,7 +6,7 @@
  * With `isStored`, many states are padded beyond what a spec holds, and the specs of ended agents leave the feeds early.
  */
 import { expect, it, vi } from 'vitest';
-import { Retention } from '../../../src/agents/supervised/retention.ts';
+import { Retention } from '../../../src/agents/supervised/supervisor/retention.ts';
 import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import { msToStamp } from '../../../src/base/runtime/hlc.ts';
 import type { AgentContext, Mesh } from '../../../src/index.ts';

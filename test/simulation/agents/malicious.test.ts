@@ -1,6 +1,6 @@
 /** A member that writes the entries of agents by hand. */
 import { expect, it, vi } from 'vitest';
-import { SpecStore } from '../../../src/agents/supervised/spec-store.ts';
+import { SpecStore } from '../../../src/agents/supervised/specs/spec-store.ts';
 import { msToStamp } from '../../../src/base/runtime/hlc.ts';
 import type { CallContext, Mesh } from '../../../src/index.ts';
 import { FeedEntries } from '../../../src/protocols/sharing/feed-entries.ts';

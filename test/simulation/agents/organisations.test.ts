@@ -4,8 +4,8 @@
  */
 import { expect, it, vi } from 'vitest';
 import { firstClaim, hostId } from '../../../src/agents/durable/sleep/requests.ts';
+import { StoredIds } from '../../../src/agents/durable/sleep/stored-ids.ts';
 import { KnownRules } from '../../../src/agents/shared/ownership/known-rules.ts';
-import { StoredIds } from '../../../src/agents/shared/ownership/stored-ids.ts';
 import { whenSettled } from '../../../src/base/catching.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
@@ -18,7 +18,7 @@ import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { unwrap } from '../../../src/protocols/store/store.ts';
 import { simulateMesh } from '../../../src/testing.ts';
-import { type Attack, attacksOn } from '../../agents/guard/attacks.ts';
+import { type Attack, attacksOn } from '../../agents/shared/guard/attacks.ts';
 import { costly, seeds, size } from '../seeds.ts';
 
 const kinds = ['acme', 'bolt', 'core'];

@@ -1,6 +1,6 @@
 /** States that are not in the feeds: large ones, those that made room, and those of agents that have ended. */
 import { expect, it, vi } from 'vitest';
-import { maxEndings } from '../../../src/agents/supervised/retention.ts';
+import { maxEndings } from '../../../src/agents/supervised/supervisor/retention.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import type { AgentContext, AgentKindOptions, Mesh } from '../../../src/index.ts';

@@ -4,13 +4,13 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import { holdsAll, type Membership } from '../../../protocols/membership/membership.ts';
 import { senderOf } from '../../../protocols/messaging/caller.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { Registry } from '../../../protocols/registry/registry.ts';
-import type { KindHosts } from '../../shared/kinds/kind-hosts.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { KnownRules } from '../../shared/ownership/known-rules.ts';
-import { kindOfId } from '../sleep/kinds.ts';
 import { sendCheck } from './send-check.ts';
 
 interface Parts {

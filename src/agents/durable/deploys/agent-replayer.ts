@@ -9,6 +9,7 @@ import { forwarded, type OpenInClient } from '../../../base/forwarding.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { durableCodeOf, findMethod, hasDurableMethods } from '../../../protocols/messaging/methods.ts';
 import type { StateReader, Store } from '../../../protocols/store/store.ts';
@@ -28,9 +29,8 @@ import type { AgentContext } from '../../api/factory.ts';
 import { drafts, Memory } from '../../shared/instance/memory.ts';
 import type { AgentFeatures, PlainContext } from '../../shared/kinds/context.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
-import { ReadOnlyRecord } from '../../shared/states/read-only-record.ts';
 import { changesIn, newDraft } from '../calls/drafts.ts';
-import { kindOfId } from '../sleep/kinds.ts';
+import { ReadOnlyRecord } from './read-only-record.ts';
 
 /** A kind as its author has defined it. */
 export interface KindCode {

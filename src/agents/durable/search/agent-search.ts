@@ -18,11 +18,11 @@ import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { askEach } from '../../../work/homes/listing.ts';
 import { rootName, zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import { indexerAmong, type KindHosts } from '../../shared/kinds/kind-hosts.ts';
+import { indexerAmong, type KindHosts } from '../../shared/hosts/kind-hosts.ts';
+import { decodeDescription } from '../../shared/kinds/metadata.ts';
 import { candidatesSchema, kindsSchema, maxCandidates, maxFoundIds } from '../../shared/states/commands.ts';
 import { decodeMetadata, defaultZone } from '../../shared/states/terms.ts';
 import { homesToSearch, mayMatch } from './homes-to-search.ts';
-import { decodeDescription } from './metadata.ts';
 import { type Plan, planOf } from './plan.ts';
 
 export interface SearchParts {

@@ -5,7 +5,7 @@ import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { distinct, homesUnder } from '../../../work/homes/listing.ts';
 import { rootName, unitOf } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import type { KindHosts } from '../../shared/kinds/kind-hosts.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 
 export interface HomesParts {
   readonly homes: Homes;

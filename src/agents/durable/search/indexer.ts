@@ -18,14 +18,14 @@ import {
   type Sent,
   unwrap,
 } from '../../../protocols/store/store.ts';
-import { indexerAmong, type KindHosts } from '../../shared/kinds/kind-hosts.ts';
+import { kindKey } from '../../shared/hosts/entries.ts';
+import { indexerAmong, type KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
+import { encodeDescription } from '../../shared/kinds/metadata.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import { backlogIds, backlogSchema, maxRelisted, staleTopic } from '../../shared/states/commands.ts';
 import { openState } from '../../shared/states/defaults.ts';
 import { isNewerState } from '../../shared/states/versions.ts';
-import { kindKey } from '../../supervised/entries.ts';
-import { encodeDescription } from './metadata.ts';
 
 export interface IndexerParts {
   readonly clock: Clock;

@@ -11,6 +11,7 @@ import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { firstOf, untilAborted } from '../../../base/runtime/waiting.ts';
 import { describeThrown } from '../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { MailboxProgress } from '../../../protocols/messaging/agent-queues.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { encodeEntry } from '../../../protocols/registry/unlisted.ts';
@@ -31,8 +32,8 @@ import { refusalInWords } from '../../shared/placement/explain.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
 import type { Records } from '../../shared/states/records.ts';
 import { isNewerState } from '../../shared/states/versions.ts';
+import type { DurableHost } from '../calls/durable-host.ts';
 import type { IdleWatch } from './idle.ts';
-import { kindOfId } from './kinds.ts';
 import { firstClaim, type WakeAnswer, type WakeRequest } from './requests.ts';
 import { isCrowded, type WakePlacer } from './wake-placer.ts';
 
@@ -41,6 +42,7 @@ export interface SleepingKind extends HostedKind {
 }
 
 export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
+  readonly durable: DurableHost;
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'host' | 'usage' | 'late' | 'unlisted' | 'lookup'>;
   readonly records: Records;

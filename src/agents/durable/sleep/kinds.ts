@@ -4,17 +4,12 @@ import { startSuffix } from '../../../base/access/owned-ids.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
-import { type KindHost, type KindHosts, readKind } from '../../shared/kinds/kind-hosts.ts';
+import { isKindKey, kindKey, kindOfKey } from '../../shared/hosts/entries.ts';
+import { type KindHost, type KindHosts, readKind } from '../../shared/hosts/kind-hosts.ts';
 import type { KnownRules } from '../../shared/ownership/known-rules.ts';
-import { isKindKey, kindKey, kindOfKey } from '../../supervised/entries.ts';
-
-/** Returns the part of `KIND/KEY` before the slash, or '' for another id. */
-export function kindOfId(id: AgentId): string {
-  const slash = id.indexOf('/');
-  return slash < 0 || slash === id.length - 1 ? '' : id.slice(0, slash);
-}
 
 /** The most kinds that are remembered without a host. */
 const maxRemembered = 1_000;

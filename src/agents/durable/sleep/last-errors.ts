@@ -8,7 +8,7 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { AgentError } from '../../api/agents.ts';
-import type { KindHosts } from '../../shared/kinds/kind-hosts.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import { hostId } from './requests.ts';
 import type { WakeFailures } from './wake-failures.ts';
 

@@ -4,11 +4,12 @@ import { archiveWaitMs, isQuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, pause, type Timer } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
 import type { CommandClient, Following } from '../../../protocols/store/store.ts';
 import { orphanTopic } from '../../../work/holds.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
-import { kindOfId, type SleepingKinds } from './kinds.ts';
+import type { SleepingKinds } from './kinds.ts';
 import type { MeshWaker, Supervised } from './waker.ts';
 
 export interface OrphansParts {

@@ -6,14 +6,15 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import { isGone, type Member, type Membership } from '../../../protocols/membership/membership.ts';
 import { isLive } from '../../../protocols/sharing/live-node-feeds.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
-import type { OrderingStatus } from '../../../protocols/store/status.ts';
+import { hasQuorum } from '../../../protocols/store/status.ts';
 import { type Homes, servedBy } from '../../../work/homes/homes.ts';
 import { rootName, zoneIn } from '../../../work/homes/names.ts';
-import { reportKey } from '../../supervised/entries.ts';
-import { kindOfId, type SleepingKinds } from './kinds.ts';
+import { reportKey } from '../../shared/hosts/entries.ts';
+import type { SleepingKinds } from './kinds.ts';
 
 export interface ReachParts {
   readonly clock: Clock;
@@ -27,9 +28,6 @@ export interface ReachParts {
 const hearMs = 5_000;
 /** A process that has ended is expected back for this long, as in a deploy. Milliseconds. */
 const restartMs = 30_000;
-
-export const hasQuorum = ({ present, quorum }: Pick<OrderingStatus, 'present' | 'quorum'>): boolean =>
-  present.length >= Math.max(1, quorum);
 
 export const homeInWords = (home: string): string => (home === rootName ? 'the root' : `the home '${home}'`);
 

@@ -7,13 +7,14 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import { holdsAll, type Membership } from '../../../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { AgentAddress, Obstacle, WakeAttempt, Waker } from '../../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
 import type { KnownRules } from '../../shared/ownership/known-rules.ts';
-import { type KindFacts, kindOfId, mayBeDurableMethod } from './kinds.ts';
+import { type KindFacts, mayBeDurableMethod } from './kinds.ts';
 import { cutOff } from './reach.ts';
 import { findAnswer, findMs, hostId, isClaimOfWake, kindAnswer } from './requests.ts';
 

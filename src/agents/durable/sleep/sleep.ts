@@ -13,6 +13,7 @@ import { every, pause } from '../../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { MailboxProgress } from '../../../protocols/messaging/agent-queues.ts';
 import { senderOf } from '../../../protocols/messaging/caller.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
@@ -25,18 +26,17 @@ import { type Home, type Homes, servedBy } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import type { AgentStatus } from '../../api/agents.ts';
+import type { KindHost, KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { PlainContext } from '../../shared/kinds/context.ts';
-import type { KindHost, KindHosts } from '../../shared/kinds/kind-hosts.ts';
 import type { HostedKind, KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { KnownRules } from '../../shared/ownership/known-rules.ts';
-import { StoredIds } from '../../shared/ownership/stored-ids.ts';
 import { refusalInWords } from '../../shared/placement/explain.ts';
 import type { HomeRecords } from '../../shared/states/home-records.ts';
-import type { Resumption } from '../../supervised/resumption.ts';
+import type { DurableHost } from '../calls/durable-host.ts';
 import { Indexer } from '../search/indexer.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
-import { formerKinds, type KindFacts, kindOfId, SleepingKinds } from './kinds.ts';
+import { formerKinds, type KindFacts, SleepingKinds } from './kinds.ts';
 import { LastErrors } from './last-errors.ts';
 import { Orphans } from './orphans.ts';
 import { Reach, type ReachParts } from './reach.ts';
@@ -53,12 +53,13 @@ import {
   wakeRequest,
 } from './requests.ts';
 import { Spreading } from './spreading.ts';
+import { StoredIds } from './stored-ids.ts';
 import { WakeFailures } from './wake-failures.ts';
 import { isCrowded, WakePlacer } from './wake-placer.ts';
 import { MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
 
 export interface SleepParts
-  extends Pick<HostParts, 'clock' | 'durable' | 'suspects' | 'startChild' | 'onFailed' | 'onError' | 'onThrown'>,
+  extends Pick<HostParts, 'clock' | 'suspects' | 'startChild' | 'onFailed' | 'onError' | 'onThrown'>,
     Pick<WakerParts, 'supervised'>,
     Pick<ReachParts, 'membership'> {
   readonly former: () => readonly FormerFeed[];
@@ -69,7 +70,8 @@ export interface SleepParts
   readonly messaging: LocalMessaging;
   readonly hosts: KindHosts;
   readonly rules: KnownRules;
-  readonly resumption: Pick<Resumption, 'obstacleOf'>;
+  readonly resumption: { obstacleOf(kind: string): string | undefined };
+  readonly durable: DurableHost;
 }
 
 interface Awake {

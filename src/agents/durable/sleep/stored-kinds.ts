@@ -4,6 +4,7 @@
  */
 import { reportUnless } from '../../../base/catching.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { UnheardKinds } from '../../../protocols/messaging/local.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
@@ -11,7 +12,7 @@ import { type CommandClient, parseReply } from '../../../protocols/store/store.t
 import { resendForever } from '../../../work/workflows/flow/claims.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import { backlogSchema } from '../../shared/states/commands.ts';
-import { kindOfId, type SleepingKinds } from './kinds.ts';
+import type { SleepingKinds } from './kinds.ts';
 
 interface StoredKindsParts {
   readonly client: CommandClient;

@@ -9,12 +9,12 @@ import { keepNewest } from '../../../base/collections/newest.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, every } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
-import { onDeploy } from '../../supervised/deploys.ts';
-import { kindOfId } from './kinds.ts';
+import { onDeploy } from '../../shared/hosts/deploys.ts';
 
 /** When a failure is shared, counted from the first one, and when it is forgotten, counted from the last. */
 const terms = {

@@ -12,7 +12,7 @@ import { ownerOf } from '../../../protocols/sharing/owner.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import type { PlacementRules, Refusal, SupervisedAgent } from '../../api/placement.ts';
-import type { KindHost, KindHosts } from '../../shared/kinds/kind-hosts.ts';
+import type { KindHost, KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import { Candidate } from '../../shared/placement/candidate.ts';
 import { refusalInWords } from '../../shared/placement/explain.ts';
 import { byId } from '../../shared/placement/residents.ts';

@@ -14,6 +14,7 @@ import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { reviveThrown, thrownIn } from '../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import type { AgentRecord } from '../../../crdt/registry/record.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { Outgoing } from '../../../protocols/messaging/outgoing.ts';
 import type { AgentAddress, Obstacle, WakeAttempt, Waker } from '../../../protocols/messaging/send-queues.ts';
@@ -25,7 +26,7 @@ import { recordLeaseMs } from '../../../work/holds.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import type { KnownRules } from '../../shared/ownership/known-rules.ts';
-import { kindOfId, mayBeDurableMethod, type SleepingKinds } from './kinds.ts';
+import { mayBeDurableMethod, type SleepingKinds } from './kinds.ts';
 import { cutOff, homeInWords, type Reach } from './reach.ts';
 import {
   type FindAnswer,

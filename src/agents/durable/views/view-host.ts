@@ -5,6 +5,7 @@
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { CallContext } from '../../../protocols/messaging/messaging.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { isExpected, isReleased } from '../../../protocols/store/store.ts';
@@ -12,7 +13,6 @@ import type { HostedKind } from '../../shared/kinds/kind-options.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import { openState } from '../../shared/states/defaults.ts';
 import { isNewerState } from '../../shared/states/versions.ts';
-import { kindOfId } from '../sleep/kinds.ts';
 
 export const viewsId = 'quorate\tviews';
 

@@ -7,6 +7,7 @@ import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { closable, endsNormally } from '../../../base/runtime/closable.ts';
 import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import type { AgentId } from '../../../base/value.ts';
+import { checkAgentId, kindOfId } from '../../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import { handlerFailed } from '../../../protocols/messaging/outcome.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
@@ -14,10 +15,9 @@ import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts
 import { decodeStored, signalArguments } from '../../../protocols/store/store.ts';
 import { Homed } from '../../../work/homes/homed.ts';
 import { type Home, type Homes, PerHome } from '../../../work/homes/homes.ts';
-import { checkStart } from '../../arguments.ts';
+import { kindKey } from '../../shared/hosts/entries.ts';
 import { savedTopic } from '../../shared/states/commands.ts';
-import { kindKey } from '../../supervised/entries.ts';
-import { kindOfId, type SleepingKinds } from '../sleep/kinds.ts';
+import type { SleepingKinds } from '../sleep/kinds.ts';
 import { viewAnswer, viewsId } from './view-host.ts';
 
 interface Parts {
@@ -60,7 +60,7 @@ export class ViewWatches {
 
   watch<View>(id: AgentId, options: object | undefined): AsyncIterable<View> {
     const { signal } = checkCall('watch', signalArguments, options);
-    checkStart(id, undefined);
+    checkAgentId(id);
     if (kindOfId(id) === '') throw unpublished(id);
     const agent = new Homed(this.#parts.homes, id, (home) => home);
     return closable(signal, (over) =>

@@ -8,7 +8,7 @@ import { documentOfKey } from '../../../protocols/documents/holders.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import { agentOfKey, isKindKey, kindOfKey } from '../../supervised/entries.ts';
+import { agentOfKey, isKindKey, kindOfKey } from '../hosts/entries.ts';
 import type { KnownRules } from '../ownership/known-rules.ts';
 
 interface Parts {

@@ -9,8 +9,16 @@ import type { AgentId } from '../../../base/value.ts';
 import type { Invocation } from '../../../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import { unknownOutcome } from '../../../protocols/messaging/outcome.ts';
-import type { AgentRunner } from '../../durable/calls/durable-host.ts';
 import type { KindConfig } from '../kinds/kind-options.ts';
+
+/** Executes the durable calls of an instance. They run outside its mailbox, so a stop must wait for them separately. */
+export interface CallRunner {
+  readonly isBusy: boolean;
+  /** Gives running steps `withinMs` to end, and begins no more. New calls are still stored. */
+  finishSteps(withinMs: number): Promise<void>;
+  /** Gives running steps `withinMs` to end. Unless a call is parked, it goes on with the agent's next instance. */
+  stop(withinMs: number, mayPark: boolean): Promise<void>;
+}
 
 interface HandOverParts {
   readonly clock: Clock;
@@ -35,7 +43,7 @@ export class HandOver {
   }
 
   /** Waits for the running steps, and then for the running queries that cannot be repeated. */
-  async finishWork(runner: AgentRunner | undefined, { stopTimeoutMs, answerMs }: KindConfig): Promise<void> {
+  async finishWork(runner: CallRunner | undefined, { stopTimeoutMs, answerMs }: KindConfig): Promise<void> {
     const { clock } = this.#parts;
     const longestMs = Math.max(stopTimeoutMs, answerMs);
     const beganAt = clock.now();

@@ -21,18 +21,17 @@ import type { LocalRegistry } from '../../../protocols/registry/local-registry.t
 import type { LostEvent, Registration } from '../../../protocols/registry/registry.ts';
 import type { Listing } from '../../../protocols/registry/writes.ts';
 import type { Agents } from '../../api/agents.ts';
-import type { AgentRunner, DurableHost } from '../../durable/calls/durable-host.ts';
 import type { PlainContext } from '../kinds/context.ts';
-import type { HostedKind } from '../kinds/kind-options.ts';
+import type { HostedKind, KindConfig } from '../kinds/kind-options.ts';
 import type { StateStore } from '../states/state-store.ts';
-import { HandOver } from './hand-over.ts';
+import { type CallRunner, HandOver } from './hand-over.ts';
 import { Memory } from './memory.ts';
 
 export interface InstanceParts {
   readonly clock: Clock;
   readonly registry: Pick<LocalRegistry, 'host'>;
   readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher' | 'sendQueues'>;
-  readonly durable: DurableHost;
+  readonly durable: { attach(config: KindConfig, handler: AgentHandler, memory: Memory): CallRunner | undefined };
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onError: (error: unknown, where: string) => void;
   readonly onThrown?: OnThrown | undefined;
@@ -96,7 +95,7 @@ export class AgentInstance {
   #store: StateStore | undefined;
   #handler: AgentHandler | undefined;
   #memory: Memory | undefined;
-  #runner: AgentRunner | undefined;
+  #runner: CallRunner | undefined;
   #handOver: HandOver | undefined;
   #registration: Registration | undefined;
   #starting: Promise<void> | undefined;

@@ -2,7 +2,7 @@
 
 import { QuorateError } from '../../../base/errors.ts';
 import type { AgentId } from '../../../base/value.ts';
-import { kindOfId } from '../../durable/sleep/kinds.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
 
 const texts = {
   plain: (agent: AgentId) =>

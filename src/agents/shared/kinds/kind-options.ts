@@ -19,36 +19,18 @@ import { metadataProblems } from '../../../protocols/registry/metadata.ts';
 import { patchList } from '../../../work/workflows/patches.ts';
 import type { AgentKindOptions } from '../../api/options.ts';
 import type { PlacementRules } from '../../api/placement.ts';
-import { MetadataRule } from '../../durable/search/metadata.ts';
 import { homedKind } from '../homes/commands.ts';
 import { hostsOption, ruledKindProblem } from '../ownership/arguments.ts';
 import { ruledKind } from '../ownership/commands.ts';
+import { placementRules } from '../placement/rules.ts';
 import { mergeOfStored } from '../states/versions.ts';
 import type { PlainContext } from './context.ts';
+import { MetadataRule } from './metadata.ts';
 
 const hour = 3_600_000;
 /** Long enough for a model's answer, and short enough for a node to stop within a minute. Milliseconds. */
 const answerMs = 40_000;
 const flag = v.optional(v.boolean('must be true or false'), false);
-/** The most names in one rule. Each placement reads the rules of all agents. */
-const maxNames = 32;
-const tooMany = `must have at most ${maxNames} names`;
-const names = v.pipe(v.array(text(256), 'must be a list of ids or kinds of agents'), v.maxLength(maxNames, tooMany));
-
-/** Also validates the rules that other nodes publish. */
-export const placementRules = v.strictObject({
-  requires: v.optional(
-    v.pipe(v.record(text(128), numberFrom(0, Number.MAX_SAFE_INTEGER)), v.maxEntries(maxNames, tooMany)),
-  ),
-  zone: v.optional(text(128)),
-  role: v.optional(text(128)),
-  near: v.optional(names),
-  apart: v.optional(names),
-  spread: v.optional(oneOf('zone')),
-  strategy: v.optional(
-    v.union([oneOf('leastLoaded', 'spread', 'pack', 'nearest', 'keyed'), functionOf<never>()], 'is not a strategy'),
-  ),
-});
 
 /** A call that is resent after a crash must still find its run. */
 const isRetention = (ms: unknown): boolean =>

@@ -1,0 +1,206 @@
+/** A typed view of the shared entries that list which nodes host each kind of agents. */
+import * as v from 'valibot';
+import { numberFrom } from '../../../base/checks/arguments.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import type { Value } from '../../../base/value.ts';
+import { maxTimeoutMs } from '../../../protocols/messaging/limits.ts';
+import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
+import { type HomeRule, rootName } from '../../../work/homes/names.ts';
+import type { PlacementRules } from '../../api/placement.ts';
+import { placementRules } from '../placement/rules.ts';
+import { isKindKey, isPlaceholder, kindKey, kindOfKey, parseOnce, reportKey } from './entries.ts';
+
+/** A live node that can run agents of a kind. */
+export interface KindHost {
+  readonly node: NodeId;
+  /** The node is shutting down. It runs its agents until they have moved. */
+  readonly isLeaving: boolean;
+  /** Its free resources are measured. */
+  readonly isMeasured: boolean;
+  /** What each agent of the kind needs. */
+  readonly rules: PlacementRules;
+  /** The capabilities with which each agent of the kind is registered. */
+  readonly capabilities: readonly string[];
+  /** It has defined the kind with `idleMs`. */
+  readonly sleeps?: boolean;
+  /** The rule of its definition. */
+  readonly home?: HomeRule;
+  /** The home to which the node belongs, if the kind sleeps. */
+  readonly servesHome?: string;
+  /** Names the code of its `metadata`, if the kind sleeps. */
+  readonly edition?: number;
+  /** When it defined the kind, or began to leave, by its own clock. Milliseconds since 1970. */
+  readonly offeredAt?: number;
+  /** The default timeout of a call, if the kind sleeps and has one. */
+  readonly timeoutMs?: number;
+  /** The mark of its definition, if that has `publish`. */
+  readonly publishes?: number;
+  /** The methods that any grant of an agent covers, if the kind comes from `defineAgent`. */
+  readonly clients?: readonly string[];
+  /** Those that no grant covers, and those whose calls all its clients see. */
+  readonly serverOnly?: readonly string[];
+  readonly sharedCalls?: readonly string[];
+  /** Its definition has the options that durable methods need. */
+  readonly mayBeDurable?: boolean;
+  /** The durable methods, if the kind comes from `defineAgent`. */
+  readonly actions?: readonly string[];
+  /** The queries that may run again after an unknown outcome. */
+  readonly retryQueries?: readonly string[];
+  /** A mistake of a caller is an error. */
+  readonly isStrict?: boolean;
+}
+
+type Definition = Required<Pick<KindHost, 'clients' | 'serverOnly' | 'sharedCalls' | 'retryQueries' | 'isStrict'>>;
+
+/** The most definitions that are remembered without a host. */
+const maxRemembered = 1_000;
+
+/** Returns the host that keeps the index of a kind: the one that has defined it last. */
+export const indexerAmong = (hosts: readonly KindHost[]): KindHost | undefined =>
+  hosts
+    .filter(({ edition, isLeaving }) => edition !== undefined && !isLeaving)
+    .sort((a, b) => (b.offeredAt ?? 0) - (a.offeredAt ?? 0) || (a.node < b.node ? -1 : 1))[0];
+
+export class KindHosts {
+  readonly #entries: SharedEntries;
+  /** A cache, invalidated by each change of the kind. */
+  readonly #hostsByKind = new Map<string, Map<NodeId, KindHost>>();
+  readonly #readKind: (value: Value) => Omit<KindHost, 'node'> | undefined;
+
+  /** The keys of the kinds that live nodes host. */
+  readonly #keys: Set<string>;
+  /** A kind without hosts stays, because calls wait for it while all of them restart. */
+  readonly #definitions = new Map<string, Definition>();
+
+  readonly #clock: Pick<Clock, 'wallNow'>;
+  #offeredAt = 0;
+
+  constructor(entries: SharedEntries, clock: Pick<Clock, 'wallNow'>) {
+    this.#entries = entries;
+    this.#clock = clock;
+    this.#keys = new Set(Iterator.from(entries.keys()).filter(isKindKey));
+    entries.onAnyKey((key) => {
+      if (!isKindKey(key)) return;
+      this.#hostsByKind.delete(kindOfKey(key));
+      if (entries.of(key).size > 0) this.#keys.add(key);
+      else this.#keys.delete(key);
+      this.#readDefinition(kindOfKey(key));
+    });
+    this.#readKind = parseOnce(readKind, () => entries.countMalformed());
+    for (const kind of this.kinds()) this.#readDefinition(kind);
+  }
+
+  /** A call may reach any host, so a method is open only if each host with a definition opens it. */
+  #readDefinition(kind: string): void {
+    const hosts = this.of(kind);
+    const defining = hosts.filter(({ clients }) => clients !== undefined);
+    const inAll = (list: 'clients' | 'sharedCalls' | 'retryQueries'): readonly string[] =>
+      defining.map((host) => host[list] ?? []).reduce((open, one) => open.filter((method) => one.includes(method)));
+    if (defining.length > 0) {
+      this.#definitions.set(kind, {
+        clients: inAll('clients'),
+        sharedCalls: inAll('sharedCalls'),
+        retryQueries: inAll('retryQueries'),
+        serverOnly: [...new Set(defining.flatMap(({ serverOnly = [] }) => serverOnly))],
+        isStrict: hosts.some(({ isStrict }) => isStrict),
+      });
+    } else if (hosts.length > 0 || this.#definitions.size > maxRemembered) this.#definitions.delete(kind);
+  }
+
+  /** Returns undefined unless a host has the kind from `defineAgent`. */
+  definitionOf(kind: string): Definition | undefined {
+    return this.#definitions.get(kind);
+  }
+
+  definedKinds(): Iterable<string> {
+    return this.#definitions.keys();
+  }
+
+  /** Yields the kinds that live nodes host. */
+  *kinds(): Iterable<string> {
+    for (const key of this.#keys) if (!isPlaceholder(key)) yield kindOfKey(key);
+  }
+
+  /** Returns the other live nodes that keep values which specs name by reference. */
+  storers(): NodeId[] {
+    const entries = this.#entries;
+    return [...entries.of(reportKey).keys()].filter((node) => node !== entries.self);
+  }
+
+  of(kind: string): readonly KindHost[] {
+    return [...this.#hosts(kind).values()];
+  }
+
+  /** Returns the hosts that may run the agents of a home. Those of the root run anywhere. */
+  serving(kind: string, home: string): readonly KindHost[] {
+    return home === rootName ? this.of(kind) : this.of(kind).filter(({ servesHome }) => servesHome === home);
+  }
+
+  /** Like `serving`, without the hosts that are shutting down. */
+  staying(kind: string, home = rootName): NodeId[] {
+    return this.serving(kind, home).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
+  }
+
+  stays(node: NodeId, kind: string): boolean {
+    return this.#hosts(kind).get(node)?.isLeaving === false;
+  }
+
+  has(node: NodeId, kind: string): boolean {
+    return this.#hosts(kind).has(node);
+  }
+
+  #hosts(kind: string): ReadonlyMap<NodeId, KindHost> {
+    let hosts = this.#hostsByKind.get(kind);
+    if (hosts === undefined) {
+      hosts = new Map();
+      for (const [node, value] of this.#entries.of(kindKey(kind))) {
+        const read = this.#readKind(value);
+        if (read !== undefined) hosts.set(node, { node, ...read });
+      }
+      // Misses are not cached: callers can ask for arbitrary kinds.
+      if (hosts.size > 0) this.#hostsByKind.set(kind, hosts);
+    }
+    return hosts;
+  }
+
+  /** Publishes that this node hosts the kind. */
+  offer(kind: string, { rules, ...facts }: Omit<KindHost, 'node'>): void {
+    // A function cannot be replicated, so nodes that do not host the kind place agents without it.
+    const { strategy, ...others } = rules;
+    const published = typeof strategy === 'string' ? { ...others, strategy } : others;
+    // New code may come with the same options, and the other nodes must still see a change.
+    this.#offeredAt = Math.max(Math.floor(this.#clock.wallNow()), this.#offeredAt + 1);
+    this.#entries.set(kindKey(kind), { ...facts, rules: published as Value, offeredAt: this.#offeredAt });
+  }
+
+  withdraw(kind: string): void {
+    this.#entries.delete(kindKey(kind));
+  }
+}
+
+const kindSchema = v.object({
+  isLeaving: v.boolean(),
+  isMeasured: v.boolean(),
+  rules: placementRules,
+  capabilities: v.optional(v.array(v.string()), []),
+  sleeps: v.optional(v.boolean()),
+  home: v.optional(v.picklist(['zone', 'spread'])),
+  servesHome: v.optional(v.string()),
+  edition: v.optional(v.number()),
+  offeredAt: v.optional(v.number()),
+  publishes: v.optional(v.number()),
+  clients: v.optional(v.array(v.string())),
+  mayBeDurable: v.optional(v.boolean()),
+  actions: v.optional(v.array(v.string())),
+  serverOnly: v.optional(v.array(v.string())),
+  sharedCalls: v.optional(v.array(v.string())),
+  retryQueries: v.optional(v.array(v.string())),
+  isStrict: v.optional(v.boolean()),
+  timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
+});
+
+export function readKind(value: Value): Omit<KindHost, 'node'> | undefined {
+  const parsed = v.safeParse(kindSchema, value);
+  return parsed.success ? (parsed.output as Omit<KindHost, 'node'>) : undefined;
+}

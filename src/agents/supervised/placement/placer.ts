@@ -1,0 +1,144 @@
+/** Chooses nodes for agents, from this node's view of all nodes and its tallies of their agents. */
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import type { AgentId } from '../../../base/value.ts';
+import type { Membership } from '../../../protocols/membership/membership.ts';
+import type {
+  AgentGroup,
+  HostNode,
+  Placement,
+  PlacementRules,
+  PlacementView,
+  SupervisedAgent,
+} from '../../api/placement.ts';
+import type { HostedKind } from '../../shared/kinds/kind-options.ts';
+import type { Tallies } from '../../shared/placement/tallies.ts';
+import { beganMs } from '../specs/known-agents.ts';
+import type { Spec } from '../specs/spec.ts';
+import type { SpecStore } from '../specs/spec-store.ts';
+import { plan } from './plan.ts';
+
+/** For this long a new agent does not move again, and rebalancing moves nothing to a new node. Milliseconds. */
+const recentMs = 30_000;
+
+/** An agent that needs a node. */
+export interface PlacementRequest extends Pick<Spec, 'kind'> {
+  readonly id: AgentId;
+  readonly zone?: string | undefined;
+  /** The agent runs on one of these nodes only if it fits on no other. */
+  readonly avoid?: readonly NodeId[];
+}
+
+export class Placer {
+  readonly #specs: SpecStore;
+  readonly #membership: Pick<Membership, 'get'>;
+  readonly #clock: Pick<Clock, 'wallNow'>;
+  readonly #kinds: ReadonlyMap<string, HostedKind>;
+
+  /** `kinds` are those that this node hosts. Only their rules can have a function as strategy. */
+  constructor(
+    specs: SpecStore,
+    membership: Pick<Membership, 'get'>,
+    clock: Pick<Clock, 'wallNow'>,
+    kinds: ReadonlyMap<string, HostedKind>,
+  ) {
+    this.#kinds = kinds;
+    this.#clock = clock;
+    this.#specs = specs;
+    this.#membership = membership;
+  }
+
+  isNearest(kind: string): boolean {
+    return this.#request({ id: '', kind }).strategy === 'nearest';
+  }
+
+  /** Returns a node for each agent, in order; undefined if no node fits. */
+  place(wanted: readonly PlacementRequest[]): readonly (NodeId | undefined)[] {
+    return this.plan(wanted).map(({ node }) => node);
+  }
+
+  /** Plans one agent on the nodes that `isMeant` accepts. */
+  planOne(wanted: PlacementRequest, isMeant: (node: NodeId) => boolean): Placement {
+    const nodes = this.#nodes().filter(({ id }) => isMeant(id));
+    return this.#plan([wanted], nodes, this.#specs.agents.placed)[0] as Placement;
+  }
+
+  /** Returns whether this node may run the agent beside those that already run here. */
+  hasRoom(wanted: PlacementRequest): boolean {
+    const { self, agents } = this.#specs;
+    const own = this.#nodes(this.#kinds.keys(), self);
+    return this.#plan([wanted], own, agents.running)[0]?.node !== undefined;
+  }
+
+  plan(wanted: readonly PlacementRequest[]): readonly Placement[] {
+    return wanted.length === 0 ? [] : this.#plan(wanted, this.#nodes(), this.#specs.agents.placed);
+  }
+
+  /** Returns a view that lists every agent. */
+  view(): PlacementView {
+    const nodes = this.#nodes();
+    const tallies = this.#specs.agents.placed;
+    const ids = [...tallies.nodes()].flatMap((node) => [...tallies.of(node).values()].flatMap(({ ids }) => [...ids]));
+    return { nodes, agents: ids.map((id) => this.#describe(id)) };
+  }
+
+  #plan(wanted: readonly PlacementRequest[], nodes: readonly HostNode[], tallies: Tallies): readonly Placement[] {
+    const since = this.#clock.wallNow() - recentMs;
+    const describe = (id: AgentId): SupervisedAgent => this.#describe(id);
+    const groups = nodes.flatMap(({ id: node }) =>
+      Array.from(tallies.of(node), ([kind, tally]): AgentGroup => {
+        return { ...this.#rulesOf(kind), node, kind, ids: tally.ids, starting: tally.beganSince(since), describe };
+      }),
+    );
+    return plan(
+      { nodes, agents: [], groups },
+      wanted.map((agent) => this.#request(agent)),
+    );
+  }
+
+  /** Returns the nodes that host these kinds, or `only` that one. */
+  #nodes(kinds = this.#specs.hosts.kinds(), only?: NodeId): readonly HostNode[] {
+    const nodes = new Map<NodeId, HostNode & { readonly kinds: string[]; draining: boolean }>();
+    for (const kind of kinds) {
+      for (const { node, isLeaving, isMeasured } of this.#specs.hosts.of(kind)) {
+        if ((only ?? node) !== node) continue;
+        const known = nodes.get(node);
+        const member = this.#membership.get(node);
+        if (known !== undefined) {
+          // One kind can leave a node on which others stay.
+          known.draining &&= isLeaving;
+          if (!isLeaving) known.kinds.push(kind);
+        } else if (member !== undefined)
+          nodes.set(node, {
+            ...member,
+            kinds: isLeaving ? [] : [kind],
+            draining: isLeaving,
+            measured: isMeasured,
+            recent: this.#isRecent(member.since),
+            ...(member.id === this.#specs.self && { rttMs: 0 }),
+          });
+      }
+    }
+    return [...nodes.values()];
+  }
+
+  /** Call it only for an agent of a tally. */
+  #describe(id: AgentId): SupervisedAgent {
+    const spec = this.#specs.agents.get(id)?.current?.spec as Spec;
+    const { kind, zone, host } = spec;
+    return { ...this.#request({ id, kind, zone }), node: host, starting: this.#isRecent(beganMs(spec)) };
+  }
+
+  #isRecent(at: number): boolean {
+    return this.#clock.wallNow() - at < recentMs;
+  }
+
+  #request({ id, kind, zone, avoid }: PlacementRequest): SupervisedAgent {
+    return { ...this.#rulesOf(kind), ...(zone === undefined ? {} : { zone }), ...(avoid && { avoid }), id, kind };
+  }
+
+  #rulesOf(kind: string): PlacementRules {
+    return this.#kinds.get(kind)?.config.rules ?? this.#specs.hosts.of(kind)[0]?.rules ?? {};
+  }
+}
