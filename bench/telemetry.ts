@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { serveDashboard } from '../src/http.ts';
 import { createMesh, type Mesh } from '../src/index.ts';
 import { measured } from '../src/integrations/web/metrics.ts';
-import { serveSites } from '../src/integrations/web/sites.ts';
+import { serveMounts } from '../src/integrations/web/mounts.ts';
 import type { FromSide } from './calls/side.ts';
 import { benchArguments, quantile, report } from './harness.ts';
 import type { FromHost, ToHost } from './mesh/host.ts';
@@ -97,7 +97,7 @@ async function surround(mesh: Mesh): Promise<void> {
 async function measureWatching() {
   const { telemetry, routes } = measured();
   const mesh = await createMesh({ mode: 'cluster', mesh: 'bench', telemetry });
-  const [server] = await serveSites(mesh, [{ at: { port: 0 }, routes }]);
+  const [server] = await serveMounts(mesh, [{ at: { port: 0 }, routes }]);
   await surround(mesh);
   const samples: number[] = [];
   for (let scrape = 0; scrape < scrapes; scrape++) {

@@ -29,8 +29,8 @@ export { type RecoveredNode, type RecoverOptions, recoverDataDir } from './node/
 export { checkStoredFiles } from './node/backup/stored-files.ts';
 export { ensureNodeKey } from './node/files/node-key.ts';
 export type { FeedStatus, MeshStatus, PeerStatus } from './node/health/status.ts';
-export { vacantDataDir } from './node/site/vacant-data-dir.ts';
-export { validatorDataDir } from './node/site/validator-data-dir.ts';
+export { vacantDataDir } from './node/neighbours/vacant-data-dir.ts';
+export { validatorDataDir } from './node/neighbours/validator-data-dir.ts';
 export type { CoordinationStatus } from './protocols/coordination/coordination.ts';
 export type { AuctionSummary } from './protocols/coordination/primitives/auctions/auctions.ts';
 export type { BarrierStatus } from './protocols/coordination/primitives/barrier/barrier.ts';
@@ -39,7 +39,7 @@ export type {
   GrantInspection,
   GrantSort,
   GrantWaiter,
-} from './protocols/coordination/primitives/grants/grants.ts';
+} from './protocols/coordination/primitives/locks/locks.ts';
 export type { TaskQuestion, TaskQueueStatus } from './protocols/coordination/primitives/tasks/tasks.ts';
 export type { AgentBreakerStatus, BreakerStatus } from './protocols/infrastructure/breaker/breaker.ts';
 export type { EndedCall, InfrastructureStatus } from './protocols/infrastructure/infrastructure.ts';

@@ -12,7 +12,7 @@ export { atomsConformance } from './conformance/coordination-atoms.ts';
 export type { AuctionNode } from './conformance/coordination-auctions.ts';
 export type { BarrierNode } from './conformance/coordination-barrier.ts';
 export { type ClaimsNode, claimsConformance } from './conformance/coordination-claims.ts';
-export type { GrantNode } from './conformance/coordination-grants.ts';
+export type { GrantNode } from './conformance/coordination-locks.ts';
 export { conformanceMachines, stateMachinesConformance } from './conformance/coordination-machines.ts';
 export type { NamesNode } from './conformance/coordination-names.ts';
 export type { ProposalNode, ProposalSubject } from './conformance/coordination-proposals.ts';

@@ -144,6 +144,7 @@ export type {
   ClaimStatus,
   ClaimsOptions,
 } from './protocols/coordination/primitives/claims/claims.ts';
+export type { Invitee } from './protocols/coordination/primitives/invitee.ts';
 export type {
   CampaignOptions,
   Election,
@@ -154,9 +155,8 @@ export type {
   LockOptions,
   Permit,
   SemaphoreOptions,
-} from './protocols/coordination/primitives/grants/grants.ts';
-export { TokenGuard } from './protocols/coordination/primitives/grants/token-guard.ts';
-export type { Invitee } from './protocols/coordination/primitives/invitee.ts';
+} from './protocols/coordination/primitives/locks/locks.ts';
+export { TokenGuard } from './protocols/coordination/primitives/locks/token-guard.ts';
 export type {
   Ballot,
   Decision,

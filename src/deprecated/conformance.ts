@@ -3,7 +3,7 @@
 import { current } from '../base/deprecated.ts';
 import * as auctions from '../conformance/coordination-auctions.ts';
 import * as barrier from '../conformance/coordination-barrier.ts';
-import * as grants from '../conformance/coordination-grants.ts';
+import * as grants from '../conformance/coordination-locks.ts';
 import * as names from '../conformance/coordination-names.ts';
 import * as proposals from '../conformance/coordination-proposals.ts';
 import * as breaker from '../conformance/infrastructure-breaker.ts';

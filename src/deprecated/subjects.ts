@@ -3,7 +3,7 @@
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { AuctionNode } from '../conformance/coordination-auctions.ts';
 import type { BarrierNode } from '../conformance/coordination-barrier.ts';
-import type { GrantNode } from '../conformance/coordination-grants.ts';
+import type { GrantNode } from '../conformance/coordination-locks.ts';
 import type { OwnedNames } from '../conformance/coordination-names.ts';
 import type { BreakerNode } from '../conformance/infrastructure-breaker.ts';
 import type { LimitedNode } from '../conformance/infrastructure-limiter.ts';

@@ -9,7 +9,7 @@ import type * as criteria from '../crdt/registry/criteria.ts';
 import type * as queries from '../crdt/registry/queries.ts';
 import type * as atoms from '../protocols/coordination/primitives/atoms/atoms.ts';
 import type * as barrier from '../protocols/coordination/primitives/barrier/barrier.ts';
-import type * as grants from '../protocols/coordination/primitives/grants/grants.ts';
+import type * as grants from '../protocols/coordination/primitives/locks/locks.ts';
 import type * as membership from '../protocols/membership/membership.ts';
 import type { Scope } from '../protocols/sharing/shared-entries.ts';
 import type * as ordering from '../protocols/store/options.ts';
@@ -141,7 +141,7 @@ declare module '../protocols/coordination/primitives/atoms/atoms.ts' {
   interface MapEntries<V> extends Promise<Page<MapEntry<V>> & AsyncIterable<MapEntry<V>>> {}
 }
 
-declare module '../protocols/coordination/primitives/grants/grants.ts' {
+declare module '../protocols/coordination/primitives/locks/locks.ts' {
   interface Election {
     /** @deprecated Use `watch`. */
     observe(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;

@@ -10,7 +10,7 @@ import type { AnyReducer } from '../protocols/store/machine/reducer.ts';
 import type { Converter } from '../protocols/store/machine/row-reducer.ts';
 import type * as Format5 from './format-5/reducers.ts';
 import { convertBarriers, MemoryBarriers } from './format-6/barriers.ts';
-import { convertGrants, MemoryGrantReducer } from './format-6/grants.ts';
+import { convertLocks, MemoryLockReducer } from './format-6/locks.ts';
 import { convertNumbers, MemoryNumberReducer } from './format-6/numbers.ts';
 import { convertProposals, MemoryProposals } from './format-6/proposals.ts';
 import { formatMachines } from './format-machine.ts';
@@ -20,7 +20,7 @@ const inMemoryUpTo6 = (today: Reducers): AnyReducer[] => [
   ...today.flatMap((one) => (one instanceof BarrierReducer ? [new MemoryBarriers(one.verify)] : [])),
   new MemoryProposals(),
 
-  new MemoryGrantReducer(),
+  new MemoryLockReducer(),
   new MemoryNumberReducer(new CounterReducer()),
   new MemoryNumberReducer(new SequenceReducer()),
 ];
@@ -49,7 +49,7 @@ const inMemoryUpTo5 = (): AnyReducer[] =>
 export const converters: Record<string, Converter> = {
   barrier: convertBarriers,
   counter: convertNumbers(new CounterReducer()),
-  grant: convertGrants,
+  grant: convertLocks,
   journal: (...state) => format5?.converters.journal(...state),
   map: (...state) => format5?.converters.map(...state),
   proposals: convertProposals,

@@ -7,8 +7,8 @@ import type { ArchiveOwner, ArchiveSource, ValidatorArchive } from '../protocols
 import type { Room } from '../protocols/store/quota/quota-declaration.ts';
 import type { DiskRoom } from '../storage/disk-room.ts';
 import type { OpenDocuments } from '../storage/document-records.ts';
-import type { AdmissionFile } from './admission/record.ts';
 import type { ValidatorFiles } from './files/validator-files.ts';
+import type { GatekeeperFile } from './gatekeeper/record.ts';
 
 /** The environment of a member: this machine (`real-host.ts`), or a simulated one. */
 export interface Host {
@@ -30,7 +30,7 @@ export interface Host {
   /** For the group of this node's home. Default: `makeArchive`. */
   readonly makeHomeArchive?: Host['makeArchive'];
   /** Persists exclusions and network keys. Undefined if the node persists nothing. */
-  readonly admission?: AdmissionFile | undefined;
+  readonly gatekeeperFile?: GatekeeperFile | undefined;
   /** Opens the store for the states of agents that the feeds name by reference. Default: one in memory. */
   readonly openStates?: OpenStates | undefined;
   /** Opens the store for shared documents. Default: one in memory. */

@@ -31,12 +31,12 @@ import { assemble } from './assemble.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
 import type { MeshStatus } from './health/status.ts';
 import { localPlatform } from './modes/local.ts';
+import type { SecondNode } from './neighbours/standby-validator.ts';
 import { type Environment, Node } from './node.ts';
 import type { MeshOptions, ResolvedOptions } from './options.ts';
 import type { Assembly, MeshEvents, MeshParts } from './parts.ts';
 import { resolveOptions } from './resolve-options.ts';
 import { reused } from './reuse.ts';
-import type { SecondNode } from './site/standby-validator.ts';
 import { openTelemetry } from './telemetry/open-telemetry.ts';
 
 export type { MeshEvents } from './parts.ts';
@@ -222,7 +222,7 @@ export async function createMesh<Custom = Record<string, Value>, Services = Reco
   } catch (error) {
     // One error names all wrong options, and the parser of addresses comes with the network.
     if (isQuorateError(error, 'INVALID_OPTIONS') && options?.mode !== undefined)
-      (await import('./site/on-site.ts')).checkAddresses(options, error.data['fields'] as object);
+      (await import('./neighbours/on-machine.ts')).checkAddresses(options, error.data['fields'] as object);
     throw error;
   }
   const start = () => startNode(resolved) as Promise<Mesh<Custom, Services>>;
@@ -254,10 +254,10 @@ async function assembleHere<Custom>(assembly: Assembly<Custom>): Promise<MeshPar
   const { mode, signal } = assembly.options;
   if (mode === 'local') return assemble(assembly, localPlatform(assembly));
   // Loaded lazily, because a single-process mesh does not need libp2p.
-  const { assembleOnSite } = await untilAborted(import('./site/on-site.ts'), signal);
+  const { assembleOnMachine } = await untilAborted(import('./neighbours/on-machine.ts'), signal);
   const takeOver = async (dataDir: string): Promise<void> =>
     (await import('./backup/take-over.ts')).takeOver(assembly, dataDir);
-  return assembleOnSite(assembly, startStandby, assembly.options.archive?.takeOver === true ? takeOver : undefined);
+  return assembleOnMachine(assembly, startStandby, assembly.options.archive?.takeOver === true ? takeOver : undefined);
 }
 
 /** Starts the machine's validator for a process that has left it. */

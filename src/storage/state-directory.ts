@@ -6,7 +6,7 @@ import { attempt, isSystemError } from '../base/catching.ts';
 import { systemOf } from '../base/system.ts';
 
 /** Returns a state directory inside `dataDir`, for a node that does not share state with others on its machine. */
-export const siteIn = (dataDir: string): string => join(resolve(dataDir), 'site');
+export const stateDirectoryIn = (dataDir: string): string => join(resolve(dataDir), 'site');
 
 /**
  * Returns `QUORATE_STATE_DIR`, or else `quorate` in the user's state directory. For a user without a home directory, it
@@ -22,7 +22,7 @@ export function stateDirectory(dataDir: string | undefined, env: NodeJS.ProcessE
   if (base) return join(base, 'quorate');
   const home = homeDirectory();
   if (home !== '') return join(home, '.local', 'state', 'quorate');
-  return dataDir === undefined ? undefined : siteIn(dataDir);
+  return dataDir === undefined ? undefined : stateDirectoryIn(dataDir);
 }
 
 /**

@@ -2,8 +2,8 @@
 import type { Identity } from '../base/identity/identity.ts';
 import type { Clock } from '../base/runtime/clock.ts';
 import { withMachineForLog } from '../migrate/load.ts';
-import type { AdmissionRecord } from '../node/admission/record.ts';
 import type { ValidatorFiles } from '../node/files/validator-files.ts';
+import type { GatekeeperRecord } from '../node/gatekeeper/record.ts';
 import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { decodeDefinition, encodeDefinition, type GroupDefinition, idOf } from '../protocols/store/group/definition.ts';
 import { recoverGroup } from '../protocols/store/group/recovery.ts';
@@ -22,9 +22,9 @@ export class SimulatedDisk implements ValidatorFiles {
   feeds: MemoryFiles;
   states: MemoryChunks;
   documents: MemoryChunks;
-  readonly admission = {
-    stored: undefined as AdmissionRecord | undefined,
-    async save(record: AdmissionRecord): Promise<void> {
+  readonly gatekeeperFile = {
+    stored: undefined as GatekeeperRecord | undefined,
+    async save(record: GatekeeperRecord): Promise<void> {
       this.stored = record;
     },
   };
@@ -70,7 +70,7 @@ export class SimulatedDisk implements ValidatorFiles {
     copy.feeds = this.feeds.copy();
     copy.states = this.states.copy();
     copy.documents = this.documents.copy();
-    copy.admission.stored = this.admission.stored;
+    copy.gatekeeperFile.stored = this.gatekeeperFile.stored;
     copy.#followed = this.#followed;
     return copy;
   }

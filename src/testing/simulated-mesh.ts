@@ -20,8 +20,8 @@ import { assemble } from '../node/assemble.ts';
 import type { Host } from '../node/host.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
 import { ClusterPlatform } from '../node/modes/cluster.ts';
+import { deciding } from '../node/neighbours/on-machine.ts';
 import type { ResolvedOptions } from '../node/options.ts';
-import { deciding } from '../node/site/on-site.ts';
 import { verifyWith } from '../node/wiring/store.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
 import { SimulatedWorld } from '../p2p/simulated/world.ts';
@@ -456,7 +456,7 @@ class Simulation implements SimulatedMesh {
       homeFiles,
       isAlone: this.#isAlone,
       journal,
-      admission: files.admission,
+      gatekeeperFile: files.gatekeeperFile,
       openStates: async () => files.states,
       openDocuments: async () => files.documents,
       verifier: this.#verifier,

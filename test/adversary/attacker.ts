@@ -14,8 +14,8 @@ import { createIdentity, type Identity } from '../../src/base/identity/identity.
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { type Draft, type Envelope, meshTag, sealEnvelope } from '../../src/crdt/feeds/envelope.ts';
 import { FeedStore } from '../../src/crdt/feeds/feed-store.ts';
-import { decodeHelloFrame, encodeHelloFrame, type Hello, helloProtocol } from '../../src/p2p/admission/handshake.ts';
 import { controlProtocol, decodeControlFrame, encodeControlFrame } from '../../src/p2p/detector/frames.ts';
+import { decodeHelloFrame, encodeHelloFrame, type Hello, helloProtocol } from '../../src/p2p/handshake/hello.ts';
 import { selfKey, selfValue } from '../../src/protocols/membership/entries.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { gossipProtocols, graftRpc, messagesIn, publishRpc, subscribeRpc } from './gossip-wire.ts';

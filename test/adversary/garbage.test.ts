@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { encodeValue } from '../../src/base/encoding/codec.ts';
 import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
-import { encodeHelloFrame, helloProtocol } from '../../src/p2p/admission/handshake.ts';
 import { controlProtocol } from '../../src/p2p/detector/frames.ts';
+import { encodeHelloFrame, helloProtocol } from '../../src/p2p/handshake/hello.ts';
 import { maxHeaderBytes, writeHeader } from '../../src/p2p/libp2p/frames.ts';
 import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import {

@@ -8,12 +8,7 @@ import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { privateKeyFromRaw } from '@libp2p/crypto/keys';
 import { generateCertificate } from '@libp2p/tls/utils';
 import { createIdentity, type Identity } from '../../src/base/identity/identity.ts';
-import {
-  decodeHelloFrame,
-  encodeHelloFrame,
-  type HelloFrame,
-  helloProtocol,
-} from '../../src/p2p/admission/handshake.ts';
+import { decodeHelloFrame, encodeHelloFrame, type HelloFrame, helloProtocol } from '../../src/p2p/handshake/hello.ts';
 import { FrameParser } from '../../src/p2p/libp2p/frames.ts';
 import { frameFlags, frameTypes } from '../../src/p2p/libp2p/muxed-stream.ts';
 import { framed } from './raw-stream.ts';

@@ -1,7 +1,7 @@
 /** Streams opened and left, credit that is not there, connections that never get anywhere. */
 import { connect, type Socket } from 'node:net';
 import { describe, expect, it } from 'vitest';
-import { helloProtocol } from '../../src/p2p/admission/handshake.ts';
+import { helloProtocol } from '../../src/p2p/handshake/hello.ts';
 import {
   bulkProtocol,
   callProtocol,

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
 import { formats, oldestNode, tooOld, version } from '../../src/base/version.ts';
-import { wireVersions } from '../../src/p2p/admission/handshake.ts';
+import { wireVersions } from '../../src/p2p/handshake/hello.ts';
 import { newestFormat } from '../../src/protocols/store/machine/formats.ts';
 
 it('the package says of itself what its manifest says', () => {

@@ -9,9 +9,9 @@ import { createIdentity, type Identity } from '../../src/base/identity/identity.
 import type { Value } from '../../src/base/value.ts';
 import { meshTag } from '../../src/crdt/feeds/envelope.ts';
 import { FeedStore } from '../../src/crdt/feeds/feed-store.ts';
-import { encodeHelloFrame } from '../../src/p2p/admission/handshake.ts';
 import { encodeControlFrame, targetKey } from '../../src/p2p/detector/frames.ts';
 import { Rings } from '../../src/p2p/detector/rings.ts';
+import { encodeHelloFrame } from '../../src/p2p/handshake/hello.ts';
 import { writeHeader } from '../../src/p2p/libp2p/frames.ts';
 import { arrivalBytes } from '../../src/protocols/coordination/primitives/barrier/commands.ts';
 import { DDSketch } from '../../src/protocols/infrastructure/monitor/ddsketch.ts';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { chmod, cp, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { wireVersions } from '../../src/p2p/admission/handshake.ts';
+import { wireVersions } from '../../src/p2p/handshake/hello.ts';
 import { Attacker } from '../adversary/attacker.ts';
 import { addressOf, beside, directory, eventsOf, failure, meet, node, quiet, socketOf } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';

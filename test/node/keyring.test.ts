@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
-import { afterStep, type Keyring, keyringAtStart, steps } from '../../src/node/admission/keyring.ts';
+import { afterStep, type Keyring, keyringAtStart, steps } from '../../src/node/gatekeeper/keyring.ts';
 
 it('all nodes accept the keys that the others use, however two rotations interleave', () => {
   for (let seed = 1; seed <= 2_000; seed++) {

@@ -35,11 +35,11 @@ it('keeps the data of each home on one machine, whichever processes are killed a
     await Promise.all(some.map(({ ended }) => ended));
   };
   const add = async (through: QuorateProcess, ...homes: string[]): Promise<number[]> => {
-    await using guest = await node({ bootstrap: addresses.get(through) ?? [] });
-    const answering = () => guest.homes.list().flatMap(({ name, state }) => (state === 'up' ? [name] : []));
+    await using outsider = await node({ bootstrap: addresses.get(through) ?? [] });
+    const answering = () => outsider.homes.list().flatMap(({ name, state }) => (state === 'up' ? [name] : []));
     await expect.poll(answering, { timeout: 60_000 }).toEqual(expect.arrayContaining(homes));
     const names = homes.map((home) => (home === '' ? 'sales' : `zone/${home}/sales`));
-    return await Promise.all(names.map((name) => guest.coordination.counter(name).add(1, patiently)));
+    return await Promise.all(names.map((name) => outsider.coordination.counter(name).add(1, patiently)));
   };
 
   const first = [await up('--home', 'eu'), await up('--home', 'us'), await up('--home', 'us')] as const;
@@ -70,14 +70,14 @@ it('lets a directory add a home and change it, and mixes up no data', async () =
   for (const name of ['home-eu', 'home-%45%55%2e']) expect(existsSync(join(dataDir, name, 'validators'))).toBe(true);
 });
 
-it('moves large values between a home and a guest that both accept no connections', async () => {
+it('moves large values between a home and an outsider that both accept no connections', async () => {
   await using hub = await node({ coordination: { validators: ['self'], durable: false } });
   const hidden = { listen: [], bootstrap: hub.status().addresses, coordination: { durable: false } };
   await using member = await node({ ...hidden, home: 'eu' });
-  await using guest = await node({ ...hidden, home: 'us' });
+  await using outsider = await node({ ...hidden, home: 'us' });
   const [up, down] = ['u'.repeat(1 << 20), 'd'.repeat(1 << 20)];
   await member.coordination.map('files', { scope: 'zone' }).set('down', down, patiently);
-  const files = guest.coordination.map('zone/eu/files');
+  const files = outsider.coordination.map('zone/eu/files');
   expect((await files.get('down', patiently))?.value === down).toBe(true);
   await files.set('up', up, patiently);
   expect((await member.coordination.map('files', { scope: 'zone' }).get('up'))?.value === up).toBe(true);

@@ -9,7 +9,7 @@ const wireVersions = process.env['TEST_WIRE_VERSIONS'] ?? '{ min: 2, max: 3 }';
 
 const changes: Readonly<Record<string, readonly (readonly [old: string, next: string])[]>> = {
   'src/base/version.ts': [[`version = '${manifest.version}'`, "version = '9.0.0'"]],
-  'src/p2p/admission/handshake.ts': [
+  'src/p2p/handshake/hello.ts': [
     ['wireVersions = { min: 2, max: 2 }', `wireVersions = ${wireVersions}`],
     ['epoch, ...optional }]', "epoch, ...optional, later: ['new'] }]"],
   ],

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { isQuorateError } from '../../src/base/errors.ts';
 import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
 import type { Mesh } from '../../src/node/mesh.ts';
-import type { Lock } from '../../src/protocols/coordination/primitives/grants/grants.ts';
+import type { Lock } from '../../src/protocols/coordination/primitives/locks/locks.ts';
 import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
 import { costly, seeds } from './seeds.ts';
 

@@ -25,7 +25,7 @@ const allowed = {
   'integrations/repo/checkouts.ts': 'records of edited files',
   'integrations/repo/hook-script.ts': 'installed hooks without a mode',
   'integrations/sessions/checkout.ts': 'stored names of files',
-  'node/site/site-home.ts': 'folders whose names are escaped today',
+  'node/neighbours/folders.ts': 'folders whose names are escaped today',
   'protocols/store/client/client.ts': 'hasFormat, and the gate for data',
   'protocols/store/machine/formats.ts': 'the rules that each format adds',
   'protocols/coordination/primitives/tasks/questions.ts': 'the questions of workers of format 5',

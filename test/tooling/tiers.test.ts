@@ -74,6 +74,8 @@ describe('the tests of a change', () => {
   });
 
   it('include a changed test of any tier', async () => {
-    expect(await testsOf(root, ['test/process/site.test.ts', 'LICENSE'])).toEqual(['test/process/site.test.ts']);
+    expect(await testsOf(root, ['test/process/neighbours.test.ts', 'LICENSE'])).toEqual([
+      'test/process/neighbours.test.ts',
+    ]);
   });
 });

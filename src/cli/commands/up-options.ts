@@ -14,7 +14,7 @@ import {
 import { given, type Input } from '../../control/operation.ts';
 import { networkKeyIn, networkKeyVariable, readNetworkKey } from '../../control/shell/network-key.ts';
 import type { Logger, MeshOptions } from '../../index.ts';
-import { anyListenAddress, listenAddress } from '../../integrations/web/sites.ts';
+import { anyListenAddress, listenAddress } from '../../integrations/web/mounts.ts';
 import { addresses } from '../addresses.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { isStandardInput } from '../input.ts';

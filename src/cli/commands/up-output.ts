@@ -7,7 +7,7 @@ import { readable } from '../../control/shell/readable.ts';
 import type { Terminal } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
 import type { Logger, Mesh } from '../../index.ts';
-import type { SiteServer } from '../../integrations/web/sites.ts';
+import type { MountServer } from '../../integrations/web/mounts.ts';
 import type { CommandContext } from '../command.ts';
 import type { Options } from './up-options.ts';
 
@@ -51,7 +51,7 @@ export function reportMoves(mesh: Mesh, report: Report): void {
 export function announce(
   mesh: Mesh,
   options: Options,
-  { control, web }: { readonly control: string | undefined; readonly web: readonly SiteServer[] },
+  { control, web }: { readonly control: string | undefined; readonly web: readonly MountServer[] },
   { terminal, json }: Pick<CommandContext, 'terminal' | 'json'>,
 ): void {
   const { mesh: meshName, name, zone, addresses, version, dataDir, discoverable, coordination } = mesh.status();

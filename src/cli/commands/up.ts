@@ -11,7 +11,7 @@ import type { Shell } from '../../control/shell/terminal.ts';
 import type { CallContext, Logger, Mesh, MeshOptions } from '../../index.ts';
 import type { Own, ToolServer } from '../../integrations/mcp/serve.ts';
 import type { Measured } from '../../integrations/web/metrics.ts';
-import { type Site, type SiteServer, serveSites } from '../../integrations/web/sites.ts';
+import { type Mount, type MountServer, serveMounts } from '../../integrations/web/mounts.ts';
 import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { checkOneReader, isStandardInput, readText } from '../input.ts';
@@ -89,11 +89,11 @@ async function run(options: Options, { terminal, json, ...context }: CommandCont
     return exitCodes.ok;
   }
   const ended = new Promise<unknown>((resolve) => mesh.on('stopped', resolve));
-  let web: readonly SiteServer[] = [];
+  let web: readonly MountServer[] = [];
   let isLoaded = modules.length === 0;
   const health = (): NodeHealth => (isLoaded ? mesh.health() : whileLoading(mesh.health()));
   try {
-    web = await serveSites({ health }, await sitesOf(options, mesh, measured, logger, piped));
+    web = await serveMounts({ health }, await mountsOf(options, mesh, measured, logger, piped));
     const { serveControlAndClients } = await import('../../integrations/clients/control.ts');
     const control =
       options.control === false
@@ -146,31 +146,37 @@ function whileLoading({ alive, findings }: NodeHealth): NodeHealth {
   return { alive, ready: false, findings: [loading, ...findings] };
 }
 
-/** Returns the sites to serve over HTTP, each with its address. */
-async function sitesOf(
+/** Returns the mounts to serve over HTTP, each with its address. */
+async function mountsOf(
   options: Options,
   mesh: Mesh,
   measured: Measured | undefined,
   logger: Logger,
   piped: string,
-): Promise<Site[]> {
+): Promise<Mount[]> {
   const { health, metrics, dashboard, dashboardChanges = false, bootstrap } = options;
-  const sites: Site[] = [];
-  if (health !== undefined) sites.push({ at: health, routes: {} });
-  if (metrics !== undefined) sites.push({ at: metrics, routes: { ...measured?.routes } });
+  const mounts: Mount[] = [];
+  if (health !== undefined) mounts.push({ at: health, routes: {} });
+  if (metrics !== undefined) mounts.push({ at: metrics, routes: { ...measured?.routes } });
   if (dashboard !== undefined) {
-    const { dashboardSite } = await import('../../integrations/dashboard/site.ts');
-    sites.push(dashboardSite(dashboard, mesh, { started: given({ bootstrap }), changes: dashboardChanges }));
+    const { dashboardMount } = await import('../../integrations/dashboard/mount.ts');
+    mounts.push(dashboardMount(dashboard, mesh, { started: given({ bootstrap }), changes: dashboardChanges }));
   }
   if (options.http !== undefined) {
-    const { apiSite } = await import('../../integrations/clients/site.ts');
+    const { apiMount } = await import('../../integrations/clients/mount.ts');
     const { httpTokenFile: tokenFile, httpAdmin: admin, httpOrigins: origins } = options;
     const onError = ({ message }: Error): void => logger.warn(message, { part: 'http' });
-    sites.push(
-      apiSite(options.http, mesh, { tokenFile, ...(isStandardInput(tokenFile) && { piped }), admin, origins, onError }),
+    mounts.push(
+      apiMount(options.http, mesh, {
+        tokenFile,
+        ...(isStandardInput(tokenFile) && { piped }),
+        admin,
+        origins,
+        onError,
+      }),
     );
   }
-  return sites;
+  return mounts;
 }
 
 /** Serves the tools for coding agents. Imports them lazily, because most nodes do not need them. */

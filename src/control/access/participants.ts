@@ -68,7 +68,7 @@ export const opening = <Field extends string>(resource: Gathering, field: Field)
 });
 
 /** Returns the participant that a request must be invited as, or undefined if it may see `id` anyway. */
-export const guestOf = (client: Principal | undefined, resource: Gathering, id: string): string | undefined =>
+export const inviteeOf = (client: Principal | undefined, resource: Gathering, id: string): string | undefined =>
   client === undefined || client.may({ verb: 'manage', resource, name: id }) ? undefined : idOfSubject(client.subject);
 
 /** A client gets this error without its message, so it cannot tell what excludes it from what does not exist. */

@@ -21,10 +21,10 @@ export function checkHomes({ homes }: Pick<Mesh, 'homes'>): Finding[] {
     .map(({ name, ...finding }) => ({ ...finding, check, found: `in the home '${name}', ${finding.found}` }));
   if (failing.length > maxListed)
     findings.push(warn(check, plural(failing.length - maxListed, 'more problem'), "'quorate homes' lists all."));
-  const [site] = offline;
-  if (site !== undefined) {
+  const [firstOffline] = offline;
+  if (firstOffline !== undefined) {
     const names = offline.map(({ name }) => name);
-    findings.push(warn('offline', `homes that are offline: ${few(names, maxListed)}`, `${site.advice}`));
+    findings.push(warn('offline', `homes that are offline: ${few(names, maxListed)}`, `${firstOffline.advice}`));
   }
   return findings.length > 0 ? findings : [ok(check, `${plural(others.length, 'other home')}, without a problem`)];
 }

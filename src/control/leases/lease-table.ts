@@ -10,8 +10,8 @@ import { type LeaseRequest, leaseLost, newLeaseId, type Renewal, readLeaseId, ty
 
 type Coordination = Mesh['coordination'];
 type Task = NonNullable<Awaited<ReturnType<ReturnType<Coordination['tasks']>['take']>>>;
-type Grant = Awaited<ReturnType<Coordination['lock']>>;
-export type Leasable = Task | Grant;
+type Lock = Awaited<ReturnType<Coordination['lock']>>;
+export type Leasable = Task | Lock;
 
 export interface Bounds {
   /** How many leases there may be, counting requests that wait for one. As many ended ones are remembered. */
@@ -135,7 +135,7 @@ export class LeaseTable {
 
   async #conclude(entry: Entry, action: LeaseRequest['action'], conclude: () => Promise<void>): Promise<undefined> {
     const outcome = Promise.withResolvers<void>();
-    // First, because releasing a grant aborts its signal, which would count as a loss.
+    // First, because releasing a lock aborts its signal, which would count as a loss.
     this.#end(entry, { action, outcome: outcome.promise });
     outcome.resolve(conclude());
     try {

@@ -3,8 +3,8 @@ import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import {
-  guestOf,
   invited,
+  inviteeOf,
   listingInvitations,
   notInvited,
   opening,
@@ -48,8 +48,8 @@ const whole = wholeFrom(1);
 
 /** Throws `NOT_FOUND` for a client that the auction excludes. */
 function shown<Found extends Pick<Auction, 'id' | 'terms'>>(found: Found, { client }: OperationContext): Found {
-  const guest = guestOf(client, 'auctions', found.id);
-  if (guest !== undefined && found.terms.bidders?.every(({ agent }) => agent !== guest)) throw notInvited();
+  const invitee = inviteeOf(client, 'auctions', found.id);
+  if (invitee !== undefined && found.terms.bidders?.every(({ agent }) => agent !== invitee)) throw notInvited();
   return found;
 }
 

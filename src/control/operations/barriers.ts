@@ -1,7 +1,7 @@
 /** Barriers for applications and people. The command for operators is in `barrier.ts`. */
 import * as v from 'valibot';
 import type { Mesh } from '../../node/mesh.ts';
-import { guestOf, invited, notInvited, speakerOf, takingPart } from '../access/participants.ts';
+import { invited, inviteeOf, notInvited, speakerOf, takingPart } from '../access/participants.ts';
 import { argument, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
 import { needs, type Operation, type OperationContext, operation } from '../operation.ts';
 import * as replies from '../participant-replies.ts';
@@ -15,8 +15,8 @@ const usualWaitMs = 3_600_000;
 
 async function join({ coordination }: Mesh, wanted: string, { client, signal }: OperationContext) {
   const joined = await coordination.barrier({ id: wanted, create: false, signal });
-  const guest = guestOf(client, 'barriers', wanted);
-  if (guest !== undefined && !joined.participants?.includes(guest)) throw notInvited();
+  const invitee = inviteeOf(client, 'barriers', wanted);
+  if (invitee !== undefined && !joined.participants?.includes(invitee)) throw notInvited();
   return joined;
 }
 

@@ -53,7 +53,7 @@ const leaseFields = {
   ...renewalFields,
 };
 const renewal = replies.named('Renewal', v.object(renewalFields));
-const grant = replies.named('Lease', v.object(leaseFields));
+const leaseReply = replies.named('Lease', v.object(leaseFields));
 const takenTask = replies.named(
   'TakenTask',
   v.object({
@@ -98,7 +98,7 @@ const acquiring: readonly Operation[] = [
     name: 'lock acquire',
     access: needs('hold', 'locks', 'name'),
     repeatable,
-    reply: grant,
+    reply: leaseReply,
     summary: 'wait for a lock, and hold it under a lease',
     input: { name: argument('<name>', 'the name of the lock', text), ...leaseInput },
     async run(mesh, { name, leaseMs, ...options }, { signal }) {
@@ -122,7 +122,7 @@ const acquiringClaims = operation({
     }),
   },
   repeatable,
-  reply: grant,
+  reply: leaseReply,
   summary: 'wait for files or other resources, and hold them under a lease',
   input: { ...claim.input, ...leaseInput },
   async run(mesh, { paths, leaseMs, ...options }, { signal }) {

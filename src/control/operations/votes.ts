@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { isQuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import {
-  guestOf,
+  inviteeOf,
   listingInvitations,
   notInvited,
   opening,
@@ -87,7 +87,7 @@ export const votes: readonly Operation[] = [
         await coordination.vote(wanted, { ...ballot, as: speakerOf(as), signal });
       } catch (error) {
         const isStranger = isQuorateError(error, 'NOT_PERMITTED') && error.data['reason'] === 'not-a-participant';
-        throw isStranger && guestOf(client, 'votes', wanted) !== undefined ? notInvited() : error;
+        throw isStranger && inviteeOf(client, 'votes', wanted) !== undefined ? notInvited() : error;
       }
     },
   }),
@@ -99,8 +99,8 @@ export const votes: readonly Operation[] = [
     summary: 'wait for the decision of a vote',
     input: { id, certificate: proof, timeoutMs: timeout('until it is decided') },
     async run({ coordination }, { id: wanted, certificate, timeoutMs = longestVoteMs }, { signal, client }) {
-      const guest = guestOf(client, 'votes', wanted);
-      if (guest !== undefined && !(await participantsOf(coordination, wanted, signal)).includes(guest))
+      const invitee = inviteeOf(client, 'votes', wanted);
+      if (invitee !== undefined && !(await participantsOf(coordination, wanted, signal)).includes(invitee))
         throw notInvited();
       return plain(await coordination.decision(wanted, { timeoutMs, signal }), certificate);
     },

@@ -59,7 +59,7 @@ async function readRoot(mesh: Mesh, signal: AbortSignal): Promise<Omit<Held, 'ru
   const waitOptions = { timeoutMs, signal };
   // A slightly stale state is good enough here, and needs only one validator.
   const cheaply = { ...waitOptions, consistency: 'local' } as const;
-  const [claims, grants, found, schedules] = await Promise.all([
+  const [claims, locks, found, schedules] = await Promise.all([
     coordination.claims(cheaply),
     coordination.held({ limit: maxHolds, ...cheaply }),
     coordination.queues(cheaply),
@@ -82,7 +82,7 @@ async function readRoot(mesh: Mesh, signal: AbortSignal): Promise<Omit<Held, 'ru
   }
   return {
     holds: [
-      ...grants.flatMap(holdsOfGrant),
+      ...locks.flatMap(holdsOfLock),
       ...claims.slice(0, maxHolds).map(holdOfClaim),
       ...queues.flatMap(holdsOfTasks),
     ],
@@ -95,9 +95,9 @@ type Queue = Awaited<ReturnType<Coordination['queues']>>[number];
 const isNotable = ({ tasks, paused }: Queue): boolean =>
   tasks.asking + tasks.failed > 0 || (paused === true && tasks.ready + tasks.waiting > 0);
 
-type Grant = Awaited<ReturnType<Coordination['held']>>[number];
+type Lock = Awaited<ReturnType<Coordination['held']>>[number];
 
-function holdsOfGrant({ name, sort, holders, waiters }: Grant): Hold[] {
+function holdsOfLock({ name, sort, holders, waiters }: Lock): Hold[] {
   return [
     ...holders.map(({ node, leaseEndsAt }) => ({ sort, name, node, isHeld: true, until: leaseEndsAt })),
     ...waiters.map(({ node, waitsUntil }) => ({ sort, name, node, isHeld: false, until: waitsUntil })),

@@ -101,7 +101,7 @@ export interface AgentRecord<Custom = Record<string, Value>> {
   readonly strong: StrongClaim | undefined;
 }
 
-/** An exclusive grant of an id. */
+/** An exclusive lease of an id. */
 export interface StrongClaim {
   /** Fencing token: higher than that of every earlier owner of the id. */
   readonly token: number;
@@ -170,7 +170,7 @@ export function makeRecord(
 
 /**
  * Returns whether `a` wins over `b`, another claim to the same id. A claim that the validators granted wins, and of
- * two grants the later one. Otherwise the earlier claim wins, and on a tie the one with the smaller node id.
+ * two leases the later one. Otherwise the earlier claim wins, and on a tie the one with the smaller node id.
  */
 export function claimsBefore(a: AgentRecord, b: AgentRecord): boolean {
   const [granted, other] = [a.strong?.token ?? 0, b.strong?.token ?? 0];

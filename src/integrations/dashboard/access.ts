@@ -14,7 +14,7 @@ export type DashboardAccess = Pick<DashboardHandlerOptions, 'token' | 'authorize
 export const newToken = (): string => randomBytes(18).toString('base64url');
 
 /** Resolves with what admits the request, or with a sentence that tells its sender how to get in. */
-export async function admission(
+export async function checkAccess(
   request: Request,
   { token, authorize, origin }: DashboardAccess,
 ): Promise<'token' | 'check' | { readonly refusal: string }> {

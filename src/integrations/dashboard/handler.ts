@@ -12,7 +12,7 @@ import { ask, isReading } from '../../control/operations.ts';
 import type { Mesh } from '../../index.ts';
 import { HeapShare } from '../web/heap-share.ts';
 import { readJsonText, refusalOfBody } from '../web/requests.ts';
-import { admission, type DashboardAccess } from './access.ts';
+import { checkAccess, type DashboardAccess } from './access.ts';
 import type { PageFiles } from './page-files.ts';
 
 export interface HandlerSettings extends DashboardAccess {
@@ -113,7 +113,7 @@ export class DashboardHandler {
   }
 
   async #ask(request: Request): Promise<Response> {
-    const admitted = await admission(request, this.#settings);
+    const admitted = await checkAccess(request, this.#settings);
     if (typeof admitted === 'object') return refused(401, admitted.refusal);
     const asked = await questionIn(request);
     if (asked instanceof Response) return asked;

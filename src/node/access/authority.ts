@@ -16,6 +16,7 @@ import { isRetryable } from '../../protocols/store/store.ts';
 import { banPrefix } from '../../work/endings/bans.ts';
 import { type Home, type Homes, PerHome } from '../../work/homes/homes.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
+import { adoptedBan, HomeKeys } from './home-keys.ts';
 import { Leads } from './leads.ts';
 import {
   type Entry,
@@ -33,7 +34,6 @@ import { Mirror, updateMirrors } from './mirror.ts';
 import { beyondHome, opensAnything } from './own-names.ts';
 import { type ProviderParts, Providers } from './providers.ts';
 import { makerOf, Signer, type SignerParts } from './signer.ts';
-import { adoptedBan, Site } from './site.ts';
 import * as tokens from './tokens.ts';
 import type { Trusted } from './trusted.ts';
 
@@ -53,7 +53,7 @@ interface Known extends tokens.Token {
   /** The node that vouches for it, if that is proved. For a token of an identity provider, it is this node. */
   readonly maker: NodeId | undefined;
   /** The home that has signed it, unless that is the root. */
-  readonly site: Site | undefined;
+  readonly homeKeys: HomeKeys | undefined;
 }
 
 const checkMs = 1_000;
@@ -77,10 +77,10 @@ const keyOfSubject = (subject: string): string => subjectPrefix + tokens.digestO
 const keyOfBan = (subject: string): string => banPrefix + tokens.digestOf(subject);
 const keyOfToken = (token: string): string => tokenPrefix + tokens.idOfToken(token);
 
-function cutOff(site?: Site): QuorateError {
-  const whose = site === undefined ? '' : ` of the home '${site.name}'`;
+function cutOff(homeKeys?: HomeKeys): QuorateError {
+  const whose = homeKeys === undefined ? '' : ` of the home '${homeKeys.name}'`;
   const text = `This node cannot reach the validators${whose}, so it cannot check tokens. Try another node.`;
-  return new QuorateError('NO_QUORUM', text, site && { home: site.name });
+  return new QuorateError('NO_QUORUM', text, homeKeys && { home: homeKeys.name });
 }
 
 /** Adds a sentence to an error that says that the root is out of reach. Returns any other error as it is. */
@@ -95,9 +95,9 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   readonly #leads: Leads;
   readonly #root: Ledger;
   readonly #signer: Signer;
-  readonly #sites: PerHome<Site>;
+  readonly #homeKeys: PerHome<HomeKeys>;
   /** This node's home signs tokens once any kind has a home. */
-  #own: Site | undefined;
+  #own: HomeKeys | undefined;
   #mirror: Mirror | undefined;
   /** The mesh's own tokens whose signatures are checked. An HTTP client sends its token with each request. */
   readonly #verified = new LRUCache<string, Known>({ max: 1_000 });
@@ -117,9 +117,9 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     this.#root = ledgerOf(homes.root);
     this.#leads = new Leads(this.#root, parts.clock);
     this.#signer = new Signer(parts);
-    this.#sites = new PerHome((home) => new Site(home, ledgerOf(home), this.#root, parts));
+    this.#homeKeys = new PerHome((home) => new HomeKeys(home, ledgerOf(home), this.#root, parts));
     homes.whenUsed(() => {
-      this.#own = homes.own && this.#sites.at(homes.own);
+      this.#own = homes.own && this.#homeKeys.at(homes.own);
       if (homes.own === undefined || !parts.mirrorAccess) return;
       this.#mirror = new Mirror(homes.own, this.#root, parts);
       this.#mirror.ledger.onChange(() => this.#checkIn(gatherMs));
@@ -128,8 +128,8 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   }
 
   /** Returns the ledger that decides on the tokens of a home now, or on those of the root. */
-  #ledgerOf(site: Site | undefined): Ledger {
-    return site?.ledger ?? (this.#mirror?.isInUse ? this.#mirror.ledger : this.#root);
+  #ledgerOf(homeKeys: HomeKeys | undefined): Ledger {
+    return homeKeys?.ledger ?? (this.#mirror?.isInUse ? this.#mirror.ledger : this.#root);
   }
 
   get #leadsInUse(): Leads {
@@ -137,11 +137,11 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   }
 
   /** Confirms the ledger that decides. If that shows that the root is gone or back, confirms the next one too. */
-  async #confirm(site: Site | undefined): Promise<void> {
-    if (site === undefined && this.#mirror !== undefined) await this.#mirror.ready;
-    const first = this.#ledgerOf(site);
+  async #confirm(homeKeys: HomeKeys | undefined): Promise<void> {
+    if (homeKeys === undefined && this.#mirror !== undefined) await this.#mirror.ready;
+    const first = this.#ledgerOf(homeKeys);
     await first.confirm();
-    const next = first === this.#root && first.isAway ? this.#mirror?.ledger : this.#ledgerOf(site);
+    const next = first === this.#root && first.isAway ? this.#mirror?.ledger : this.#ledgerOf(homeKeys);
     if (next !== first) await next?.confirm();
   }
 
@@ -150,9 +150,9 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const grant = rest as Permissions;
     const own = this.#own;
     const beyond = own && beyondHome(grant, own.name, this.#parts.homes);
-    const site = beyond === undefined && opensAnything(grant) ? own : undefined;
-    const token = await this.#sign(site, sub, expiresInMs, grant).catch((error: unknown) => {
-      if (own === undefined || site !== undefined) throw error;
+    const homeKeys = beyond === undefined && opensAnything(grant) ? own : undefined;
+    const token = await this.#sign(homeKeys, sub, expiresInMs, grant).catch((error: unknown) => {
+      if (own === undefined || homeKeys !== undefined) throw error;
       const what = beyond === undefined ? 'nothing of' : `${beyond}, which lies outside`;
       const text = `No token was granted. It would open ${what} the home '${own.name}', so it needs the validators of the whole mesh. Without them, grant only names that begin with 'zone/${own.name}/', or with 'KIND/${own.name}/' for a kind with home: 'zone'.`;
       throw withoutRoot(error, text);
@@ -162,24 +162,24 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     throw new QuorateError('PAYLOAD_TOO_LARGE', text, { limit: tokens.maxTokenLength });
   };
 
-  async #sign(site: Site | undefined, sub: string, expiresInMs: number, grant: Permissions): Promise<string> {
-    if (site === undefined && this.#mirror !== undefined) await this.#confirm(site);
-    const ledger = this.#ledgerOf(site);
-    await site?.catchUp(keyOfBan(sub), keyOfSubject(sub));
+  async #sign(homeKeys: HomeKeys | undefined, sub: string, expiresInMs: number, grant: Permissions): Promise<string> {
+    if (homeKeys === undefined && this.#mirror !== undefined) await this.#confirm(homeKeys);
+    const ledger = this.#ledgerOf(homeKeys);
+    await homeKeys?.catchUp(keyOfBan(sub), keyOfSubject(sub));
     // Not a time of this machine: a token that follows a revocation is valid, whatever the clocks say.
     const after = (await ledger.read(keyOfSubject(sub)))?.at;
     // A ban writes in the opposite order, so it either shows here or revokes this token.
     if ((await ledger.read(keyOfBan(sub)))?.banned !== undefined) throw tokens.banned();
     const now = this.#parts.clock.wallNow();
     const times = { iat: Math.floor(now / 1_000), exp: Math.ceil((now + expiresInMs) / 1_000) };
-    const names = { iss: tokens.ownIssuer, aud: this.#parts.mesh, sub, jti: randomUUID(), home: site?.name };
-    return (site?.signer ?? this.#signer).sign(ledger, { ...names, ...times, after, grant });
+    const names = { iss: tokens.ownIssuer, aud: this.#parts.mesh, sub, jti: randomUUID(), home: homeKeys?.name };
+    return (homeKeys?.signer ?? this.#signer).sign(ledger, { ...names, ...times, after, grant });
   }
 
   /** Makes this node pass the revocations of the root on to its home, whether or not it serves clients. */
   async follow(): Promise<void> {
     const { own } = this.#parts.homes;
-    if (own !== undefined) await this.#sites.at(own).follow();
+    if (own !== undefined) await this.#homeKeys.at(own).follow();
   }
 
   /** Gives a home the root's ban of a subject, or its lifting, without waiting for the home to fetch it. */
@@ -197,13 +197,13 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
 
   async verify(token: string): Promise<Principal> {
     const known = this.#verified.get(token) ?? (await this.#read(token));
-    const { site } = known;
-    const ledger = this.#ledgerOf(site);
+    const { homeKeys } = known;
+    const ledger = this.#ledgerOf(homeKeys);
     if (ledger.staleMs > checkMs) {
-      const confirming = this.#confirm(site);
+      const confirming = this.#confirm(homeKeys);
       await (ledger.staleMs > maxStaleMs - checkMs ? confirming : within(this.#parts.clock, checkMs, confirming));
     }
-    await (this.#ledgerOf(site) === this.#root ? this.#parts.rules.caughtUp() : site?.follow());
+    await (this.#ledgerOf(homeKeys) === this.#root ? this.#parts.rules.caughtUp() : homeKeys?.follow());
     await this.#leadsInUse.note(known);
     const error = this.#endOf(known);
     if (error !== undefined) throw error;
@@ -214,7 +214,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     return {
       subject: grant.subject,
       expiresAt,
-      ...(site && { home: site.name }),
+      ...(homeKeys && { home: homeKeys.name }),
       limits: { ...defaultLimits, ...Object.fromEntries(chosen) },
       may,
       closedKinds: (part) =>
@@ -241,9 +241,9 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       await this.#inBoth([key], (ledger) => ledger.update(key, (entry) => raised(entry, now, longest)));
     } else if (subject === undefined && token !== undefined && typeof exp === 'number') {
       const entry = { until: Math.min(longest, exp * 1_000), ...(typeof home === 'string' && { home }) };
-      const site = home === this.#own?.name ? this.#own : undefined;
+      const homeKeys = home === this.#own?.name ? this.#own : undefined;
       const change = (ledger: Ledger): Promise<boolean> => ledger.update(keyOfToken(token), () => entry);
-      if (site !== undefined) return void (await change(site.ledger));
+      if (homeKeys !== undefined) return void (await change(homeKeys.ledger));
       await this.#inRoot(change);
       await updateMirrors(this.#root, [keyOfToken(token)], this.#parts);
     } else
@@ -323,18 +323,18 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const { clock, mesh } = this.#parts;
     const { iss: issuer, home } = tokens.claimsIn(token) ?? {};
     const isOwn = issuer === tokens.ownIssuer;
-    const site = isOwn && home !== undefined ? this.#siteNamed(home) : undefined;
+    const homeKeys = isOwn && home !== undefined ? this.#keysOfHome(home) : undefined;
     // The maker must come from the very entry whose key has checked the token, since any member can replace that.
     let key: Entry | undefined;
     const publicKeyOf = async (kid: string): Promise<string | undefined> => {
-      const find = () => this.#ledgerOf(site).copy.get(keyPrefix + kid);
+      const find = () => this.#ledgerOf(homeKeys).copy.get(keyPrefix + kid);
       if ((find()?.until ?? 0) <= clock.wallNow()) {
         const askedAt = clock.now();
-        await Promise.all([this.#confirm(site), site?.follow()]);
-        const ledger = this.#ledgerOf(site);
+        await Promise.all([this.#confirm(homeKeys), homeKeys?.follow()]);
+        const ledger = this.#ledgerOf(homeKeys);
         // A mirror lacks the keys that were made beyond a cut.
         const mayExist = ledger === this.#mirror?.ledger && find() === undefined;
-        if (ledger.confirmedAt < askedAt || mayExist) throw cutOff(site);
+        if (ledger.confirmedAt < askedAt || mayExist) throw cutOff(homeKeys);
       }
       key = find();
       return key?.x;
@@ -343,46 +343,46 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       ? tokens.readOwnToken(token, mesh, clock.wallNow(), publicKeyOf)
       : this.#providers.read(token, issuer));
     // The holder of a home's key can write any grant, so the node that serves the token checks it.
-    const beyond = site && beyondHome(read.grant, site.name, this.#parts.homes);
+    const beyond = homeKeys && beyondHome(read.grant, homeKeys.name, this.#parts.homes);
     if (beyond !== undefined) {
-      const text = `The home '${site?.name}' has signed this token, but ${beyond} is not among its names, as far as this node knows. Get a new token.`;
+      const text = `The home '${homeKeys?.name}' has signed this token, but ${beyond} is not among its names, as far as this node knows. Get a new token.`;
       throw new QuorateError('NOT_PERMITTED', text, { reason: 'token' });
     }
     const maker = isOwn ? key && makerOf(key, mesh) : this.#parts.rules.self;
     const { subject } = read.grant;
     const keys = { tokenKey: keyOfToken(token), subjectKey: keyOfSubject(subject), banKey: keyOfBan(subject) };
-    const known = { ...read, ...keys, maker, site };
+    const known = { ...read, ...keys, maker, homeKeys };
     if (isOwn) this.#verified.set(token, known);
     return known;
   }
 
   /** No signature is checked yet, so the name must not make this node follow a group that it does not know. */
-  #siteNamed(name: unknown): Site {
+  #keysOfHome(name: unknown): HomeKeys {
     const { homes } = this.#parts;
     const home = [homes.own, ...homes.all()].find((one) => one !== homes.root && one?.name === name);
     if (home === undefined) throw tokens.refusedToken('token');
-    return this.#sites.at(home);
+    return this.#homeKeys.at(home);
   }
 
   /** Returns why a token is not valid now. */
   #endOf(known: Known): Error | undefined {
-    const { expiresAt, kid, tokenKey, subjectKey, banKey, maker, site } = known;
-    const ledger = this.#ledgerOf(site);
+    const { expiresAt, kid, tokenKey, subjectKey, banKey, maker, homeKeys } = known;
+    const ledger = this.#ledgerOf(homeKeys);
     const { copy } = ledger;
     const now = this.#parts.clock.wallNow();
     if (this.#parts.stopping.aborted) return stopped();
     // A token that was granted under a clock far ahead would outlast the record of its revocation.
     if (expiresAt <= now || expiresAt > now + tokens.maxLifeMs + maxClockErrorMs) return tokens.refusedToken('expired');
-    if ((site?.banAt(banKey) ?? copy.get(banKey))?.banned !== undefined) return tokens.banned();
+    if ((homeKeys?.banAt(banKey) ?? copy.get(banKey))?.banned !== undefined) return tokens.banned();
     const key = copy.get(keyPrefix + kid);
     const hasLostKey = kid !== undefined && (key?.until ?? 0) <= now;
     const revokedAt = copy.get(subjectKey)?.at;
     const isRevoked = copy.has(tokenKey) || (revokedAt !== undefined && this.#leadsInUse.precedes(known, revokedAt));
-    if (hasLostKey || isRevoked || (key && site?.willEnd(key, tokenKey, subjectKey)))
+    if (hasLostKey || isRevoked || (key && homeKeys?.willEnd(key, tokenKey, subjectKey)))
       return tokens.refusedToken('revoked');
-    if (ledger.staleMs > maxStaleMs) return cutOff(site);
+    if (ledger.staleMs > maxStaleMs) return cutOff(homeKeys);
     // A kind with a home names no hosts, so their rules do not concern the token of a home.
-    if (site !== undefined) return undefined;
+    if (homeKeys !== undefined) return undefined;
     return ledger === this.#root && this.#parts.rules.isBehind ? cutOff() : this.#lackOfRights(maker);
   }
 
@@ -414,7 +414,8 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       }
     }
     this.#alarm.cancel();
-    for (const ledger of new Set([...this.#open].map(([known]) => this.#ledgerOf(known.site)))) void ledger.confirm();
+    for (const ledger of new Set([...this.#open].map(([known]) => this.#ledgerOf(known.homeKeys))))
+      void ledger.confirm();
     this.#checkIn(checkMs);
   }
 }

@@ -1,4 +1,4 @@
-/** `exclude` and `rotateNetworkKey`, on the validator where they are called. `admission/` is the part of every node. */
+/** `exclude` and `rotateNetworkKey`, on the validator where they are called. `gatekeeper/` is the part of every node. */
 import * as v from 'valibot';
 import type { Access } from '../../base/access/access-control.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
@@ -17,8 +17,8 @@ import { isExpected } from '../../protocols/store/client/client.ts';
 import { reportLostProcess } from '../../protocols/store/group/lost-nodes.ts';
 import type { Validators } from '../../protocols/store/group/validators.ts';
 import type { Store } from '../../protocols/store/store.ts';
-import { excludePrefix, type Gatekeeper, type KeyRequest, keysProtocol } from '../admission/gatekeeper.ts';
-import { isRetired, keySchema, motionsFor } from '../admission/keyring.ts';
+import { excludePrefix, type Gatekeeper, type KeyRequest, keysProtocol } from '../gatekeeper/gatekeeper.ts';
+import { isRetired, keySchema, motionsFor } from '../gatekeeper/keyring.ts';
 
 export interface MemberParts {
   readonly gatekeeper: Gatekeeper;

@@ -23,7 +23,7 @@ import {
 import type { DataKey, EncryptionKeys } from '../../storage/encryption/keys.ts';
 import { keyName, loadOrCreateIdentity } from '../../storage/key-file.ts';
 import { createWhole, isTemporary, renameOver, syncDirectory } from '../../storage/whole-file.ts';
-import { admissionName } from './admission-file.ts';
+import { gatekeeperName } from './gatekeeper-file.ts';
 import { recode } from './recode.ts';
 import { isStore } from './store-names.ts';
 
@@ -95,7 +95,7 @@ async function stage(name: string, path: string, cipher: Cipher): Promise<boolea
     // The time of the feeds tells which node of a machine stopped last.
     const { atime, mtime } = await stat(path);
     await utimes(copy, atime, mtime);
-  } else if (name === admissionName) await createWhole(copy, cipher.seal(await readFile(path), admissionName));
+  } else if (name === gatekeeperName) await createWhole(copy, cipher.seal(await readFile(path), gatekeeperName));
   else if (keptAside.test(name)) await createWhole(copy, sealedPieces(path, cipher));
   return isWhole;
 }

@@ -59,12 +59,12 @@ export function* ofOtherHomes(homes: readonly HomeStatus[]): Generator<Finding> 
       more.length === 0 ? '' : `; 'quorate homes' also shows problems in ${few(more.map(({ name }) => name))}`;
     yield { check: 'homes', level, found: found + rest, advice };
   }
-  const [site, second] = offline;
-  if (site === undefined) return;
+  const [firstOffline, second] = offline;
+  if (firstOffline === undefined) return;
   const names = few(offline.map(({ name }) => name));
   yield warn(
     'offline',
     second ? `the homes ${names} are offline` : `the home ${names} is offline`,
-    `${site.worst.advice}`,
+    `${firstOffline.worst.advice}`,
   );
 }

@@ -33,8 +33,8 @@ import { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
 import type { MemberParts } from '../access/members.ts';
-import { Gatekeeper } from '../admission/gatekeeper.ts';
 import type { Platform, PlatformReport, SharedStores } from '../assemble.ts';
+import { Gatekeeper } from '../gatekeeper/gatekeeper.ts';
 import { IsolationMonitor } from '../health/isolation-monitor.ts';
 import { feedStatus, peerStatus, RefusalCounts } from '../health/status.ts';
 import type { Host } from '../host.ts';
@@ -117,9 +117,9 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       group: () => this.#coordination?.ordering.group,
       askForGroup: (nodes) => this.#coordination.ordering.askForGroup(nodes),
       feeds: this.#store,
-      file: host.admission,
+      file: host.gatekeeperFile,
     });
-    lifecycle.add('admission', () => this.#gatekeeper.stop());
+    lifecycle.add('gatekeeper', () => this.#gatekeeper.stop());
     this.#held?.follow(this.#store);
     this.#replication = new Replication({
       meshName: options.mesh,

@@ -22,9 +22,9 @@ import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { type ClusterCoordinationParts, FollowedGroup, type GroupCoordination } from './followed-group.ts';
-import { Guests } from './guests.ts';
 import { announcedHomes, entriesOf, homesOfMembers, onAnnouncement } from './home-entries.ts';
 import { HomeFounding, mayValidateHome } from './home-founding.ts';
+import { OtherHomes } from './other-homes.ts';
 
 /** One node of a home decides alone; three decide by majority. */
 const defaultValidators = 3;
@@ -52,11 +52,11 @@ export function clusterCoordination<Custom>(
   const own = home === undefined ? undefined : followHome(assembly, host, parts, home);
   const root = followRoot(assembly, host, parts, own?.ordering);
   const founding = own && new HomeFounding(assembly, { ...parts, own, root });
-  const guests = new Guests(assembly, host, parts);
+  const otherHomes = new OtherHomes(assembly, host, parts);
   const followed = own === undefined ? [root] : [own, root];
-  const all = [...followed, guests];
+  const all = [...followed, otherHomes];
   const ofZone = home === zone ? own : undefined;
-  const at = (name: string): Home => followed.find((group) => group.home.name === name)?.home ?? guests.at(name);
+  const at = (name: string): Home => followed.find((group) => group.home.name === name)?.home ?? otherHomes.at(name);
   const hasHadMember = homesOfMembers(parts.membership);
   // A home that is cut off stays one. Otherwise the root would take its names.
   const homeOf = (other: string): Coordination | undefined =>

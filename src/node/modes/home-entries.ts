@@ -29,7 +29,7 @@ export function entriesOf({ entries, membership }: Announcers, home: string): Gr
   };
 }
 
-/** Returns the homes that have a live validator, in order. One that does not name its home cannot serve guests. */
+/** Returns the homes that have a live validator, in order. One that does not name its home cannot serve outsiders. */
 export function announcedHomes({ entries, membership }: Announcers): string[] {
   const homes = membership
     .members()

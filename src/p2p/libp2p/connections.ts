@@ -3,7 +3,7 @@
  *
  * - A stranger may use the hello.
  * - A trusted peer passes `allow`, is not banned, and has proved the network key if there is one. It may also use
- *   identify, ping and the application's protocols. Without a hello, it is a guest (guests.ts).
+ *   identify, ping and the application's protocols. Without a hello, it is a plain peer (plain-peers.ts).
  * - A member has completed the hello. It may also use Quorate's protocols and gossip.
  *
  * The connection's gate offers nothing else (protocol-gate.ts). A middleware checks every stream again, in both directions.
@@ -13,10 +13,10 @@ import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
-import { helloProtocol, refusalError } from '../admission/handshake.ts';
+import { helloProtocol, refusalError } from '../handshake/hello.ts';
 import { notQuorate, stopped, unreachable } from '../network-errors.ts';
-import { Guests } from './guests.ts';
 import type { InboundGate } from './inbound-gate.ts';
+import { PlainPeers } from './plain-peers.ts';
 import { isProbe, Probes } from './probes.ts';
 import { isUnsupported } from './protocol-choice.ts';
 import type { PeerSession } from './session.ts';
@@ -39,15 +39,15 @@ export interface ConnectionsPort {
 export class Connections {
   readonly probes: Probes;
   readonly #port: ConnectionsPort;
-  readonly #guests: Guests;
+  readonly #plainPeers: PlainPeers;
 
   constructor(port: ConnectionsPort) {
     this.#port = port;
-    this.#guests = new Guests(port.clock);
+    this.#plainPeers = new PlainPeers(port.clock);
     this.probes = new Probes({
       isForMembers: (protocol) => this.#isForMembers(protocol),
       connections: () =>
-        port.sessions.all.filter((one) => one.admitted || one.isGuest).map(({ connection }) => connection),
+        port.sessions.all.filter((one) => one.admitted || one.isPlain).map(({ connection }) => connection),
     });
   }
 
@@ -72,7 +72,7 @@ export class Connections {
   }
 
   onAdmitted(session: PeerSession): void {
-    if (!this.#guests.leave(session)) this.probes.onPeer(session.connection);
+    if (!this.#plainPeers.leave(session)) this.probes.onPeer(session.connection);
   }
 
   /** Reports whether the application has streams of its own on the connection. */
@@ -92,7 +92,7 @@ export class Connections {
     const session = sessions.of(connection);
     if (session === undefined) throw unreachable(address, 'the connection closed at once');
     await untilAborted(session.waited, signal);
-    if (session.isUsable || session.isGuest) return connection;
+    if (session.isUsable || session.isPlain) return connection;
     const outcome = await untilAborted(session.outcome, signal);
     const kept = sessions.ofPeer(session.peer).filter((other) => other !== session && other.hasPeerHello);
     await untilAborted(Promise.all(kept.map((other) => other.outcome)), signal);
@@ -100,17 +100,17 @@ export class Connections {
     if (live !== undefined) return live.connection;
     if (outcome.type === 'refused') throw refusalError(outcome.code, outcome.detail, outcome.by, address);
     if (outcome.type === 'admitted') throw unreachable(address, 'the connection closed at once');
-    throw outcome.why === notQuorate ? this.#guestRefusal(session, address) : unreachable(address, outcome.why);
+    throw outcome.why === notQuorate ? this.#plainRefusal(session, address) : unreachable(address, outcome.why);
   }
 
-  /** Returns why a libp2p peer that is not a Quorate node could not stay as a guest. */
-  #guestRefusal({ peer, admission }: PeerSession, address: string): QuorateError {
+  /** Returns why a libp2p peer that is not a Quorate node could not stay as a plain peer. */
+  #plainRefusal({ peer, handshake }: PeerSession, address: string): QuorateError {
     const denial = this.#port.denial(peer);
     if (denial !== undefined) return refusalError('NOT_ALLOWED', denial, 'us', address);
-    if (admission.trusted)
+    if (handshake.trusted)
       return new QuorateError(
         'LIMIT_EXCEEDED',
-        `${address} was disconnected: this node has too many guests. Close some of their streams.`,
+        `${address} was disconnected: this node has too many peers without a hello. Close some of their streams.`,
         { address },
       );
     const text = `The libp2p peer at ${address} has not proved the network key. Give it the key as its preSharedKey, and dial it over TCP.`;
@@ -122,11 +122,11 @@ export class Connections {
   }
 
   #mayUse(session: PeerSession, protocol: string): boolean {
-    if (protocol === helloProtocol || session.admission.admitted) return true;
+    if (protocol === helloProtocol || session.handshake.admitted) return true;
     return session.trusted && !this.#isForMembers(protocol);
   }
 
-  /** Throws for a stream that its peer may not have. A peer's first stream without a hello makes it a guest. */
+  /** Throws for a stream that its peer may not have. A peer's first stream without a hello makes it a plain peer. */
   #check(stream: Stream, connection: Connection): void {
     const { protocol } = stream;
     const session = this.#port.sessions.of(connection);
@@ -138,16 +138,16 @@ export class Connections {
     }
     if (protocol === helloProtocol || session.hasHello) return;
     // On a connection that this node dialled, the answer to its hello decides.
-    if (!session.outbound && !this.#acceptGuest(session)) session.abort('there are too many guests');
+    if (!session.outbound && !this.#acceptPlain(session)) session.abort('there are too many peers without a hello');
     // Probes do not count as use, because a stock node pings each of its connections for ever.
     if (isProbe(protocol)) return;
-    this.#guests.used(session);
-    stream.addEventListener('close', () => this.#guests.used(session), { once: true });
+    this.#plainPeers.used(session);
+    stream.addEventListener('close', () => this.#plainPeers.used(session), { once: true });
   }
 
-  #acceptGuest(session: PeerSession): boolean {
-    if (session.isGuest) return true;
-    if (!this.#guests.enter(session)) return false;
+  #acceptPlain(session: PeerSession): boolean {
+    if (session.isPlain) return true;
+    if (!this.#plainPeers.enter(session)) return false;
     this.probes.onPeer(session.connection);
     return true;
   }
@@ -168,14 +168,14 @@ export class Connections {
       session.startHello(await session.connection.newStream(helloProtocol));
     } catch (error) {
       if (!isUnsupported(error)) session.abort(`no hello was possible (${messageOf(error)})`);
-      else if (session.isForMesh || !session.trusted || !this.#acceptGuest(session)) session.abort(notQuorate);
+      else if (session.isForMesh || !session.trusted || !this.#acceptPlain(session)) session.abort(notQuorate);
     }
   }
 
   #onClose(libp2p: Libp2p, connection: Connection): void {
     const { sessions, reportError } = this.#port;
     const session = sessions.of(connection);
-    if (session !== undefined) this.#guests.leave(session);
+    if (session !== undefined) this.#plainPeers.leave(session);
     sessions.remove(connection);
     const { remotePeer } = connection;
     if (sessions.ofPeer(remotePeer.toString() as NodeId).length > 0) return;

@@ -11,7 +11,7 @@ import { subnetOf } from '../../base/identity/subnet.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
-import { refusalError } from '../admission/handshake.ts';
+import { refusalError } from '../handshake/hello.ts';
 import { DialBackoff } from '../limits/dial-backoff.ts';
 import type { ConnectOptions, NetworkEvents } from '../network.ts';
 import { ownAddress, stalled, unanswered, unreachable } from '../network-errors.ts';
@@ -99,7 +99,7 @@ export class Dialer {
   }
 
   async #reach(target: Multiaddr, address: string, signal: AbortSignal): Promise<NodeId> {
-    return await this.#admission(await this.#connection(target, address, signal), address, signal);
+    return await this.#handshake(await this.#connection(target, address, signal), address, signal);
   }
 
   /** Resolves when `reached` does, or when the peer connects directly instead of through the relay (relays.ts). */
@@ -129,11 +129,11 @@ export class Dialer {
     }
   }
 
-  async #admission(connection: Connection, address: string, signal: AbortSignal): Promise<NodeId> {
+  async #handshake(connection: Connection, address: string, signal: AbortSignal): Promise<NodeId> {
     const session = this.#port.sessions.of(connection);
     if (session === undefined) throw unreachable(address, 'the connection closed at once');
     const giveUp = (): void => {
-      if (!session.admission.settled) session.abort('the dial took too long');
+      if (!session.handshake.settled) session.abort('the dial took too long');
     };
     if (signal.aborted) giveUp();
     else signal.addEventListener('abort', giveUp, { once: true });

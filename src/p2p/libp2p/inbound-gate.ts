@@ -4,7 +4,7 @@ import type { Multiaddr } from '@multiformats/multiaddr';
 import { relayOf } from '../../base/identity/relayed-address.ts';
 import { subnetOf } from '../../base/identity/subnet.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { PendingConnections } from '../admission/pending-connections.ts';
+import { PendingConnections } from '../handshake/pending-connections.ts';
 import { Allowances } from '../limits/allowance.ts';
 import type { PeerSession } from './session.ts';
 
@@ -30,7 +30,7 @@ export class InboundGate {
    */
   enter(remoteAddr: Multiaddr, lose: (reason: Error) => void): () => void {
     const address = originOf(remoteAddr);
-    const full = new Error('too many connections are waiting for admission');
+    const full = new Error('too many connections are waiting for the handshake');
     const leave = this.#arrivals.of(address).allows() ? this.#pending.enter(address, () => lose(full)) : undefined;
     if (leave === undefined) throw full;
     return leave;
@@ -38,7 +38,7 @@ export class InboundGate {
 
   /** Holds a slot for a secured connection while it waits for the peer's hello. */
   awaitHello(session: PeerSession): void {
-    const lose = (): void => session.abort('it was evicted for other connections that are waiting for admission');
+    const lose = (): void => session.abort('it was evicted for other connections that are waiting for the handshake');
     const leave = this.#pending.enter(originOf(session.connection.remoteAddr), lose);
     if (leave === undefined) lose();
     else void session.waited.then(leave);

@@ -8,7 +8,7 @@
  * which Yamux's pings measure. While it is full, the streams take turns (fair-queue.ts).
  *
  * Invariants. A peer that is not admitted (a stranger) may open only a few streams, use only the hello protocol, and
- * send only a little data. After admission, a connection buffers at most `maxStreams` windows in each direction, even
+ * send only a little data. After the handshake, a connection buffers at most `maxStreams` windows in each direction, even
  * if the data arrives in small chunks. Streams opened faster than `streamsPerSecond` (sessions.ts) are delayed.
  * A peer that violates the protocol, or floods it with frames that have no effect, is disconnected.
  * After a GoAway frame in either direction, no stream is opened. Open ones may finish, unless it reports an error.

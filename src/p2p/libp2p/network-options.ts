@@ -4,7 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, realRng } from '../../base/runtime/clock.ts';
-import { type Hello, maxNameLength, wireVersions } from '../admission/handshake.ts';
+import { type Hello, maxNameLength, wireVersions } from '../handshake/hello.ts';
 import type { Libp2pOptions } from '../libp2p-options.ts';
 
 export interface Libp2pNetworkOptions {

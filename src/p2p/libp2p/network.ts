@@ -1,4 +1,4 @@
-/** The real `Network`: libp2p over TCP, TLS, Yamux and gossipsub, behind Quorate's own admission. */
+/** The real `Network`: libp2p over TCP, TLS, Yamux and gossipsub, behind Quorate's own handshake. */
 
 import type { Connection, Libp2p } from '@libp2p/interface';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
@@ -6,7 +6,7 @@ import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, realClock, realRng } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
-import { denialOf } from '../admission/denial.ts';
+import { denialOf } from '../handshake/denial.ts';
 import { Bans } from '../limits/reputation.ts';
 import type {
   Channel,
@@ -319,7 +319,7 @@ export class Libp2pNetwork implements Network {
    * Throws if there is no such connection.
    */
   async #untilGone(peer: NodeId, signal: AbortSignal | undefined): Promise<void> {
-    const ending = this.#sessions.ofPeer(peer).find(({ admission }) => admission.admitted);
+    const ending = this.#sessions.ofPeer(peer).find(({ handshake }) => handshake.admitted);
     if (ending === undefined) throw notConnected(peer);
     await untilAborted(ending.gone, signal);
   }

@@ -122,7 +122,7 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
   };
 }
 
-/** Makes the dials of libp2p's own queue, which only the application uses, wait for admission. */
+/** Makes the dials of libp2p's own queue, which only the application uses, wait for the handshake. */
 function untilUsable(create: TransportFactory, connections: Connections): TransportFactory {
   return (components) => {
     const transport = create(components);

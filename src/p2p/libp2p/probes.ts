@@ -25,7 +25,7 @@ export function isProbe(protocol: string): boolean {
 export interface ProbesPort {
   /** Reports whether a protocol is Quorate's own. */
   isForMembers(protocol: string): boolean;
-  /** Returns the connections of members and guests. */
+  /** Returns the connections of members and plain peers. */
   connections(): readonly Connection[];
 }
 
@@ -57,10 +57,10 @@ export class Probes {
     );
   }
 
-  /** Identifies a peer that has become a member or a guest, if the application needs that. */
+  /** Identifies a peer that has become a member or a plain peer, if the application needs that. */
   onPeer(connection: Connection): void {
     if (!this.#isNeeded || this.#libp2p === undefined) return;
-    // Some guests do not answer. As in libp2p, topologies then do not hear of the peer.
+    // Some plain peers do not answer. As in libp2p, topologies then do not hear of the peer.
     // biome-ignore lint/plugin/no-swallowed-errors: the application's identify throws anything for a bad answer.
     (this.#libp2p.services['identify'] as Identify).identify(connection).catch(() => undefined);
   }

@@ -1,6 +1,6 @@
 /**
  * Quorate's state for one libp2p connection: the exchange on its hello stream, and whether its peer is a stranger,
- * a guest or a member. Several connections with one peer can exist for a while; `sessions.ts` decides between them.
+ * a plain peer or a member. Several connections with one peer can exist for a while; `sessions.ts` decides between them.
  */
 
 import type { Connection, Stream } from '@libp2p/interface';
@@ -9,7 +9,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { relayOf } from '../../base/identity/relayed-address.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import { Admission } from '../admission/admission.ts';
+import { Handshake } from '../handshake/handshake.ts';
 import {
   decodeHelloFrame,
   encodeHelloFrame,
@@ -18,7 +18,7 @@ import {
   maxHelloBytes,
   type RefusalCode,
   type Sibling,
-} from '../admission/handshake.ts';
+} from '../handshake/hello.ts';
 import type { Allowance } from '../limits/allowance.ts';
 import { Libp2pChannel } from './channel.ts';
 import { keyProvedByPnet } from './connection.ts';
@@ -62,10 +62,10 @@ export class PeerSession {
   readonly peer: NodeId;
   /** There is a relay between the two nodes. */
   readonly isRelayed: boolean;
-  readonly admission: Admission;
+  readonly handshake: Handshake;
   /** Resolves once, when it is known whether the connection is admitted. */
   readonly outcome: Promise<PeerSessionOutcome>;
-  /** Resolves when the peer no longer waits for admission: there is an outcome, or it is a guest. */
+  /** Resolves when the peer no longer waits for the handshake: there is an outcome, or it is a plain peer. */
   readonly waited: Promise<unknown>;
   /** Resolves when the connection is gone. */
   readonly gone: Promise<void>;
@@ -77,10 +77,10 @@ export class PeerSession {
   isForMesh = false;
   readonly #port: PeerSessionPort;
   readonly #gate: ProtocolGate | undefined;
-  readonly #becameGuest = Promise.withResolvers<void>();
+  readonly #becamePlain = Promise.withResolvers<void>();
   readonly #gone = Promise.withResolvers<void>();
   #resolveOutcome: (outcome: PeerSessionOutcome) => void = () => undefined;
-  #isGuest = false;
+  #isPlain = false;
   #channel: Libp2pChannel | undefined;
   #sibling: PeerSession | undefined;
   #pongWaiters: ((answered: boolean) => void)[] = [];
@@ -101,30 +101,30 @@ export class PeerSession {
     this.outcome = new Promise((resolve) => {
       this.#resolveOutcome = resolve;
     });
-    this.waited = Promise.race([this.outcome, this.#becameGuest.promise]);
+    this.waited = Promise.race([this.outcome, this.#becamePlain.promise]);
     this.#gate = gateOf(connection);
     connection.addEventListener('close', ({ error }) => {
       if (error instanceof MuxerViolation) port.onViolation(this, error.message);
     });
-    this.admission = this.#newAdmission();
+    this.handshake = this.#newHandshake();
     this.#limitHello();
   }
 
   /** Starts taking streams, of the protocols that `protocols` returns at that moment. */
   open(protocols: () => readonly string[]): void {
-    this.#gate?.open({ protocols, decision: () => (this.admission.awaitsPeer ? this.outcome : undefined) });
+    this.#gate?.open({ protocols, decision: () => (this.handshake.awaitsPeer ? this.outcome : undefined) });
   }
 
   /** Lets a trusted peer stay without a hello. */
-  acceptAsGuest(): void {
-    this.#isGuest = true;
+  acceptAsPlain(): void {
+    this.#isPlain = true;
     this.#gate?.admit(this.#port.openings(this.peer));
-    this.#becameGuest.resolve();
+    this.#becamePlain.resolve();
   }
 
   /** The peer was welcomed, and has not begun a hello. */
-  get isGuest(): boolean {
-    return this.#isGuest && !this.hasHello;
+  get isPlain(): boolean {
+    return this.#isPlain && !this.hasHello;
   }
 
   get hasHello(): boolean {
@@ -133,7 +133,7 @@ export class PeerSession {
 
   /** The peer may use identify, ping and the application's protocols. */
   get trusted(): boolean {
-    return !this.#over && !this.#closing && this.admission.trusted;
+    return !this.#over && !this.#closing && this.handshake.trusted;
   }
 
   /** Counts the data of a stream that is being read as signs of life. */
@@ -143,7 +143,7 @@ export class PeerSession {
 
   /** The peer relays connections for other nodes. */
   get relays(): boolean {
-    return this.admission.theirs?.relays === true;
+    return this.handshake.theirs?.relays === true;
   }
 
   get outbound(): boolean {
@@ -151,7 +151,7 @@ export class PeerSession {
   }
 
   get admitted(): boolean {
-    return !this.#over && !this.#closing && this.admission.admitted;
+    return !this.#over && !this.#closing && this.handshake.admitted;
   }
 
   /** True while channels can be opened on it. */
@@ -166,7 +166,7 @@ export class PeerSession {
 
   /** The connection is open, the peer's hello has arrived, and it has not been refused. */
   get hasPeerHello(): boolean {
-    return !this.#over && !this.#closing && this.admission.theirs !== undefined && !this.admission.refused;
+    return !this.#over && !this.#closing && this.handshake.theirs !== undefined && !this.handshake.refused;
   }
 
   /** One of the two sides closed the connection intentionally. */
@@ -181,7 +181,7 @@ export class PeerSession {
       if (this.#channel !== undefined) this.#port.onViolation(this, 'a second hello stream');
       return;
     }
-    if (this.#isGuest) this.#limitHello();
+    if (this.#isPlain) this.#limitHello();
     const channel = new Libp2pChannel(stream, this.peer, maxHelloBytes, {
       clock: this.#port.clock,
       memory: this.frameMemory,
@@ -193,11 +193,11 @@ export class PeerSession {
     this.#channel = channel;
     this.watch(stream);
     // First, because `listen` delivers the frames that have already arrived.
-    this.admission.start();
+    this.handshake.start();
     channel.listen({
       onFrame: (frame) => {
         if (this.#isFlood()) this.#onViolation('a flood of frames on the hello stream');
-        else this.admission.receive(decodeHelloFrame(frame));
+        else this.handshake.receive(decodeHelloFrame(frame));
       },
       onClose: (error) => {
         if (!this.#over && !this.#closing && !this.#byeReceived) this.abort(error?.message ?? 'hello stream closed');
@@ -222,7 +222,7 @@ export class PeerSession {
   async close(): Promise<void> {
     if (!this.#closing && !this.#over) {
       this.#closing = true;
-      if (this.admission.admitted) this.#send({ type: 'bye' });
+      if (this.handshake.admitted) this.#send({ type: 'bye' });
       this.#ended = this.#endConnection();
     }
     await this.#ended;
@@ -232,7 +232,7 @@ export class PeerSession {
     // Aborting the connection closes the hello stream, which calls this method again. libp2p throws on a second abort.
     if (this.#over || this.#aborted) return;
     this.#aborted = true;
-    this.admission.onLost();
+    this.handshake.onLost();
     this.#resolveOutcome({ type: 'lost', why });
     this.#cut(new Error(why));
   }
@@ -240,7 +240,7 @@ export class PeerSession {
   /** Records that the connection has closed. */
   onClosed(): void {
     this.#over = true;
-    this.admission.onLost();
+    this.handshake.onLost();
     this.#gone.resolve();
     this.#resolveOutcome({ type: 'lost', why: 'the connection closed before both sides agreed' });
     for (const waiter of this.#pongWaiters.splice(0)) waiter(false);
@@ -248,18 +248,18 @@ export class PeerSession {
 
   #limitHello(): void {
     this.#port.clock.after(helloTimeoutMs, () => {
-      if (!this.#over && !this.admission.settled && !this.isGuest) this.abort(`no hello within ${helloTimeoutMs} ms`);
+      if (!this.#over && !this.handshake.settled && !this.isPlain) this.abort(`no hello within ${helloTimeoutMs} ms`);
     });
   }
 
-  #newAdmission(): Admission {
+  #newHandshake(): Handshake {
     const { mine, self } = this.#port;
     const keys = this.#port.keys();
     // A key that was retired during the handshake proves nothing.
     const proved = keys.find((key) => key === keyProvedByPnet(this.connection));
     const own = proved ?? keys[0];
     const [proof, ...otherProofs] = keys.map((key) => keyProof(key, this.peer, self));
-    return new Admission(own === undefined ? mine : { ...mine, proof: keyProof(own, self, this.peer) }, {
+    return new Handshake(own === undefined ? mine : { ...mine, proof: keyProof(own, self, this.peer) }, {
       proof,
       otherProofs,
       isKeyProved: proved !== undefined,

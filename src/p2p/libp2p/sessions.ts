@@ -8,7 +8,7 @@
 import type { Connection } from '@libp2p/interface';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { duplicate, type Sibling } from '../admission/handshake.ts';
+import { duplicate, type Sibling } from '../handshake/hello.ts';
 import { Allowances } from '../limits/allowance.ts';
 import { PeerSession, type PeerSessionPort } from './session.ts';
 
@@ -101,14 +101,14 @@ export class Sessions {
     const session = this.#byConnection.get(connection);
     if (session === undefined) return;
     const { peer } = session;
-    const wasAdmitted = session.admission.admitted;
+    const wasAdmitted = session.handshake.admitted;
     this.#byConnection.delete(connection);
     const others = this.#byPeer.get(peer);
     others?.delete(session);
     if (others?.size === 0) this.#byPeer.delete(peer);
     session.onClosed();
     if (!wasAdmitted) return;
-    const last = this.#connected.has(peer) && ![...(others ?? [])].some((other) => other.admission.admitted);
+    const last = this.#connected.has(peer) && ![...(others ?? [])].some((other) => other.handshake.admitted);
     if (last) this.#connected.delete(peer);
     this.#port.onGone(session, last);
   }
@@ -150,14 +150,14 @@ export class Sessions {
 
   #siblingOf(session: PeerSession): { readonly sibling: Sibling; readonly session: PeerSession } | undefined {
     for (const other of this.ofPeer(session.peer)) {
-      const theirs = other.admission.theirs;
-      const mine = session.admission.theirs;
+      const theirs = other.handshake.theirs;
+      const mine = session.handshake.theirs;
       if (other === session || !other.hasPeerHello || theirs === undefined || mine === undefined) continue;
       const difference = this.#rank(session) - this.#rank(other);
       const preferred = difference === 0 ? 'neither' : difference > 0 ? 'this' : 'sibling';
       // The other end makes the same decision, because it sees the same two connections.
       const twin = sameBytes(theirs.instance, mine.instance);
-      if (twin && preferred === 'this' && !other.admission.settled) other.admission.refuse(duplicate);
+      if (twin && preferred === 'this' && !other.handshake.settled) other.handshake.refuse(duplicate);
       return { session: other, sibling: { instance: theirs.instance, admitted: other.admitted, preferred } };
     }
     return undefined;

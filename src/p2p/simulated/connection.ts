@@ -7,8 +7,8 @@
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
-import { Admission, type AdmissionPort } from '../admission/admission.ts';
-import type { Hello } from '../admission/handshake.ts';
+import { Handshake, type HandshakePort } from '../handshake/handshake.ts';
+import type { Hello } from '../handshake/hello.ts';
 import type { ConnectedNode, Medium } from './medium.ts';
 
 /** The part of a channel that its connection uses. */
@@ -24,7 +24,7 @@ export class Endpoint<Node extends ConnectedNode = ConnectedNode> {
   readonly channels = new Set<ConnectionChannel>();
   /** Set by `connectEndpoints`. */
   other!: Endpoint<Node>;
-  admission!: Admission;
+  handshake!: Handshake;
   /** False once this side knows that the connection is over. */
   alive = true;
   /** True when the peer announced the close. */
@@ -52,7 +52,7 @@ export class Endpoint<Node extends ConnectedNode = ConnectedNode> {
   }
 
   get instance(): Uint8Array | undefined {
-    return this.admission.theirs?.instance;
+    return this.handshake.theirs?.instance;
   }
 
   /** `deliver` runs at the other node, after everything sent before. */
@@ -126,7 +126,7 @@ function nextAttemptAt(firstAt: number, now: number): number {
   return at;
 }
 
-/** Joins two endpoints into a connection; the caller starts the admission on each side. */
+/** Joins two endpoints into a connection; the caller starts the handshake on each side. */
 export function connectEndpoints<Node extends ConnectedNode>(
   world: Medium<Node>,
   from: Node,
@@ -139,12 +139,12 @@ export function connectEndpoints<Node extends ConnectedNode>(
   return outbound;
 }
 
-type AdmissionEvents = Omit<AdmissionPort, 'send' | 'onBye' | 'onPong' | 'onViolation'>;
+type HandshakeEvents = Omit<HandshakePort, 'send' | 'onBye' | 'onPong' | 'onViolation'>;
 
-export function admissionOf(endpoint: Endpoint, mine: Hello, events: AdmissionEvents): Admission {
-  return new Admission(mine, {
+export function handshakeOf(endpoint: Endpoint, mine: Hello, events: HandshakeEvents): Handshake {
+  return new Handshake(mine, {
     ...events,
-    send: (frame) => endpoint.transmit(() => endpoint.other.admission.receive(frame)),
+    send: (frame) => endpoint.transmit(() => endpoint.other.handshake.receive(frame)),
     onBye: () => {
       endpoint.byeReceived = true;
     },

@@ -7,8 +7,8 @@ import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import { seededRng } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
-import { denialOf } from '../admission/denial.ts';
-import { type Hello, refusalError, wireVersions } from '../admission/handshake.ts';
+import { denialOf } from '../handshake/denial.ts';
+import { type Hello, refusalError, wireVersions } from '../handshake/hello.ts';
 import { Bans } from '../limits/reputation.ts';
 import {
   type Channel,
@@ -29,7 +29,7 @@ import {
   unanswered,
   unreachable,
 } from '../network-errors.ts';
-import { admissionOf, type Endpoint as ConnectionEnd, connectEndpoints } from './connection.ts';
+import { type Endpoint as ConnectionEnd, connectEndpoints, handshakeOf } from './connection.ts';
 import { Flood, type Neighbour } from './flood.ts';
 import { type ClockFaults, type NodeEnvironment, nodeClock, type SimulatedProcess } from './medium.ts';
 import { Protocols } from './protocols.ts';
@@ -224,7 +224,7 @@ export class SimulatedNetwork implements Network {
     }
     this.#endpoints.add(endpoint);
     let sibling: Endpoint | undefined;
-    endpoint.admission = admissionOf(endpoint, this.#hello, {
+    endpoint.handshake = handshakeOf(endpoint, this.#hello, {
       denial: () => this.#denial(endpoint.peer),
       sibling: () => {
         sibling = this.#liveEndpoint(endpoint.peer);
@@ -252,7 +252,7 @@ export class SimulatedNetwork implements Network {
         outcome?.reject(refusalError(code, detail, by, `/memory/${endpoint.other.network.host}`));
       },
     });
-    endpoint.admission.start();
+    endpoint.handshake.start();
   }
 
   /** Drops an older connection if it is dead. A peer that reconnects may have lost it without this side noticing. */
@@ -264,7 +264,7 @@ export class SimulatedNetwork implements Network {
     if (endpoint === undefined) return false;
     const pong = Promise.withResolvers<boolean>();
     endpoint.pongWaiters.push(pong.resolve);
-    endpoint.transmit(() => endpoint.other.admission.receive({ type: 'ping' }));
+    endpoint.transmit(() => endpoint.other.handshake.receive({ type: 'ping' }));
     return (await within(this.clock, probeTimeoutMs, pong.promise)) === true;
   }
 
@@ -325,7 +325,7 @@ export class SimulatedNetwork implements Network {
   }
 
   peers(): readonly NodeId[] {
-    return [...new Set([...this.#endpoints].filter((each) => each.admission.admitted).map((each) => each.peer))];
+    return [...new Set([...this.#endpoints].filter((each) => each.handshake.admitted).map((each) => each.peer))];
   }
 
   progress(peer: NodeId): number | undefined {
@@ -334,11 +334,11 @@ export class SimulatedNetwork implements Network {
   }
 
   #endpointsOf(peer: NodeId): readonly Endpoint[] {
-    return [...this.#endpoints].filter((endpoint) => endpoint.peer === peer && endpoint.admission.admitted);
+    return [...this.#endpoints].filter((endpoint) => endpoint.peer === peer && endpoint.handshake.admitted);
   }
 
   #liveEndpoint(peer: NodeId): Endpoint | undefined {
-    for (const endpoint of this.#endpoints) if (endpoint.peer === peer && endpoint.admission.admitted) return endpoint;
+    for (const endpoint of this.#endpoints) if (endpoint.peer === peer && endpoint.handshake.admitted) return endpoint;
     return undefined;
   }
 
@@ -361,7 +361,7 @@ export class SimulatedNetwork implements Network {
       : new QuorateError('PEER_UNREACHABLE', `The connection to ${peer} was lost.`, { peer });
     for (const channel of [...endpoint.channels]) channel.ended(error);
     for (const waiter of endpoint.pongWaiters.splice(0)) waiter(false);
-    if (endpoint.admission?.admitted === true && !this.isConnected(peer)) {
+    if (endpoint.handshake?.admitted === true && !this.isConnected(peer)) {
       this.#events.emit('peer:disconnected', { peer, graceful });
     }
   }

@@ -47,8 +47,8 @@ export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, homeOf, check
 
 /**
  * Returns an `ExclusiveNames` that routes ids starting with `zone/<zone>/` to that zone's validators. If another zone
- * has its own validators, only its nodes can verify its grants. On all other nodes the earliest claim wins, as it does
- * without a grant.
+ * has its own validators, only its nodes can verify its leases. On all other nodes the earliest claim wins, as it does
+ * without a lease.
  */
 export function scopedNames(
   zone: string,
@@ -56,18 +56,18 @@ export function scopedNames(
   { ofZone, checkZone }: { readonly ofZone?: ExclusiveNames | undefined } & Pick<Scopes, 'checkZone'>,
 ): ExclusiveNames {
   const prefix = `zone/${zone}/`;
-  const grants = (id: string): ExclusiveNames => {
+  const namesOf = (id: string): ExclusiveNames => {
     return (id.startsWith(prefix) && ofZone) || ofCluster;
   };
   return {
     async claim(id, options) {
       if (id.startsWith('zone/') && !id.startsWith(prefix)) checkZone?.(id, zoneIn(id));
-      return grants(id).claim(id, options);
+      return namesOf(id).claim(id, options);
     },
-    release: async (id) => grants(id).release(id),
-    verify(id, ...grant) {
-      if (ofZone !== undefined && id.startsWith(prefix)) return ofZone.verify(id, ...grant);
-      const isProved = ofCluster.verify(id, ...grant);
+    release: async (id) => namesOf(id).release(id),
+    verify(id, ...proof) {
+      if (ofZone !== undefined && id.startsWith(prefix)) return ofZone.verify(id, ...proof);
+      const isProved = ofCluster.verify(id, ...proof);
       return isProved === false && id.startsWith('zone/') ? undefined : isProved;
     },
   };

@@ -24,7 +24,7 @@ const leastSavedBytes = 32 << 10;
 const reachMs = 250;
 
 /** The origin of the changes of this node's clients. */
-export class OfGuest {
+export class OfVisitor {
   /** Empty for the holders of the node's own token. */
   readonly subject: string;
 
@@ -126,8 +126,8 @@ export class Keeper {
   readonly #onUpdate = (update: Uint8Array, origin: unknown): void => {
     if (origin === this) return;
     if (this.#changes?.push(update) === maxChanges) this.#changes = undefined;
-    const isOwn = origin instanceof Handle || origin instanceof OfGuest;
-    const author = origin instanceof OfGuest ? origin.subject : '';
+    const isOwn = origin instanceof Handle || origin instanceof OfVisitor;
+    const author = origin instanceof OfVisitor ? origin.subject : '';
     if (isOwn) this.#authors.set(author, (this.#authors.get(author) ?? 0) + update.length);
     this.#sendIn(isOwn ? sendAfterMs.own : sendAfterMs.ofPeer);
   };

@@ -81,7 +81,7 @@ export class MeshDocuments implements Documents {
   async visit(name: string, options: VisitOptions): Promise<DocumentVisit> {
     checkName(name);
     this.#parts.updateLog.requireHolder(name);
-    return this.#use((provider) => provider.guests.visit(name, options));
+    return this.#use((provider) => provider.visitors.visit(name, options));
   }
 
   async list(): Promise<readonly DocumentInfo[]> {

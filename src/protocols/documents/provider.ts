@@ -10,8 +10,6 @@ import { DocumentStore } from './copies/document-store.ts';
 import type { DocumentChannel } from './document-channel.ts';
 import type { DocumentSyncOptions, SharedDocument } from './documents.ts';
 import { encodeFrame, type Frame } from './frames.ts';
-import type { Hosted } from './guest-room.ts';
-import { Guests } from './guests.ts';
 import type { Handle } from './handle.ts';
 import type { Holders } from './holders.ts';
 import { deleted } from './keeper.ts';
@@ -25,6 +23,8 @@ import { Room, type RoomParts } from './room.ts';
 import { openChannel } from './route.ts';
 import { Standings } from './standings.ts';
 import { type Standing, unavailable } from './update-log.ts';
+import type { Hosted } from './visitor-room.ts';
+import { Visitors } from './visitors.ts';
 
 /** The connected peers that are asked for holders, and how long their answers are awaited, in milliseconds. */
 const maxAsked = 12;
@@ -36,7 +36,7 @@ const lastSendMs = 3_000;
 export class Provider {
   readonly store: DocumentStore;
   readonly review: Review;
-  readonly guests: Guests;
+  readonly visitors: Visitors;
   readonly #parts: DocumentsParts;
   readonly #holders: Holders;
   readonly #standings: Standings;
@@ -69,7 +69,7 @@ export class Provider {
       drop: (key) => this.#drop(key),
       handIn: async (key, last) => (holders.held.has(key) ? this.#roomOf(key).handIn(last) : undefined),
     });
-    this.guests = new Guests((name, signal) => this.#host(name, signal), clock);
+    this.visitors = new Visitors((name, signal) => this.#host(name, signal), clock);
     const report = reportUnless(onError, 'removing a document', 'STOPPED');
     this.#roomParts = {
       ...{ store: this.store, holders, updateLog, clock, rng, logger, onError },
@@ -131,7 +131,7 @@ export class Provider {
     const document = await this.open(checkOpen(name, { durable: true, signal }));
     const room = this.#open.get(document);
     if (room === undefined) return this.#host(name, signal); // It was deleted in this tick.
-    return { ...room.forGuests(), document, isDeleted: () => this.#deleted.has(room) };
+    return { ...room.forVisitors(), document, isDeleted: () => this.#deleted.has(room) };
   }
 
   /** Finds the present generation of a document. Without validators, it is the latest that a live node holds. */

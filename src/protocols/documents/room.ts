@@ -8,7 +8,6 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { DocumentChannel } from './document-channel.ts';
 import type { Frame } from './frames.ts';
-import type { Hosted } from './guest-room.ts';
 import type { Handle } from './handle.ts';
 import { storedStamp } from './holders.ts';
 import { Keeper, type KeeperParts } from './keeper.ts';
@@ -19,6 +18,7 @@ import { LoadedDocument, type LoadedDocumentParts } from './loaded-document.ts';
 import type { Opening } from './parts.ts';
 import { Peers, type PeersParts } from './peers.ts';
 import type { SyncSession } from './session.ts';
+import type { Hosted } from './visitor-room.ts';
 
 /** How long `close` waits for peers to confirm the last changes. The exchange goes on afterwards. */
 const closeTimeoutMs = 2_000;
@@ -98,7 +98,7 @@ export class Room {
   };
 
   /** Holds for as long as a handle is open. */
-  forGuests(): Pick<Hosted, 'loaded' | 'generation' | 'host'> {
+  forVisitors(): Pick<Hosted, 'loaded' | 'generation' | 'host'> {
     const host = { owner: this.#parts.holders.self, stamp: this.#stamp };
     return { loaded: this.#loaded as LoadedDocument, generation: generationIn(this.#key), host };
   }

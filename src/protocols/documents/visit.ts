@@ -5,15 +5,15 @@ import { QuorateError } from '../../base/errors.ts';
 import { isStateVector } from '../../crdt/documents/guarded-document.ts';
 import type { DocumentNews, DocumentVisit } from './documents.ts';
 import { awarenessUpdate, type ClientState, isState, type OwnState, Reader } from './frames.ts';
-import type { Guest, GuestRoom } from './guest-room.ts';
-import { OfGuest } from './keeper.ts';
+import { OfVisitor } from './keeper.ts';
 import { maxBacklogBytes, maxStates } from './limits.ts';
 import { subjectIn } from './presence.ts';
+import type { Visitor, VisitorRoom } from './visitor-room.ts';
 
 /** Merging takes quadratic time. */
 const maxUnread = 128;
 /** So the 256 requests of one subject fill only half of a document's room for states. */
-const maxGuestStateBytes = 8 * 1024;
+const maxVisitorStateBytes = 8 * 1024;
 const maxVectorBytes = 2 ** 20;
 
 interface VisitParts {
@@ -42,18 +42,18 @@ function statesIn(update: Uint8Array): OwnState[] {
 }
 
 function parseState(json: string): object | null {
-  const state = Buffer.byteLength(json) <= maxGuestStateBytes && attempt(() => JSON.parse(json), SyntaxError);
+  const state = Buffer.byteLength(json) <= maxVisitorStateBytes && attempt(() => JSON.parse(json), SyntaxError);
   // A number such as 1e20 grows when it is written again.
-  if (isState(state) && Buffer.byteLength(JSON.stringify(state)) <= maxGuestStateBytes) return state;
-  const text = `An awareness state must be an object of at most ${maxGuestStateBytes} bytes as JSON. Put more into the document.`;
+  if (isState(state) && Buffer.byteLength(JSON.stringify(state)) <= maxVisitorStateBytes) return state;
+  const text = `An awareness state must be an object of at most ${maxVisitorStateBytes} bytes as JSON. Put more into the document.`;
   throw new QuorateError('INVALID_ARGUMENT', text);
 }
 
-export class Visit implements DocumentVisit, Guest {
+export class Visit implements DocumentVisit, Visitor {
   readonly generation: number;
-  readonly #room: GuestRoom;
+  readonly #room: VisitorRoom;
   readonly #parts: VisitParts;
-  readonly #origin: OfGuest;
+  readonly #origin: OfVisitor;
   readonly #states = new Map<number, OwnState>();
   #updates: Uint8Array[] = [];
   #bytes = 0;
@@ -65,12 +65,12 @@ export class Visit implements DocumentVisit, Guest {
   #wake: (() => void) | undefined;
   #error: Error | undefined;
 
-  constructor(room: GuestRoom, parts: VisitParts) {
+  constructor(room: VisitorRoom, parts: VisitParts) {
     this.generation = room.hosted.generation;
     this.#room = room;
     this.#parts = parts;
-    this.#origin = new OfGuest(parts.subject);
-    room.guests.add(this);
+    this.#origin = new OfVisitor(parts.subject);
+    room.visitors.add(this);
     parts.signal?.addEventListener('abort', this[Symbol.dispose]);
   }
 
@@ -170,7 +170,7 @@ export class Visit implements DocumentVisit, Guest {
   }
 
   onEnd(error: Error): void {
-    if (!this.#room.guests.delete(this)) return;
+    if (!this.#room.visitors.delete(this)) return;
     this.#error = error;
     this.#parts.signal?.removeEventListener('abort', this[Symbol.dispose]);
     // If the client has moved to another connection, its clock there is higher, and this changes nothing.

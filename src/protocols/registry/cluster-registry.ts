@@ -259,8 +259,8 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
   }
 
   /**
-   * Verifies the grant of a strong claim. Returns the record if the proof is valid, and undefined if it is invalid.
-   * While the proof cannot be verified, returns the record without its grant.
+   * Verifies the lease of a strong claim. Returns the record if the proof is valid, and undefined if it is invalid.
+   * While the proof cannot be verified, returns the record without its lease.
    */
   #verified(record: AgentRecord, proofs: CheckedProofs): AgentRecord | undefined {
     const { id, node, strong } = record;

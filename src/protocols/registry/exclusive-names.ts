@@ -6,9 +6,9 @@ import type { AgentId } from '../../base/value.ts';
 export interface ExclusiveName {
   /** A fencing token, higher than that of every earlier owner of the name. */
   readonly token: number;
-  /** Proof of the grant that any node can verify. It is replicated with the record. */
+  /** Proof of the lease that any node can verify. It is replicated with the record. */
   readonly proof: Uint8Array;
-  /** Aborts when the grant ends. */
+  /** Aborts when the lease ends. */
   readonly signal: AbortSignal;
 }
 
@@ -20,7 +20,7 @@ export interface ExclusiveNames {
     id: AgentId,
     options: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number | undefined },
   ): Promise<ExclusiveName>;
-  /** Releases the name. If the validators are unreachable, the grant ends when its lease expires. */
+  /** Releases the name. If the validators are unreachable, the name is free when its lease expires. */
   release(id: AgentId): Promise<void>;
   /**
    * Reports whether the proof shows that the node was granted the name with this token. Returns undefined if it cannot

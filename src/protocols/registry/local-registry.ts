@@ -201,14 +201,14 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     let strong: StrongClaim | undefined;
     // Validate everything else before asking the validators.
     const step = await this.#writes.registerOwn(id, handler, metadata, () => ({ strong }));
-    return this.#underGrant(id, options, async (granted) => {
+    return this.#underLease(id, options, async (granted) => {
       strong = granted;
       return step();
     });
   }
 
   /** Acquires the id from the validators, and then runs `apply`. Releases the id if that fails. */
-  async #underGrant(
+  async #underLease(
     id: AgentId,
     options: Pick<RegisterOptions, 'signal' | 'timeoutMs'>,
     apply: (strong: StrongClaim) => Promise<Applied<Custom>>,
@@ -224,7 +224,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
       await names.release(id);
       throw error;
     }
-    const onLost = (): void => this.#loseGrant(registration);
+    const onLost = (): void => this.#loseLease(registration);
     if (signal.aborted) onLost();
     else signal.addEventListener('abort', onLost, { once: true });
     return registration;
@@ -241,7 +241,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
       const handler = await make(strong?.token);
       return (await this.#writes.register(id, handler, metadata(), () => ({ at, strong, listing })))();
     };
-    if (isStrong) return this.#underGrant(id, { signal }, apply);
+    if (isStrong) return this.#underLease(id, { signal }, apply);
     const applied = await apply();
     await applied.commit();
     return applied.registration as OwnRegistration<Custom>;
@@ -260,8 +260,8 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     return { agents: this.#own.size, maxAgents: this.#maxAgents };
   }
 
-  /** Unregisters an agent whose grant has ended, because the validators may now give its id to another node. */
-  #loseGrant(registration: OwnRegistration<Custom>): void {
+  /** Unregisters an agent whose lease has ended, because the validators may now give its id to another node. */
+  #loseLease(registration: OwnRegistration<Custom>): void {
     if (!registration.active || this.#stopped) return;
     const { id } = registration;
     this.#own.detach(registration);

@@ -19,7 +19,7 @@ export interface LostEvent {
    * Why the id was lost.
    * - `conflict`: another node's claim won. It was either earlier (discovered when a partition healed) or granted by
    *   the validators.
-   * - `lease`: the validators' grant expired, because this process was paused or could not reach them for too long.
+   * - `lease`: the validators' lease expired, because this process was paused or could not reach them for too long.
    */
   readonly reason: 'conflict' | 'lease';
   /** The record of the lost registration. */
@@ -33,7 +33,7 @@ export interface RegisterOptions {
    * How the id is claimed. Default `eventual`.
    * - `eventual`: registers immediately. If two nodes claim the same id, the earlier claim eventually wins.
    * - `strong`: the validators grant the id to one node at a time, even if some nodes are malicious. This needs a
-   *   quorum. If the node stops responding, the grant expires with its lease (30 s). If its process exits, it ends at once.
+   *   quorum. If the node stops responding, its lease expires (30 s). If its process exits, it ends at once.
    *
    * @remarks
    * Clocks decide which eventual claim is earlier, so run NTP. A registration from a clock more than 60 s ahead stays
@@ -118,7 +118,7 @@ export interface BatchResult<Custom = Record<string, Value>> {
 export interface Registry<Custom = Record<string, Value>> {
   /**
    * Registers `handler` under `id` on this node. The agent is visible locally when the promise resolves, and on other
-   * nodes shortly afterwards. A strong registration takes the id from any node that claims it without a grant.
+   * nodes shortly afterwards. A strong registration takes the id from any node that claims it without a lease.
    *
    * Rejects with:
    * - `INVALID_ARGUMENT` or `INVALID_METADATA`, listing every invalid field.

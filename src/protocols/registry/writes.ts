@@ -21,7 +21,7 @@ import type { BatchOperation } from './registry.ts';
 export interface Applied<Custom> {
   readonly registration?: OwnRegistration<Custom>;
   undo(): void;
-  /** Makes the change final and notifies listeners. If it releases a grant, it returns a promise for the release. */
+  /** Makes the change final and notifies listeners. If it releases a lease, it returns a promise for the release. */
   commit(): Promise<void> | undefined;
 }
 
@@ -64,9 +64,9 @@ export interface WritesOptions<Custom> {
 
 /** How an id is claimed. */
 export interface IdClaim {
-  /** The validators' grant, if there is one. */
+  /** The validators' lease, if there is one. */
   readonly strong?: StrongClaim | undefined;
-  /** The timestamp of the claim. Of two claims without a grant, the earlier one wins. Default: now. */
+  /** The timestamp of the claim. Of two claims without a lease, the earlier one wins. Default: now. */
   readonly at?: number;
   readonly listing?: Listing | undefined;
 }
@@ -135,7 +135,7 @@ export class Writes<Custom> {
     const { own, sink, self, maxAgents, owner, onListenerError } = this.#options;
     this.#options.assertRunning();
     const holder = this.#options.find(id);
-    // A grant overrides another node's claim that has no grant, or an older grant.
+    // A lease overrides another node's claim that has no lease, or an older lease.
     const isGranted = strong !== undefined && (holder?.strong?.token ?? 0) < strong.token;
     const isEarlier = at !== undefined && holder !== undefined && holder.strong === undefined && at < holder.claimedAt;
     if (holder !== undefined && (holder.node === self || !(isGranted || isEarlier))) {

@@ -11,7 +11,7 @@ import { reportUnless } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { every } from '../../base/runtime/clock.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
-import type { Lock } from '../../protocols/coordination/primitives/grants/grants.ts';
+import type { Lock } from '../../protocols/coordination/primitives/locks/locks.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Store } from '../../protocols/store/store.ts';

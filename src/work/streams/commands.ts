@@ -73,7 +73,7 @@ const parts = {
     subject: since(8, v.optional(text(1, 256))),
     hasBegun: since(8, v.optional(v.literal(true))),
   }),
-  /** Stores a position. `token` is that of the reader's grant. */
+  /** Stores a position. `token` is that of the reader's leadership. */
   advance: v.strictObject({ name, id, reader, token: whole(), position: whole(), stamp }),
 };
 export type Verb = keyof typeof parts;

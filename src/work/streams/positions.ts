@@ -7,7 +7,7 @@ import { Alarm } from '../../base/runtime/alarm.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
-import type { Grant } from '../../protocols/coordination/primitives/grants/grants.ts';
+import type { Grant } from '../../protocols/coordination/primitives/locks/locks.ts';
 import { maxNameLength } from '../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { isExpected, isRetryable } from '../../protocols/store/store.ts';
@@ -105,10 +105,10 @@ export async function* readAs<T>(
   /** The stream that an earlier term has read. */
   let id: string | undefined;
   for (;;) {
-    let grant: Grant | undefined;
+    let leadership: Grant | undefined;
     try {
-      grant = await campaign(parts, reader, options.timeoutMs, over);
-      const signal = firstOf(over, grant.signal);
+      leadership = await campaign(parts, reader, options.timeoutMs, over);
+      const signal = firstOf(over, leadership.signal);
       const info = await parts.info({ signal });
       if (id !== undefined && id !== (info && parseOffset(info.lastOffset).id)) throw gone(parts.name);
       const stored = info?.readers.find(({ name }) => name === reader);
@@ -117,22 +117,22 @@ export async function* readAs<T>(
       if (id !== undefined && id !== offset?.id) throw gone(parts.name);
       if (offset === undefined) return;
       id = offset.id;
-      await using position = new Position(parts, { name: parts.name, reader, token: grant.token }, offset);
+      await using position = new Position(parts, { name: parts.name, reader, token: leadership.token }, offset);
       await position.store();
       after = undefined;
       for (let entry = await reading.next(); entry !== undefined; entry = await reading.next()) {
-        grant.assertHeld();
+        leadership.assertHeld();
         yield entry;
         position.move(reading.offset);
       }
       position.move(reading.offset);
       return;
     } catch (error) {
-      const isLost = grant?.held === false;
+      const isLost = leadership?.held === false;
       const retryUnsent = options.live !== false && options.timeoutMs === undefined;
       if (over.aborted || !(isLost || (retryUnsent && isRetryable(error)))) throw error;
     } finally {
-      await grant?.release();
+      await leadership?.release();
     }
     parts.store.client.assertRunning();
     await pause(parts.store.clock, retryMs, over);

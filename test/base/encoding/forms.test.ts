@@ -6,7 +6,7 @@ import { decoded, decodeLarge, decodeValue, encodeValue } from '../../../src/bas
 import { decodeAnyForm, decodePayload } from '../../../src/base/encoding/payload.ts';
 import { decodeInert } from '../../../src/base/encoding/same-value.ts';
 import { maxDepth, type Value } from '../../../src/base/value.ts';
-import { decodeHelloFrame, encodeHelloFrame } from '../../../src/p2p/admission/handshake.ts';
+import { decodeHelloFrame, encodeHelloFrame } from '../../../src/p2p/handshake/hello.ts';
 import { decodeFrame } from '../../../src/protocols/messaging/frame-reader.ts';
 import { encodeReply } from '../../../src/protocols/messaging/frames.ts';
 import { decodeGroupFrame } from '../../../src/protocols/store/group/frames.ts';

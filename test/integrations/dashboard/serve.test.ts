@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { connect } from '../../../src/client.ts';
 import { type DashboardOptions, dashboardHandler, serveClients, serveDashboard } from '../../../src/http.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
-import { dashboardSite } from '../../../src/integrations/dashboard/site.ts';
-import { serveSites } from '../../../src/integrations/web/sites.ts';
+import { dashboardMount } from '../../../src/integrations/dashboard/mount.ts';
+import { serveMounts } from '../../../src/integrations/web/mounts.ts';
 
 let mesh: Mesh;
 beforeAll(async () => {
@@ -190,7 +190,7 @@ it('refuses options that cannot work', async () => {
 });
 
 it('is a site of `quorate up`, beside the health checks', async () => {
-  const [server] = await serveSites(mesh, [dashboardSite({ port: 0 }, mesh, { changes: false })]);
+  const [server] = await serveMounts(mesh, [dashboardMount({ port: 0 }, mesh, { changes: false })]);
   onTestFinished(() => server?.stop());
   const link = server?.page ?? '';
   expect(await ask(link, members)).toMatch(ofMembers);

@@ -3,8 +3,8 @@ import type { MeterProvider } from '@opentelemetry/api';
 import { afterEach, expect, it } from 'vitest';
 import { createMesh } from '../../../src/index.ts';
 import { measured } from '../../../src/integrations/web/metrics.ts';
+import { serveMounts } from '../../../src/integrations/web/mounts.ts';
 import type { WebServer } from '../../../src/integrations/web/server.ts';
-import { serveSites } from '../../../src/integrations/web/sites.ts';
 
 let servers: readonly WebServer[] = [];
 afterEach(async () => {
@@ -16,7 +16,7 @@ it('has the figures of the node, and those of libp2p beside them', async () => {
   const coordination = { validators: ['self'], durable: false } as const;
   const options = { mode: 'cluster', mesh: `metrics-${process.pid}`, discover: false } as const;
   await using mesh = await createMesh({ ...options, name: 'ada-1', coordination, telemetry });
-  servers = await serveSites(mesh, [{ at: { port: 0 }, routes }]);
+  servers = await serveMounts(mesh, [{ at: { port: 0 }, routes }]);
   const read = async (): Promise<string> => (await fetch(`${servers[0]?.address}/metrics`)).text();
 
   const handler = { fine: () => 1, broken: () => Promise.reject(new Error('broken')) };

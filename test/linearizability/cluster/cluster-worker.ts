@@ -10,7 +10,7 @@ import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { createMesh, type Mesh } from '../../../src/node/mesh.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import { Bans } from '../../../src/p2p/limits/reputation.ts';
-import type { Lock } from '../../../src/protocols/coordination/primitives/grants/grants.ts';
+import type { Lock } from '../../../src/protocols/coordination/primitives/locks/locks.ts';
 import { NameClaims } from '../../../src/protocols/coordination/primitives/names/name-claims.ts';
 import type { Registration } from '../../../src/protocols/registry/registry.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { feedFileHead, feedRecord, readFeedRecords } from '../../../src/crdt/feeds/feed-file.ts';
 import { encodeBackup, openBackup } from '../../../src/node/backup/backup-file.ts';
-import { openAdmissionFile } from '../../../src/node/files/admission-file.ts';
+import { openGatekeeperFile } from '../../../src/node/files/gatekeeper-file.ts';
 import { openDataDir } from '../../../src/node/files/open-data-dir.ts';
 import { readLog } from '../../../src/protocols/pbft/driver/log-frames.ts';
 import { openFileLog } from '../../../src/protocols/pbft/driver/write-ahead-log.ts';
@@ -32,7 +32,7 @@ const keys = new EncryptionKeys(key);
 const secret = new TextEncoder().encode('a secret');
 const group = new Uint8Array(32);
 const record = { kind: 'proposal', epoch: 0, seq: 1, view: 0, bytes: secret } as const;
-const admission = { excluded: [] };
+const gatekeeperFile = { excluded: [] };
 const values = 'validator/values.db';
 const damage = expect.objectContaining({ data: expect.objectContaining({ reason: 'damaged' }) });
 
@@ -59,7 +59,7 @@ beforeEach(async () => {
   for (const end of ['-wal', '']) cpSync(join(place.folder, `live.db${end}`), path(values + end));
   await store.close();
   writeFileSync(path('feeds.log'), Buffer.concat([feedFileHead, feedRecord(secret), feedRecord(secret)]));
-  await (await openAdmissionFile(dataDir)).save(admission);
+  await (await openGatekeeperFile(dataDir)).save(gatekeeperFile);
   for (const name of ['feeds.damaged', 'documents.db.rescued', 'node.key.1.00000000.tmp'])
     writeFileSync(path(name), secret);
 });
@@ -75,7 +75,7 @@ async function expectWhole(folder: string, cipher: Cipher | undefined): Promise<
   const log = readLog(readFileSync(join(folder, 'validator/pbft.log')), group, cipher);
   expect(log.ok && log.records.map(({ bytes }) => new Uint8Array(bytes))).toEqual([secret]);
   expect(feedsIn(readFileSync(join(folder, 'feeds.log')), cipher)).toEqual({ count: 2, damagedAt: undefined });
-  expect((await openAdmissionFile(folder, cipher)).stored).toEqual(admission);
+  expect((await openGatekeeperFile(folder, cipher)).stored).toEqual(gatekeeperFile);
   const view = await viewChunkFile(join(folder, values), cipher);
   expect(view.names('', 9).map((name) => view.get(name))).toEqual([secret, secret, new Uint8Array()]);
   await view.close();

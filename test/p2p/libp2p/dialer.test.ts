@@ -11,7 +11,7 @@ it.each(['during the hello', 'before the hello'])('ends a dial whose time runs o
     peer: createIdentity().id,
     outcome: outcome.promise,
     // In the first case the peer has refused this connection as a duplicate, and the other one never comes.
-    admission: { settled: when === 'during the hello' },
+    handshake: { settled: when === 'during the hello' },
     abort: (why: string) => outcome.resolve({ type: 'lost', why }),
   };
   const dialer = new Dialer({
@@ -25,10 +25,10 @@ it.each(['during the hello', 'before the hello'])('ends a dial whose time runs o
   dialer.connect('/ip4/192.0.2.1/tcp/1', { timeoutMs: 100, configured: true }).catch((error: unknown) => {
     failure = error;
   });
-  if (session.admission.settled) connection.resolve({});
+  if (session.handshake.settled) connection.resolve({});
   await clock.advance(100);
   connection.resolve({});
-  if (session.admission.settled) outcome.resolve({ type: 'refused', code: 'DUPLICATE' });
+  if (session.handshake.settled) outcome.resolve({ type: 'refused', code: 'DUPLICATE' });
   await clock.advance(1);
   expect(failure).toMatchObject({ code: 'PEER_UNREACHABLE' });
 });

@@ -1,4 +1,4 @@
-/** A libp2p node that is not a Quorate node, and one that does not wait for its admission. */
+/** A libp2p node that is not a Quorate node, and one that does not wait for its the handshake. */
 import { connect } from 'node:net';
 import { gossipsub } from '@libp2p/gossipsub';
 import { identify } from '@libp2p/identify';
@@ -11,7 +11,7 @@ import { createLibp2p } from 'libp2p';
 import { describe, expect, it } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { encodeHelloFrame, helloProtocol } from '../../../src/p2p/admission/handshake.ts';
+import { encodeHelloFrame, helloProtocol } from '../../../src/p2p/handshake/hello.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import type { NetworkEvents } from '../../../src/p2p/network.ts';
 import { pollUntil } from '../../mesh/poll.ts';
@@ -58,7 +58,7 @@ async function meet(listen: string[] = [], options: { readonly allow?: NodeId[] 
 
 describe.concurrent('a stranger', () => {
   it('gets no channel and no gossip before it is admitted, and is closed in the end', async ({ expect }) => {
-    // A peer that is trusted would be a guest (guests.test.ts).
+    // A peer that is trusted would be a plain peer (plain peers.test.ts).
     await using met = await meet([], { allow: [createIdentity().id] });
     const { network, seen, dial } = met;
     const connection = await dial();

@@ -16,7 +16,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { encodeHelloFrame, type HelloFrame, helloProtocol } from '../../../src/p2p/admission/handshake.ts';
+import { encodeHelloFrame, type HelloFrame, helloProtocol } from '../../../src/p2p/handshake/hello.ts';
 import { GuardedConnection } from '../../../src/p2p/libp2p/connection.ts';
 import { encrypterOf } from '../../../src/p2p/libp2p/encrypters.ts';
 import { maxHeaderBytes, writeHeader } from '../../../src/p2p/libp2p/frames.ts';

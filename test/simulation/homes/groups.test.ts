@@ -1,4 +1,4 @@
-/** The groups of homes: their members, and the guests that follow them on demand. */
+/** The groups of homes: their members, and the outsiders that follow them on demand. */
 import { describe, expect, it } from 'vitest';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import type { Host } from '../../../src/node/host.ts';
@@ -18,7 +18,7 @@ const till = defineAgent({
 const salesOf = (mesh: Mesh, home = 'eu') => mesh.coordination.counter(`zone/${home}/sales`);
 const groupOf = (mesh: Mesh) => mesh.coordination.status().zone?.group;
 
-/** Starts a mesh that notes its channels with guests, and whose nodes can lose the files of their home. */
+/** Starts a mesh that notes its channels with outsiders, and whose nodes can lose the files of their home. */
 async function start<const Nodes extends readonly SimulatedNodeOptions[]>(nodes: Nodes, seed = 1) {
   const [errors, warnings, channels] = [[] as string[], [] as string[], [] as Channel[]];
   const frames: string[] = [];
@@ -29,7 +29,7 @@ async function start<const Nodes extends readonly SimulatedNodeOptions[]>(nodes:
     const open = network.open.bind(network);
     network.open = async (...asked) => {
       const channel = await open(...asked);
-      if (!/\/(guest|home\/.*)$/.test(channel.protocol)) return channel;
+      if (!/\/(outsider|home\/.*)$/.test(channel.protocol)) return channel;
       const send = channel.send.bind(channel);
       channel.send = (frame) => frames.push(channel.protocol) > 0 && send(frame);
       channels.push(channel);
@@ -142,7 +142,7 @@ describe('the members of a home', () => {
     await all.until(() => groupOf(empty) !== undefined);
   });
 
-  it('let the younger of two groups give way, and guests follow the one that prevails', async () => {
+  it('let the younger of two groups give way, and outsiders follow the one that prevails', async () => {
     await using all = await start([{}, eu, eu]);
     const [office, older, other] = all.nodes;
     await salesOf(office).add(10);
@@ -163,7 +163,7 @@ describe('the members of a home', () => {
   });
 });
 
-describe('a guest', () => {
+describe('an outsider', () => {
   it('reads the runs of any other home', async () => {
     await using all = await start([{}, eu, { mode: 'hybrid', zone: 'shop' }]);
     for (const host of all.nodes.slice(1)) {
@@ -181,9 +181,9 @@ describe('a guest', () => {
     ['that holds only its zone', { mode: 'hybrid', zone: 'shop', replicate: 'zone' }],
   ] as const)('%s gets events, certificates and large values', async (_, options) => {
     await using all = await start([{}, eu, eu, eu, options]);
-    const [, member, , , guest] = all.nodes;
+    const [, member, , , outsider] = all.nodes;
     await all.until(() => member.coordination.status().zone?.present.length === 3);
-    const [theirs, ours] = [member, guest].map((node) => node.coordination.map<string>('zone/eu/files'));
+    const [theirs, ours] = [member, outsider].map((node) => node.coordination.map<string>('zone/eu/files'));
     const [up, down] = ['u'.repeat(3 << 20), 'd'.repeat(200_000)];
     await ours?.set('up', up);
     expect((await theirs?.get('up'))?.value === up).toBe(true);
@@ -194,18 +194,20 @@ describe('a guest', () => {
     expect((await next)?.value.value === down).toBe(true);
     expect(all.sim.now - sentAt).toBeLessThan(200);
 
-    await guest.registry.register('judge', () => 0);
-    guest.coordination.voter('judge', () => ({ accept: true }));
-    const decision = await guest.coordination.propose({ id: 'zone/eu/plan', participants: ['judge'], proposal: 1 });
+    await outsider.registry.register('judge', () => 0);
+    outsider.coordination.voter('judge', () => ({ accept: true }));
+    const decision = await outsider.coordination.propose({ id: 'zone/eu/plan', participants: ['judge'], proposal: 1 });
     expect(Buffer.from((await decision.certificate()).group).toString('hex')).toBe(groupOf(member));
-    expect(member.coordination.status().zone?.validators).not.toContain(guest.id);
+    expect(member.coordination.status().zone?.validators).not.toContain(outsider.id);
     expect(all.errors).toEqual([]);
   });
 
   it('may be in the zone that has the name of the home', async () => {
     await using all = await start([{ zone: 'eu' }, eu]);
-    const [guest, member] = all.nodes;
-    expect(await guest.homes.at('eu').validators.health()).toMatchObject([{ id: member.id, health: { active: true } }]);
+    const [outsider, member] = all.nodes;
+    expect(await outsider.homes.at('eu').validators.health()).toMatchObject([
+      { id: member.id, health: { active: true } },
+    ]);
   });
 
   it('fails at once while the home is cut off, and recovers', async () => {
@@ -215,12 +217,16 @@ describe('a guest', () => {
     all.sim.partition([member]);
     await all.sim.advance(20_000);
     const since = all.sim.now;
-    for (const guest of [used, unused]) {
+    for (const outsider of [used, unused]) {
       const message = expect.stringContaining("the home 'eu'");
-      await expect(salesOf(guest).add(1)).rejects.toMatchObject({ code: 'NO_QUORUM', message, data: { home: 'eu' } });
+      await expect(salesOf(outsider).add(1)).rejects.toMatchObject({
+        code: 'NO_QUORUM',
+        message,
+        data: { home: 'eu' },
+      });
     }
     expect(all.sim.now).toBe(since);
-    const waiting = [used, unused].map((guest) => salesOf(guest).add(1, { timeoutMs: 600_000 }));
+    const waiting = [used, unused].map((outsider) => salesOf(outsider).add(1, { timeoutMs: 600_000 }));
     await all.sim.advance(180_000);
     all.sim.heal();
     expect((await Promise.all(waiting)).sort()).toEqual([2, 3]);

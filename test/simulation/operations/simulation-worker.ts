@@ -24,7 +24,7 @@ if (has('src/storage/chunk-file.ts')) {
 }
 substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
-await import('../../../src/node/site/on-site.ts');
+await import('../../../src/node/neighbours/on-machine.ts');
 if (has('src/migrate/reducers.ts')) await (await import('../../../src/migrate/reducers.ts')).loadMigrations();
 const { simulate } = await import('./simulate.ts');
 replaceGlobals();

@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import type { Lock } from '../../../src/protocols/coordination/primitives/grants/grants.ts';
+import type { Lock } from '../../../src/protocols/coordination/primitives/locks/locks.ts';
 import { ownerOf } from '../../../src/protocols/sharing/owner.ts';
 import type { MeshOutbox } from '../../../src/work/outbox/mesh-outbox.ts';
 import { OrphanedOutboxes, type OrphanedOutboxesParts } from '../../../src/work/outbox/orphaned-outboxes.ts';

@@ -149,7 +149,7 @@ function append({ name, generation, after, update, subject }: CommandOf<'append'
   const more = rowBytes + valueBytes(update);
   const [position, total, bytes] = [next(head.last, context), head.total + more, head.bytes + more];
   rows.put(updates, [head.key, position], [update, total], payerFor(client, name, subject));
-  // A snapshot hides who has written it. So the head stays with a guest, to show that the document is shared.
+  // A snapshot hides who has written it. So the head stays with a visitor, to show that the document is shared.
   const former = rows.subjectOf(heads, [name]);
   const payer = payerFor(
     client,

@@ -40,7 +40,7 @@ const homeOrRoot = v.union([v.literal(''), home]);
 const rule = v.picklist(['zone', 'spread']);
 const origin = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
 const hashed = v.pipe(v.string(), v.regex(/^[\w-]{22}$/));
-/** [the number of its grant, its kind, its hash]. */
+/** [the number of its pin, its kind, its hash]. */
 const unit = v.strictTuple([whole(1), kind, hashed]);
 const pageOf = <Item extends v.GenericSchema>(item: Item) => v.pipe(v.array(item), v.maxLength(pageSize));
 
@@ -59,7 +59,7 @@ export const homesCommands = v.variant('kind', [
   since(9, v.strictObject({ kind: v.literal('homes.unset'), of: kind })),
   /** Names homes that the sender has heard of, each with whether it may have spread agents. */
   v.strictObject({ kind: v.literal('homes.mention'), homes: pageOf(v.strictTuple([home, v.boolean()])) }),
-  /** Lists the sender's home, which is fenced for `term`, and pins its units that follow the grant `after`. */
+  /** Lists the sender's home, which is fenced for `term`, and pins its units that follow the pin `after`. */
   v.strictObject({
     kind: v.literal('homes.enrol'),
     term: whole(1),
@@ -76,7 +76,7 @@ export const homesCommands = v.variant('kind', [
   since(9, v.strictObject({ kind: v.literal('homes.close'), home: homeOrRoot, isClosed: v.boolean() })),
   /** Says whether the sender's home keeps agents of a kind whose rule `zone` the root has refused. */
   v.strictObject({ kind: v.literal('homes.strand'), home, of: kind, isStranded: v.boolean() }),
-  /** Pins a unit to `home`, unless it has a home already. Answered with a `grant`. */
+  /** Pins a unit to `home`, unless it has a home already. Answered with a `numberedPin`. */
   v.strictObject({ kind: v.literal('homes.pin'), term: whole(1), name, home: v.optional(homeOrRoot) }),
 
   // To a home.
@@ -113,7 +113,7 @@ const listing = v.object({
   /** It takes spread agents. */
   isShard: v.boolean(),
   isForgotten: v.boolean(),
-  /** The root may lack the pins of its units after this grant. */
+  /** The root may lack the pins of its units after this number. */
   owesAfter: v.optional(whole()),
   /** How many of its units the root had pinned elsewhere when it learnt of them. */
   conflicts: whole(),
@@ -140,7 +140,7 @@ export const location = v.object({
   /** A shard whose pins the root may lack. */
   awaited: v.optional(v.string()),
 });
-export const grant = v.object({ home: v.string(), number: whole(1) });
+export const numberedPin = v.object({ home: v.string(), number: whole(1) });
 export const unitsPage = v.array(unit);
 
 export const { accepted, refused, tooMany, refusalError } = defineRefusals({

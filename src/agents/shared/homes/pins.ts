@@ -12,7 +12,7 @@ import { isRetryable, parseReply } from '../../../protocols/store/store.ts';
 import type { Groups, Home } from '../../../work/homes/homes.ts';
 import { rootName, unitOf } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import { accepted, grant, hashOfUnit, location } from './commands.ts';
+import { accepted, hashOfUnit, location, numberedPin } from './commands.ts';
 import type { Directory } from './directory.ts';
 import type { Enrolment } from './enrolment.ts';
 import type { Facts } from './facts.ts';
@@ -81,7 +81,7 @@ export class Pins {
     const command = { kind: 'homes.pin', term, name: startOf(name), home: choice };
     const pinned = await groups.root.store.client.repeat(command, options);
     if (!pinned.ok && pinned.code === 'STALE_TOKEN') return this.#behind('the list of homes has changed');
-    const { home, number } = parseReply(grant, accepted(pinned));
+    const { home, number } = parseReply(numberedPin, accepted(pinned));
     if (home !== rootName) {
       const unit = [number, kind, hashOfUnit(name)];
       const settled = await groups.at(home).store.client.repeat({ kind: 'homes.settle', unit }, options);

@@ -1,15 +1,15 @@
 /**
  * Gives each agent one home. The root keeps the rules of kinds, the list of homes and the *pins*, which say where each
- * unit of a spread kind lives. A pin is *granted* by the root, and then *settled* in its home, which notes the unit. Only
+ * unit of a spread kind lives. A pin is made by the root, and then *settled* in its home, which notes the unit. Only
  * then is anything written there. So the homes know all pins that matter, and a restored root can ask them.
  *
- * Grants are numbered. A restore begins a new *term*, with numbers above all earlier ones. Each shard then *fences* the
- * earlier grants, and hands the root its units that are later than the backup.
+ * Pins are numbered. A restore begins a new *term*, with numbers above all earlier ones. Each shard then *fences* the
+ * earlier pins, and hands the root its units that are later than the backup.
  *
  * Invariants:
  * - A rule never changes, and only a validator removes it. No kind has both a rule and `hosts`.
  * - A group that was forgotten is never listed again, and one that is dissolved stays so.
- * - The root grants nothing while a shard owes it units. Otherwise it has a pin for each unit of each listed shard.
+ * - The root pins nothing while a shard owes it units. Otherwise it has a pin for each unit of each listed shard.
  * - So a unit is settled in one home at most.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -45,7 +45,7 @@ import { dissolved, hasUnit, homeRules, keptOfKind, listings, pinOf, pins, stran
 
 interface Head {
   readonly term: number;
-  /** The last number that was given to a term, a grant or a version. */
+  /** The last number that was given to a term, a pin or a version. */
   readonly last: number;
   /** Changes with the rules and the list. */
   readonly version: number;
@@ -64,7 +64,7 @@ const closed = table<[home: string]>('homes.closed');
 const fence = table<[], number>('homes.fence');
 const dissolvers = table<[validator: NodeId]>('homes.dissolver');
 const units = table<[hash: string]>('homes.unit');
-const unitsByGrant = table<[grant: number], readonly [kind: string, hash: string]>('homes.settled');
+const unitsByNumber = table<[serial: number], readonly [kind: string, hash: string]>('homes.settled');
 
 const unlisted = { origin: undefined, isShard: false, isForgotten: false, conflicts: 0 };
 /** Every node depends on these rows, so none of them pays. */
@@ -127,13 +127,13 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
       case 'homes.has':
         return done(rows.has(units, [query.hash]));
       case 'homes.units': {
-        const later = rows.range(unitsByGrant, [], { after: [query.after] }).take(pageSize);
+        const later = rows.range(unitsByNumber, [], { after: [query.after] }).take(pageSize);
         return done([...later.map(([[number], unit]) => [number, ...unit])]);
       }
     }
   }
 
-  /** The state has every pin up to its last grant, except those that were owed already. */
+  /** The state has every pin up to its last number, except those that were owed already. */
   recovered(context: RowContext): void {
     const { rows } = context;
     const before = rows.get(head, []);
@@ -260,10 +260,10 @@ function enrol(command: CommandOf<'enrol'>, context: RowContext): Answer {
   const news = command.units.filter(([number]) => number > (owed ?? 0));
   let conflicts = before?.conflicts ?? 0;
   for (const [number, kind, hash] of news) {
-    const [other, granted = 0] = pinOf(rows, kind, hash) ?? [];
+    const [other, otherNumber = 0] = pinOf(rows, kind, hash) ?? [];
     if (other === home) continue;
-    // An earlier grant is from a backup that was passed over. A later one was made while nobody knew of this home.
-    if (granted > number) conflicts += 1;
+    // An earlier pin is from a backup that was passed over. A later one was made while nobody knew of this home.
+    if (otherNumber > number) conflicts += 1;
     else rows.put(pins, [hash], [home, number], { ...ofMesh, name: kind });
     if (!rows.has(homeRules, [kind])) {
       const answer = declare(
@@ -352,14 +352,14 @@ function pin({ term, name, home: wanted }: CommandOf<'pin'>, context: RowCommand
   return done({ home, number });
 }
 
-/** A group without a fence has never enrolled, so no grant is meant for it. */
+/** A group without a fence has never enrolled, so no pin is meant for it. */
 function settle({ unit: [number, kind, hash] }: CommandOf<'settle'>, { rows, client }: RowCommandContext): Answer {
   if (rows.has(units, [hash])) return done();
-  if (number < (rows.get(fence, []) ?? Number.POSITIVE_INFINITY) || rows.has(unitsByGrant, [number]))
+  if (number < (rows.get(fence, []) ?? Number.POSITIVE_INFINITY) || rows.has(unitsByNumber, [number]))
     return refused('STALE_TOKEN', { reason: 'behind' });
   const payer = { node: client, name: kind };
   rows.put(units, [hash], true, payer);
-  rows.put(unitsByGrant, [number], [kind, hash], payer);
+  rows.put(unitsByNumber, [number], [kind, hash], payer);
   return done();
 }
 

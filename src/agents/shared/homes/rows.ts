@@ -15,18 +15,22 @@ export const homeRules = table<[kind: string], HomeRule>('homes.rule');
 export const listings = table<[home: string], Omit<Listing, 'name' | 'owesAfter' | 'stranded'>>('homes.listing');
 /** The kinds whose agents a home keeps, although the root has refused their rule `zone`. */
 export const stranded = table<[home: string, kind: string]>('homes.stranded');
-export const pins = table<[hash: string], readonly [home: string, grant: number]>('homes.pin');
-/** The kinds whose rule a validator has removed, each with the last grant before that. */
+export const pins = table<[hash: string], readonly [home: string, serial: number]>('homes.pin');
+/** The kinds whose rule a validator has removed, each with the number of the last pin before that. */
 export const unsetRules = table<[kind: string], number>('homes.unset');
 /** Only a home that was forgotten has this row, which holds its name. */
 export const dissolved = table<[], string>('homes.dissolved');
 
 /** The pins of a forgotten home are void, and so are those from before a rule was removed. */
-export function pinOf(rows: RowReader, kind: string, hash: string): readonly [home: string, grant: number] | undefined {
+export function pinOf(
+  rows: RowReader,
+  kind: string,
+  hash: string,
+): readonly [home: string, serial: number] | undefined {
   const pin = rows.get(pins, [hash]);
   if (pin === undefined) return undefined;
-  const [home, grant] = pin;
-  return rows.get(listings, [home])?.isForgotten || grant <= (rows.get(unsetRules, [kind]) ?? 0) ? undefined : pin;
+  const [home, serial] = pin;
+  return rows.get(listings, [home])?.isForgotten || serial <= (rows.get(unsetRules, [kind]) ?? 0) ? undefined : pin;
 }
 
 type Names = Table<[name: string], unknown>;

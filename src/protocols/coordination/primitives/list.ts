@@ -3,7 +3,7 @@ export { atoms } from './atoms/primitive.ts';
 export { auctions } from './auctions/primitive.ts';
 export { barriers } from './barrier/primitive.ts';
 export { claims } from './claims/primitive.ts';
-export { grants } from './grants/primitive.ts';
+export { locks } from './locks/primitive.ts';
 export { names } from './names/primitive.ts';
 export { proposals } from './proposals/primitive.ts';
 export { quotas } from './quotas/primitive.ts';

@@ -19,7 +19,7 @@ import { noVote, type Vote, voteCap, voteOf } from './tally.ts';
  * An admitted call. `probe` is set if the call is a probe for the scope or for this node only.
  * `epoch` increases with each closing, so that calls admitted before a closing are not counted after it.
  */
-export type Admission = { readonly probe: Probe | 'node' | undefined; readonly epoch: number };
+export type Passage = { readonly probe: Probe | 'node' | undefined; readonly epoch: number };
 
 export interface AgentBreakerHost {
   readonly tools: InfrastructureTools;
@@ -78,13 +78,13 @@ export class AgentBreaker {
   }
 
   /** Admits a call, or returns undefined to reject it. Costs almost nothing while the breaker is closed. */
-  pass(deadlineAt: number): Admission | undefined {
+  pass(deadlineAt: number): Passage | undefined {
     const { clock } = this.#host.tools;
     if (this.#state !== 'closed' && this.#alarm.at <= clock.now()) this.#refresh();
     if (this.#state === 'closed') return { probe: undefined, epoch: this.#epoch };
     const now = clock.now();
     const wall = clock.wallNow();
-    let probe: Admission['probe'];
+    let probe: Passage['probe'];
     if (this.#scope.state(wall) === 'closed') probe = this.#node.takeProbe(now) ? 'node' : undefined;
     else probe = this.#scope.takeProbe(wall, wall + Math.max(0, deadlineAt - now));
     if (this.#host.options.scope !== 'node') this.#publish(wall);
@@ -102,7 +102,7 @@ export class AgentBreaker {
     return this.#reason;
   }
 
-  ended({ probe, epoch }: Admission, verdict: CallVerdict): void {
+  ended({ probe, epoch }: Passage, verdict: CallVerdict): void {
     if (this.#stopped) return;
     const { clock } = this.#host.tools;
     const now = clock.now();

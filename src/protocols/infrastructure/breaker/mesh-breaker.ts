@@ -12,7 +12,7 @@ import type { NotDeliveredReason, RejectedReason, UnknownReason } from '../../me
 import { rejected } from '../../messaging/outcome.ts';
 import { coversMethod, type ProtectedAgents, protectedAgents } from '../protected-agents.ts';
 import type { InfrastructureTools } from '../tools.ts';
-import { type Admission, AgentBreaker, type AgentBreakerHost } from './agent-breaker.ts';
+import { AgentBreaker, type AgentBreakerHost, type Passage } from './agent-breaker.ts';
 import type {
   BreakerCall,
   BreakerChange,
@@ -82,14 +82,14 @@ export class MeshBreaker implements CircuitBreaker {
     if (!this.covers(attempt)) return undefined;
     const breaker = this.#byAgent.get(attempt.agent) ?? this.#agentBreaker(attempt.agent);
     const startedAt = this.#host.tools.clock.now();
-    const admission = this.#pass(breaker, attempt.deadlineAt);
-    const end: AttemptEnd = (error) => breaker.ended(admission, this.#verdict(error, attempt, startedAt));
+    const passage = this.#pass(breaker, attempt.deadlineAt);
+    const end: AttemptEnd = (error) => breaker.ended(passage, this.#verdict(error, attempt, startedAt));
     const started = this.#started;
     if (started === undefined || !attempt.agent.includes('/')) return end;
     // A start, and the call of an alarm, are answered with the id of a run that has yet to end.
     return (error, reply) =>
       !this.#disposed && isRunOf(reply, attempt.agent, calledMethod(attempt))
-        ? started.follow(reply, attempt, admission.probe !== undefined, end)
+        ? started.follow(reply, attempt, passage.probe !== undefined, end)
         : end(error);
   }
 
@@ -97,23 +97,23 @@ export class MeshBreaker implements CircuitBreaker {
     const { tools, options } = this.#host;
     const breaker = this.#named(agent);
     const startedAt = tools.clock.now();
-    const admission = this.#pass(breaker, Infinity);
+    const passage = this.#pass(breaker, Infinity);
     let isOpen = true;
     const end = (verdict: CallVerdict): void => {
       if (!isVerdict(verdict)) throw wrongVerdict(verdict, 'verdict', 'be');
       if (!isOpen) return;
       isOpen = false;
       const isSlow = tools.clock.now() - startedAt > options.slowCallMs;
-      breaker.ended(admission, verdict === 'success' && isSlow ? 'failure' : verdict);
+      breaker.ended(passage, verdict === 'success' && isSlow ? 'failure' : verdict);
     };
     return { end, [Symbol.dispose]: () => end('ignore') };
   }
 
-  #pass(breaker: AgentBreaker, deadlineAt: number): Admission {
-    const admission = breaker.pass(deadlineAt);
-    if (admission === undefined) throw this.#refusal(breaker);
-    if (admission.probe !== undefined) this.#probes += 1;
-    return admission;
+  #pass(breaker: AgentBreaker, deadlineAt: number): Passage {
+    const passage = breaker.pass(deadlineAt);
+    if (passage === undefined) throw this.#refusal(breaker);
+    if (passage.probe !== undefined) this.#probes += 1;
+    return passage;
   }
 
   countFallback(): void {

@@ -6,8 +6,8 @@
  * | --- | --- | --- |
  * | any node | any node, for the root | none |
  * | a member of a home | a member | `/zone` |
- * | a guest | a member | `/home/NAME` |
- * | a member | a guest | `/guest` |
+ * | an outsider | a member | `/home/NAME` |
+ * | a member | an outsider | `/guest` |
  *
  * A node has at most one home, so the sender of `/guest` tells which group is meant. A node thus handles a fixed number
  * of protocols, all before the network starts, however many homes it follows.
@@ -23,7 +23,7 @@ import { pbftProtocol } from './traffic.ts';
 
 export type GroupNetwork = Pick<Network, 'self' | 'handle' | 'open' | 'isConnected' | 'peers' | 'on'>;
 
-/** What a client speaks. A guest can neither copy the state nor found a group. */
+/** What a client speaks. An outsider can neither copy the state nor found a group. */
 const ofClients: ReadonlySet<string> = new Set([
   pbftProtocol,
   groupProtocol,
@@ -38,21 +38,22 @@ type OnChannel = (channel: Channel) => void;
 export class GroupNetworks {
   readonly #network: Network;
   readonly #membership: Pick<Membership, 'get'>;
-  /** The handlers of each guest, by the name of its home and by protocol. */
-  readonly #guests = new Map<string | undefined, Map<string, OnChannel>>();
+  /** The handlers of each outsider, by the name of its home and by protocol. */
+  readonly #outsiders = new Map<string | undefined, Map<string, OnChannel>>();
 
   constructor(network: Network, membership: Pick<Membership, 'get'>) {
     this.#network = network;
     this.#membership = membership;
   }
 
-  /** The root's handlers also give the limits for guests, which are made after the network has started. */
+  /** The root's handlers also give the limits for outsiders, which are made after the network has started. */
   ofRoot(): GroupNetwork {
     const network = this.#network;
     return this.#view({
       handle: (protocol, limits, onChannel) => {
         network.handle(protocol, limits, onChannel);
-        if (ofClients.has(protocol)) network.handle(`${protocol}/guest`, limits, (one) => this.#toGuest(protocol, one));
+        if (ofClients.has(protocol))
+          network.handle(`${protocol}/guest`, limits, (one) => this.#toOutsider(protocol, one));
       },
     });
   }
@@ -69,18 +70,18 @@ export class GroupNetworks {
       },
       async open(peer, protocol, options) {
         for (;;) {
-          const isGuest = peers.isGuest(peer);
-          const channel = await network.open(peer, protocol + (isGuest ? '/guest' : '/zone'), options);
-          if (peers.adopt(channel, isGuest)) return channel;
+          const isOutsider = peers.isOutsider(peer);
+          const channel = await network.open(peer, protocol + (isOutsider ? '/guest' : '/zone'), options);
+          if (peers.adopt(channel, isOutsider)) return channel;
         }
       },
-      ...this.#only((peer) => !peers.isGuest(peer)),
+      ...this.#only((peer) => !peers.isOutsider(peer)),
     });
   }
 
-  ofGuest(home: string): GroupNetwork {
+  ofOutsider(home: string): GroupNetwork {
     const handlers = new Map<string, OnChannel>();
-    this.#guests.set(home, handlers);
+    this.#outsiders.set(home, handlers);
     return this.#view({
       handle(protocol, _limits, onChannel) {
         handlers.set(protocol, onChannel);
@@ -90,8 +91,8 @@ export class GroupNetworks {
     });
   }
 
-  #toGuest(protocol: string, channel: Channel): void {
-    const onChannel = this.#guests.get(this.#membership.get(channel.peer)?.home)?.get(protocol);
+  #toOutsider(protocol: string, channel: Channel): void {
+    const onChannel = this.#outsiders.get(this.#membership.get(channel.peer)?.home)?.get(protocol);
     if (onChannel === undefined) channel.abort(new Error('This node does not follow that home.'));
     else onChannel(channel);
   }
@@ -122,14 +123,14 @@ export class GroupNetworks {
 
 interface PeerOfHome {
   /** How the peer last opened a channel. */
-  spokeAsGuest: boolean | undefined;
-  /** The open channels with the peer, and whether each is one with a guest. */
+  spokeAsOutsider: boolean | undefined;
+  /** The open channels with the peer, and whether each is one with an outsider. */
   readonly channels: Map<Channel, boolean>;
 }
 
 /**
- * Tells the members of a home from its guests. A node asks for its group as soon as it connects, before either side has
- * the other's entry. So a peer that was taken for a member may turn out to be a guest, and its channels must then end.
+ * Tells the members of a home from its outsiders. A node asks for its group as soon as it connects, before either side has
+ * the other's entry. So a peer that was taken for a member may turn out to be an outsider, and its channels must then end.
  */
 class PeersOfHome {
   readonly #home: string;
@@ -141,26 +142,26 @@ class PeersOfHome {
     this.#membership = membership;
   }
 
-  isGuest(peer: NodeId): boolean {
+  isOutsider(peer: NodeId): boolean {
     const member = this.#membership.get(peer);
-    const spoke = member?.home === undefined ? this.#connected.get(peer)?.spokeAsGuest : undefined;
+    const spoke = member?.home === undefined ? this.#connected.get(peer)?.spokeAsOutsider : undefined;
     return spoke ?? (member !== undefined && !mayBelongTo(this.#home, member));
   }
 
-  accept(channel: Channel, isGuest: boolean, onChannel: OnChannel): void {
-    this.#of(channel.peer).spokeAsGuest = isGuest;
-    if (this.adopt(channel, isGuest)) onChannel(channel);
+  accept(channel: Channel, isOutsider: boolean, onChannel: OnChannel): void {
+    this.#of(channel.peer).spokeAsOutsider = isOutsider;
+    if (this.adopt(channel, isOutsider)) onChannel(channel);
   }
 
   /** Ends the peer's channels that were opened for the wrong role. Returns false if this is one. */
-  adopt(channel: Channel, isGuest: boolean): boolean {
+  adopt(channel: Channel, isOutsider: boolean): boolean {
     const { channels } = this.#of(channel.peer);
-    const role = this.isGuest(channel.peer);
-    for (const [one, openedFor] of channels.set(channel, isGuest)) {
+    const role = this.isOutsider(channel.peer);
+    for (const [one, openedFor] of channels.set(channel, isOutsider)) {
       if (openedFor !== role) one.abort(new Error('This channel is for another group.'));
       if (one.closed) channels.delete(one);
     }
-    return isGuest === role;
+    return isOutsider === role;
   }
 
   forget(peer: NodeId): void {
@@ -168,7 +169,7 @@ class PeersOfHome {
   }
 
   #of(peer: NodeId): PeerOfHome {
-    const known = this.#connected.get(peer) ?? { spokeAsGuest: undefined, channels: new Map() };
+    const known = this.#connected.get(peer) ?? { spokeAsOutsider: undefined, channels: new Map() };
     this.#connected.set(peer, known);
     return known;
   }

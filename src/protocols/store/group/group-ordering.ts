@@ -451,7 +451,7 @@ export class GroupOrdering implements Ordering {
       finder: this.#finder,
       entries,
       trustsMembers: options.trustsMembers === true,
-      isGuest: this.#parts.isGuest === true,
+      isOutsider: this.#parts.isOutsider === true,
       group: () => this.group,
       held: () => {
         // The replica may know of a change that the client does not, and the other way round.
@@ -521,9 +521,9 @@ export class GroupOrdering implements Ordering {
     };
   }
 
-  /** A guest may have belonged to the home before, and still be listed. */
+  /** An outsider may have belonged to the home before, and still be listed. */
   #hasSeat(group: Group): boolean {
-    return this.#parts.isGuest !== true && isValidator(group, this.self);
+    return this.#parts.isOutsider !== true && isValidator(group, this.self);
   }
 
   #isValidator(peer: NodeId): boolean {

@@ -25,7 +25,7 @@ export interface GroupOrderingParts
   /** The name of the group's home, for errors. */
   readonly home?: string | undefined;
   /** True if this node does not belong to that home. It then never validates, and follows whichever group prevails. */
-  readonly isGuest?: boolean;
+  readonly isOutsider?: boolean;
   /** Omitted if this node takes no part in founding the group. */
   readonly founding?: FoundingRole | undefined;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;

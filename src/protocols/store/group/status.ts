@@ -69,8 +69,8 @@ function hasShrunk(ordering: GroupOrdering): boolean {
   return false;
 }
 
-/** A guest learns nothing while it rests, so what the validators announce comes first. */
-export function statusOfGuest(ordering: GroupOrdering): OrderingStatus {
+/** An outsider learns nothing while it rests, so what the validators announce comes first. */
+export function statusOfOutsider(ordering: GroupOrdering): OrderingStatus {
   const [known, { announced }] = [statusOf(ordering, false), ordering];
   if (announced === undefined) return known;
   const { group, validators, f } = announced;
@@ -101,7 +101,7 @@ export function requireReach(
   );
 }
 
-/** Throws `NO_QUORUM` if a guest reaches too few validators. Its group may be out of date, so any announced one counts. */
+/** Throws `NO_QUORUM` if an outsider reaches too few validators. Its group may be out of date, so any announced one counts. */
 export function requireHome(
   home: string,
   { group, announced }: GroupOrdering,

@@ -44,7 +44,7 @@ export interface SwitchFacts {
   /** True if any member may become a validator, and so is trusted. */
   readonly trustsMembers: boolean;
   /** True if this node does not belong to the group's home. It has no data there, and no say. */
-  readonly isGuest?: boolean;
+  readonly isOutsider?: boolean;
 }
 
 /** A group counts as absent after this many milliseconds. A node that has just started hears of it sooner. */
@@ -55,7 +55,7 @@ export function reasonToSwitch(facts: SwitchFacts): SwitchReason | undefined {
   const { held, recoveredAt } = facts;
   if (facts.isAsked && facts.trustsMembers) return 'asked';
   if (!facts.givesWay) return undefined;
-  if (facts.isGuest === true) return 'moved';
+  if (facts.isOutsider === true) return 'moved';
   // A blank replica alone proves nothing: the others may have decided while it was down.
   if (facts.isGroupBlank && held?.isBlank === true) return 'blank';
   if (facts.absentMs < absentAfterMs) return undefined;
@@ -77,7 +77,7 @@ export interface SwitchingParts {
   readonly finder: GroupFinder;
   readonly entries: GroupEntries;
   readonly trustsMembers: boolean;
-  readonly isGuest: boolean;
+  readonly isOutsider: boolean;
   /** Returns the validators of this node's group, as far as it knows them. */
   readonly group: () => Group | undefined;
   readonly held: () => LogState | undefined;
@@ -148,7 +148,7 @@ export class Switching {
   }
 
   #look(): void {
-    const { finder, tools, entries, trustsMembers, isGuest, held, group: validators } = this.#parts;
+    const { finder, tools, entries, trustsMembers, isOutsider, held, group: validators } = this.#parts;
     const [former, group, now] = [finder.definition, validators(), tools.clock.now()];
     if (former === undefined || group === undefined) return;
     const { present, splitBrain } = finder.announcements;
@@ -184,7 +184,7 @@ export class Switching {
       haveMoved: stayed.length < quorumOf(group),
       isAsked: asked.has(rival.group),
       trustsMembers,
-      isGuest,
+      isOutsider,
     });
     const reason = this.#request?.group === rival.group ? 'asked' : finder.isNamed ? undefined : automatic;
     if (reason !== undefined) this.#switch(former, definition, reason);

@@ -20,8 +20,8 @@ import { outcomeSchema } from '../../../protocols/coordination/primitives/barrie
 import { checkId, configFromOptions, nameSchema } from '../../../protocols/coordination/primitives/barrier/config.ts';
 import { barrierError } from '../../../protocols/coordination/primitives/barrier/group-client.ts';
 import { barrierNames, passageOf } from '../../../protocols/coordination/primitives/barrier/ordered-barriers.ts';
-import { grantError } from '../../../protocols/coordination/primitives/grants/grant-errors.ts';
-import { lockArguments, semaphoreArguments } from '../../../protocols/coordination/primitives/grants/ordered-grants.ts';
+import { lockError } from '../../../protocols/coordination/primitives/locks/lock-errors.ts';
+import { lockArguments, semaphoreArguments } from '../../../protocols/coordination/primitives/locks/ordered-locks.ts';
 import { readDecisionCertificate } from '../../../protocols/coordination/primitives/proposals/decisions.ts';
 import { errorMessages } from '../../../protocols/coordination/primitives/proposals/queries.ts';
 import { refusalError as proposalError } from '../../../protocols/coordination/primitives/proposals/refusals.ts';
@@ -175,7 +175,7 @@ export class Coordinator implements Coordinating {
     const [label, releasing, { sort, ...counts }] = [`lock ${name}`, `release ${name}`, what];
     const claim: Claim = {
       command: () => ({ kind: 'grant.hold', id, ...what, waits }),
-      errorOf: (refusal) => grantError(name, refusal, this.store.nameOf),
+      errorOf: (refusal) => lockError(name, refusal, this.store.nameOf),
     };
     const options = { wait: waits, ...(sort === 'semaphore' && counts) };
     const delegated = isHere ? undefined : delegate(this, label, { what: sort, name, options }, patient);

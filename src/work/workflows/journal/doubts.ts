@@ -10,7 +10,7 @@
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { noNode } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import { displaced } from '../../../protocols/coordination/primitives/grants/grace.ts';
+import { displaced } from '../../../protocols/coordination/primitives/locks/grace.ts';
 import { runTopic } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
 import { free, giveUp } from './holdings.ts';

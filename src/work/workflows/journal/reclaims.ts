@@ -1,11 +1,11 @@
 /**
- * The root's side of stand-ins: how each stands, and the stages of the grace period (`grants/grace.ts`). Each restore
+ * The root's side of stand-ins: how each stands, and the stages of the grace period (`locks/grace.ts`). Each restore
  * begins a *term*, whose number is above all earlier tokens. A home is *awaited* until it has reported in that term.
  */
 import { noNode } from '../../../base/identity/node-id.ts';
-import { grace, graceMs, graceTopic } from '../../../protocols/coordination/primitives/grants/grace.ts';
-import { idOfCall } from '../../../protocols/coordination/primitives/grants/rules.ts';
-import { GrantReader } from '../../../protocols/coordination/primitives/grants/store.ts';
+import { grace, graceMs, graceTopic } from '../../../protocols/coordination/primitives/locks/grace.ts';
+import { idOfCall } from '../../../protocols/coordination/primitives/locks/rules.ts';
+import { LockReader } from '../../../protocols/coordination/primitives/locks/store.ts';
 import { type RowContext, type RowReader, table } from '../../../protocols/store/declare.ts';
 import { findRun } from './rows/run.ts';
 import { doubts } from './rows/tables.ts';
@@ -68,7 +68,7 @@ export function standingOf(rows: RowReader, id: string): Standing {
   if (run.undoing !== undefined) return 'failed';
   if (run.inOrder > 0) return 'freed';
   if (run.ended !== undefined) return 'done';
-  const token = new GrantReader(rows).grant(noNode, idOfCall([run.number, lockCall]))?.token;
+  const token = new LockReader(rows).lock(noNode, idOfCall([run.number, lockCall]))?.token;
   if (token === undefined) return 'open';
   if (token === 0) return 'queued';
   return rows.has(doubts, [run.number, lockCall]) ? 'unconfirmed' : token;

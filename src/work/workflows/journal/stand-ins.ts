@@ -6,7 +6,7 @@
  * - No run gets a lock from a root whose term is before the fence.
  */
 import { noNode } from '../../../base/identity/node-id.ts';
-import { displaced, grace } from '../../../protocols/coordination/primitives/grants/grace.ts';
+import { displaced, grace } from '../../../protocols/coordination/primitives/locks/grace.ts';
 import type {
   Answer,
   QuotaClass,

@@ -4,7 +4,7 @@
  */
 import { ignoring, reportUnless } from '../../../base/catching.ts';
 import { type Finding, fail } from '../../../base/reporting/finding.ts';
-import { graceTopic } from '../../../protocols/coordination/primitives/grants/grace.ts';
+import { graceTopic } from '../../../protocols/coordination/primitives/locks/grace.ts';
 import { type Following, isExpected, isReleased, parseReply, unwrap } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../homes/homes.ts';
 import { type StandInRequest, standInWorkflow } from '../flow/stand-in-requests.ts';

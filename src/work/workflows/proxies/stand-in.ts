@@ -9,7 +9,7 @@ import { ignoring, reportUnless } from '../../../base/catching.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
-import { graceMs } from '../../../protocols/coordination/primitives/grants/grace.ts';
+import { graceMs } from '../../../protocols/coordination/primitives/locks/grace.ts';
 import { isExpected, parseReply, unwrap } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../homes/homes.ts';
 import { encodeFailure } from '../failures.ts';

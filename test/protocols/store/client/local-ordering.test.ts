@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
+import { LockReducer } from '../../../../src/protocols/coordination/primitives/locks/reducer.ts';
 import { localNode } from '../local-store.ts';
 
 it.each([-600_000, 600_000])('deadlines are kept when somebody sets the wall clock: by %i ms', async (ms) => {
-  const { store, clock, ordering } = localNode([new GrantReducer()]);
+  const { store, clock, ordering } = localNode([new LockReducer()]);
   const limits = { permits: 1, count: 1, leaseMs: 30_000, waitMs: 0 };
   const lock = { kind: 'grant.acquire', name: 'l', id: '0'.repeat(32), sort: 'lock', ...limits };
   const isHeld = async (): Promise<boolean> => {

@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
-import { OrderedGrants } from '../../../../src/protocols/coordination/primitives/grants/ordered-grants.ts';
-import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
+import { OrderedLocks } from '../../../../src/protocols/coordination/primitives/locks/ordered-locks.ts';
+import { LockReducer } from '../../../../src/protocols/coordination/primitives/locks/reducer.ts';
 import { NameClaims } from '../../../../src/protocols/coordination/primitives/names/name-claims.ts';
 import { NamesReducer } from '../../../../src/protocols/coordination/primitives/names/reducer.ts';
 import { OrderedTasks } from '../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
@@ -16,7 +16,7 @@ import { type Fault, SharedOrder, settle } from '../local-store.ts';
 const leaseMs = 10_000;
 
 function mesh() {
-  const order = new SharedOrder([new GrantReducer(), new TasksReducer(), new NamesReducer()]);
+  const order = new SharedOrder([new LockReducer(), new TasksReducer(), new NamesReducer()]);
   const node = () => {
     const store = order.node();
     const { submit } = store.ordering;
@@ -36,7 +36,7 @@ function mesh() {
       link,
       tasks,
       queue,
-      grants: new OrderedGrants(store),
+      grants: new OrderedLocks(store),
       names: new NameClaims(store),
     };
   };

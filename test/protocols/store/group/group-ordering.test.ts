@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { isQuorateError } from '../../../../src/base/errors.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { CounterReducer } from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
-import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
+import { LockReducer } from '../../../../src/protocols/coordination/primitives/locks/reducer.ts';
 import { FatalApplicationError } from '../../../../src/protocols/pbft/application.ts';
 import { defineGroup, encodeDefinition } from '../../../../src/protocols/store/group/definition.ts';
 import { GroupValidators } from '../../../../src/protocols/store/group/group-validators.ts';
@@ -312,7 +312,7 @@ describe('a node that was away while all validators were replaced', () => {
 
 describe('a node that becomes a validator while a deadline is pending', () => {
   test('sees to it that it is kept', async () => {
-    const withGrants = () => [new GrantReducer()];
+    const withGrants = () => [new LockReducer()];
     const group = new GroupWorld({ seed: 9, reducers: withGrants, validators: 1, f: 0, trustChanges: true });
     const [founder] = (await group.found()) as [GroupNode];
     const { world } = group;

@@ -1,8 +1,8 @@
 /** A live holder keeps what it holds: on links that lose a fifth of the packets, and through a moment in which everything takes long. */
 import { expect, test } from 'vitest';
 import type { Rng } from '../../../../src/base/runtime/clock.ts';
-import { OrderedGrants } from '../../../../src/protocols/coordination/primitives/grants/ordered-grants.ts';
-import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
+import { OrderedLocks } from '../../../../src/protocols/coordination/primitives/locks/ordered-locks.ts';
+import { LockReducer } from '../../../../src/protocols/coordination/primitives/locks/reducer.ts';
 import { toolsOver } from '../local-store.ts';
 import { GroupWorld } from './group-world.ts';
 
@@ -20,13 +20,13 @@ async function holdForAMinute(seed: number, delay: (rng: Rng, now: number) => nu
   let now = 0;
   const group = new GroupWorld({
     seed,
-    reducers: () => [new GrantReducer()],
+    reducers: () => [new LockReducer()],
     world: { delay: (rng) => delay(rng, now) },
   });
   const { world } = group;
   await group.found();
   const { ordering, identity, network } = await group.join(1);
-  const grants = new OrderedGrants(toolsOver(ordering, identity, network.clock));
+  const grants = new OrderedLocks(toolsOver(ordering, identity, network.clock));
   const lock = await world.settled(grants.lock('door', { leaseMs }));
   for (now = 1; now <= 60; now++) {
     await world.run(1_000);

@@ -11,7 +11,7 @@ import { loadMigrations } from '../../../../src/migrate/reducers.ts';
 import { sealedBytes } from '../../../../src/protocols/coordination/primitives/auctions/commands.ts';
 import { commitmentOf } from '../../../../src/protocols/coordination/primitives/auctions/sealing.ts';
 import { tagOf } from '../../../../src/protocols/coordination/primitives/barrier/commands.ts';
-import { claimsName } from '../../../../src/protocols/coordination/primitives/grants/path-set.ts';
+import { claimsName } from '../../../../src/protocols/coordination/primitives/locks/path-set.ts';
 import {
   asStateMachine,
   defineStateMachine,

@@ -8,14 +8,15 @@ const scheme = 'substitute:';
 const table = Symbol.for('quorate.substitutes');
 const substitutes = new Map<string, object>();
 
-/** Where the released commit has the files that the simulation names. */
-const formerNames = new Map([
+/** Where earlier commits have the files that the simulation names. */
+const formerNames: readonly (readonly [name: string, former: string])[] = [
   ['src/base/runtime/clock.ts', 'src/clock.ts'],
   ['src/migrate/format-machine.ts', 'src/protocols/coordination/primitives/state-machines/format-machine.ts'],
-  ['src/node/site/on-site.ts', 'src/composition/on-site.ts'],
+  ['src/node/neighbours/on-machine.ts', 'src/composition/on-site.ts'],
+  ['src/node/neighbours/on-machine.ts', 'src/node/site/on-site.ts'],
   ['src/protocols/store/machine/limits.ts', 'src/protocols/coordination/machine/limits.ts'],
   ['src/storage/file-lock.ts', 'src/file-lock.ts'],
-]);
+];
 
 /** Sources that import `name`, a built-in module or a file such as `src/storage/file-lock.ts`, get `exports` instead. */
 export function substitute(name: string, exports: object): void {
@@ -27,7 +28,8 @@ export function loadSourcesFrom(checkout: string): void {
   const own = new URL('../../../../', import.meta.url).href;
   const other = pathToFileURL(join(checkout, '/')).href;
   Object.assign(globalThis, { [table]: substitutes });
-  const moved = new Map([...formerNames].filter(([name]) => !existsSync(join(checkout, name))));
+  const has = (name: string): boolean => existsSync(join(checkout, name));
+  const moved = new Map(formerNames.filter(([name, former]) => !has(name) && has(former)));
   for (const [name, former] of moved) if (substitutes.has(name)) substitutes.set(former, substitutes.get(name)!);
   const substituted = (name: string) => ({ url: scheme + name, shortCircuit: true });
   registerHooks({

@@ -7,7 +7,7 @@
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { ReadOptions } from '../../../store/options.ts';
-import type { Grant, LockOptions } from '../grants/grants.ts';
+import type { Grant, LockOptions } from '../locks/locks.ts';
 
 export interface Claims {
   /**

@@ -1,15 +1,15 @@
-/** Claims over the ordered state. All are grants on one resource, distinguished by their paths. */
+/** Claims over the ordered state. All are locks on one resource, distinguished by their paths. */
 import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
 import { maxPatterns, parsePatterns } from '../../../../base/checks/path-patterns.ts';
 import { maxNameLength } from '../../../store/declare.ts';
 import type { Store } from '../../../store/store.ts';
 import { encodedWithin, givenName, readOptions, waitingOptions } from '../../../store/store.ts';
-import { claimsPage } from '../grants/commands.ts';
-import { grantError } from '../grants/grant-errors.ts';
-import type { HeldGrant } from '../grants/held-grant.ts';
-import { leaseOption, type OrderedGrants } from '../grants/ordered-grants.ts';
-import { type ClaimSpec, claimsName, decodeClaim, maxClaimBytes } from '../grants/path-set.ts';
+import { claimsPage } from '../locks/commands.ts';
+import type { HeldLock } from '../locks/held-lock.ts';
+import { lockError } from '../locks/lock-errors.ts';
+import { leaseOption, type OrderedLocks } from '../locks/ordered-locks.ts';
+import { type ClaimSpec, claimsName, decodeClaim, maxClaimBytes } from '../locks/path-set.ts';
 import type { ClaimOptions, ClaimStatus, Claims } from './claims.ts';
 
 type Waiting = Pick<ClaimOptions, 'leaseMs' | 'timeoutMs' | 'wait' | 'signal'>;
@@ -20,16 +20,16 @@ function titleOf(paths: readonly string[]): string {
   return paths.length > 3 ? `${first} and ${paths.length - 3} more` : first;
 }
 
-export function claimsOver(store: Store, grants: OrderedGrants): Claims {
+export function claimsOver(store: Store, locks: OrderedLocks): Claims {
   const { client, nameOf } = store;
 
-  const acquire = async (spec: ClaimSpec, options: Waiting): Promise<HeldGrant> => {
+  const acquire = async (spec: ClaimSpec, options: Waiting): Promise<HeldLock> => {
     const { wait = true } = options;
     const timeoutMs = client.timeoutOf(options.timeoutMs);
     const value = encodedWithin(maxClaimBytes, 'The paths and options of a claim', spec);
     const title = titleOf(spec.paths);
     const request = { name: claimsName, title, sort: 'claim', permits: 1, count: 1 } as const;
-    return grants.acquire(options, { ...request, value, timeoutMs, wait });
+    return locks.acquire(options, { ...request, value, timeoutMs, wait });
   };
 
   return {
@@ -37,20 +37,20 @@ export function claimsOver(store: Store, grants: OrderedGrants): Claims {
       const { paths } = checkCall('claim', claimArguments, options, { paths: given });
       const { purpose, agent, owner, ...waiting } = options;
       const whose = { ...(agent === undefined ? {} : { agent }), ...(owner === undefined ? {} : { owner }) };
-      const grant = await acquire({ paths, purpose, ...whose }, waiting);
-      const claim = Object.assign(grant, {
+      const lock = await acquire({ paths, purpose, ...whose }, waiting);
+      const claim = Object.assign(lock, {
         paths,
         purpose,
         async add(more: readonly string[], within: Omit<Waiting, 'leaseMs'> = {}): Promise<void> {
           const added = checkCall('claim.add', addArguments, within, { paths: more });
-          grant.assertHeld();
-          const part = await acquire({ ...whose, owner: owner ?? grant.id, purpose, paths: added.paths }, within);
+          lock.assertHeld();
+          const part = await acquire({ ...whose, owner: owner ?? lock.id, purpose, paths: added.paths }, within);
           try {
-            const answer = await client.repeat({ kind: 'grant.join', id: part.id, into: grant.id });
+            const answer = await client.repeat({ kind: 'grant.join', id: part.id, into: lock.id });
             // If the command was sent twice, the second finds the part already released by the first.
-            if (!answer.ok && answer.data['reason'] !== 'released') throw grantError(part.name, answer, nameOf);
-            grant.assertHeld();
-            grant.token = part.token;
+            if (!answer.ok && answer.data['reason'] !== 'released') throw lockError(part.name, answer, nameOf);
+            lock.assertHeld();
+            lock.token = part.token;
             claim.paths = [...new Set([...claim.paths, ...added.paths])];
           } finally {
             void part.release();

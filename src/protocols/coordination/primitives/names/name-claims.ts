@@ -161,7 +161,7 @@ export class NameClaims {
     this.#requireRunning();
     this.#checkLease();
     if (session === this.#session?.number && !answer.ok && answer.code === 'NOT_FOUND') this.#lose('unknown');
-    // The session ended meanwhile, and its grants with it. The next attempt opens a new one.
+    // The session ended meanwhile, and its leases with it. The next attempt opens a new one.
     if (session !== this.#session?.number) throw unknownOutcome(wanted.id);
     const claim = new HeldName(wanted.id, tokenOf(answer), () => this.#checkLease());
     this.#held.set(claim.id, claim);

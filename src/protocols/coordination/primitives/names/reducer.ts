@@ -5,7 +5,7 @@
  * section 2.8). A process that restarts with the same key opens a new session, which ends the previous one.
  * A session that has told its epoch also ends when enough validators report that its process has exited.
  *
- * Locks have leases too (`grants/`), but names cannot be merged with them: these commands are in stored logs, and
+ * Locks have leases too (`locks/`), but names cannot be merged with them: these commands are in stored logs, and
  * registry records carry proofs of `names.grant`.
  */
 import * as v from 'valibot';
@@ -99,7 +99,7 @@ interface NameHolder {
   reporters?: readonly NodeId[] | undefined;
 }
 
-interface Grant {
+interface HeldName {
   readonly session: NameHolder;
   readonly token: number;
   readonly grantedAt: number;
@@ -114,7 +114,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   readonly renewal = 'names.renew';
   readonly #sessions = new Map<number, NameHolder>();
   readonly #ofNode = new Map<NodeId, NameHolder>();
-  readonly #grants = new Map<string, Grant>();
+  readonly #owners = new Map<string, HeldName>();
 
   apply(command: NameCommand, context: CommandContext): Answer {
     if (command.kind === 'names.open') return this.#open(command, context);
@@ -137,9 +137,9 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
 
   query(query: NameQuery): Answer {
     if (query.kind === 'names.held') return this.#held(query);
-    const grant = this.#grants.get(query.id);
+    const held = this.#owners.get(query.id);
     if (query.kind === 'names.grant') return done(this.settled(query));
-    return done(grant && { node: grant.session.node, token: grant.token, grantedAt: grant.grantedAt });
+    return done(held && { node: held.session.node, token: held.token, grantedAt: held.grantedAt });
   }
 
   expire(key: string, context: Context): void {
@@ -158,9 +158,9 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
 
   settled(query: NameQuery): Value | undefined {
     if (query.kind !== 'names.grant') return undefined;
-    const grant = this.#grants.get(query.id);
-    if (grant?.token !== query.token) return undefined;
-    return { id: query.id, node: grant.session.node, token: grant.token, grantedAt: grant.grantedAt };
+    const held = this.#owners.get(query.id);
+    if (held?.token !== query.token) return undefined;
+    return { id: query.id, node: held.session.node, token: held.token, grantedAt: held.grantedAt };
   }
 
   snapshot(): Value {
@@ -175,7 +175,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
         leaseMs,
         until,
         names: [...names].sort().map((one) => {
-          const { token, grantedAt, attempt } = this.#grants.get(one) as Grant;
+          const { token, grantedAt, attempt } = this.#owners.get(one) as HeldName;
           return [one, token, grantedAt, attempt];
         }),
       }));
@@ -185,13 +185,13 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
     const sessions = v.parse(nameSnapshot, snapshot);
     this.#sessions.clear();
     this.#ofNode.clear();
-    this.#grants.clear();
+    this.#owners.clear();
     for (const { session: number, names, ...rest } of sessions) {
       const session = { ...rest, number, names: new Set(names.map(([one]) => one)) };
       this.#sessions.set(number, session);
       this.#ofNode.set(session.node, session);
       for (const [one, token, grantedAt, attempt] of names) {
-        this.#grants.set(one, { session, token, grantedAt, attempt });
+        this.#owners.set(one, { session, token, grantedAt, attempt });
       }
     }
   }
@@ -223,7 +223,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   }
 
   #claim(session: NameHolder, { id: name, attempt }: Claim, context: Context): Answer {
-    const owned = this.#grants.get(name);
+    const owned = this.#owners.get(name);
     if (owned !== undefined && owned.session !== session) {
       return refused('ALREADY_REGISTERED', { id: name, node: owned.session.node, token: owned.token });
     }
@@ -233,25 +233,25 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
     if (owned === undefined && session.names.size >= maxNamesPerNode) {
       return tooMany('names-per-node', maxNamesPerNode);
     }
-    if (owned === undefined && this.#grants.size >= maxThings) {
+    if (owned === undefined && this.#owners.size >= maxThings) {
       return tooMany('names', maxThings);
     }
     if (owned === undefined && context.isFull) return full(context);
     const token = context.nextToken();
-    this.#grants.set(name, { session, token, grantedAt: context.date, attempt });
+    this.#owners.set(name, { session, token, grantedAt: context.date, attempt });
     session.names.add(name);
     return done(token);
   }
 
   /** Releases a name only if the token matches, so a release that a later claim overtook frees nothing. */
   #release(session: NameHolder, { id: name, token }: Release): boolean {
-    const owned = this.#grants.get(name);
+    const owned = this.#owners.get(name);
     if (owned?.session !== session || owned.token !== token) return false;
-    return session.names.delete(name) && this.#grants.delete(name);
+    return session.names.delete(name) && this.#owners.delete(name);
   }
 
   #end(session: NameHolder, context: Context): void {
-    for (const name of session.names) this.#grants.delete(name);
+    for (const name of session.names) this.#owners.delete(name);
     this.#sessions.delete(session.number);
     this.#ofNode.delete(session.node);
     context.schedule(String(session.number), undefined);
@@ -261,7 +261,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
     const { after = '' } = query;
     const left = [...(this.#sessions.get(query.session)?.names ?? [])].filter((name) => name > after).sort();
     const page = left.slice(0, maxPage);
-    const names = page.map((name) => [name, this.#grants.get(name)?.token]);
+    const names = page.map((name) => [name, this.#owners.get(name)?.token]);
     return done({ names, next: left.length > maxPage ? page.at(-1) : undefined });
   }
 }

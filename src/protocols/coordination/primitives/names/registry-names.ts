@@ -58,12 +58,12 @@ export class RegistryNames implements ExclusiveNames {
     if (known === undefined) return undefined;
     try {
       const certificate = decodeCertificate(proof);
-      // Check the subject first, so that a proof of another grant costs no signature verification.
+      // Check the subject first, so that a proof of another lease costs no signature verification.
       const query = decodePayload(certificate.query);
       const statement = decodeValue(certificate.statement);
-      const grant = { id: v.literal(id), token: v.literal(token) };
-      if (!query.ok || !v.is(v.object({ ...grant, kind: v.literal('names.grant') }), query.value)) return false;
-      if (!statement.ok || !v.is(v.object({ ...grant, node: v.literal(node) }), statement.value)) return false;
+      const claimed = { id: v.literal(id), token: v.literal(token) };
+      if (!query.ok || !v.is(v.object({ ...claimed, kind: v.literal('names.grant') }), query.value)) return false;
+      if (!statement.ok || !v.is(v.object({ ...claimed, node: v.literal(node) }), statement.value)) return false;
       if (certificate.epoch > known.epoch) return undefined; // This node does not know that epoch yet.
       const epoch = known.groupAt(certificate.epoch);
       if (epoch === undefined) return undefined;

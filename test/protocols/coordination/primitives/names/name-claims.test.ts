@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { createIdentity } from '../../../../../src/base/identity/identity.ts';
-import { GrantReducer } from '../../../../../src/protocols/coordination/primitives/grants/reducer.ts';
+import { LockReducer } from '../../../../../src/protocols/coordination/primitives/locks/reducer.ts';
 import { NameClaims } from '../../../../../src/protocols/coordination/primitives/names/name-claims.ts';
 import { NamesReducer } from '../../../../../src/protocols/coordination/primitives/names/reducer.ts';
 import type { Store } from '../../../../../src/protocols/store/store.ts';
 import { localNode, SharedOrder, settle } from '../../../store/local-store.ts';
 
 /** Sessions need a machine with rows, which it has only with a reducer on rows. */
-const reducers = () => [new NamesReducer(), new GrantReducer()];
+const reducers = () => [new NamesReducer(), new LockReducer()];
 
 function subject() {
   const shared = new SharedOrder(reducers());

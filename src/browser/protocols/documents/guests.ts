@@ -1,8 +1,0 @@
-/** A page accepts no connections, so it has no clients. */
-import { QuorateError } from '../../../base/errors.ts';
-
-export class Guests {
-  visit(): never {
-    throw new QuorateError('INVALID_ARGUMENT', 'A page cannot serve clients. Use documents.open.');
-  }
-}

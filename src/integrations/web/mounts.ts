@@ -1,0 +1,101 @@
+/**
+ * Serves the HTTP mounts of a node, each at the address given by its flag. Mounts with the same address share a server.
+ * Every server also has the health routes.
+ */
+
+import * as v from 'valibot';
+import type { Finding } from '../../base/reporting/finding.ts';
+import type { Kind } from '../../control/field.ts';
+import type { Mesh } from '../../index.ts';
+import { serveWeb, type WebOptions, type WebServer } from './server.ts';
+
+/** Where a server listens. */
+export type ListenAddress = Pick<WebOptions, 'host' | 'port'>;
+
+const problem = 'must be a port, or an address of this machine with one: 8080, 0.0.0.0:8080';
+/** An address, written as `8080`, `0.0.0.0:8080`, `[::]:8080` or `node-1:8080`. */
+export const listenAddress: Kind<ListenAddress> = {
+  schema: v.object(
+    {
+      host: v.optional(v.string()),
+      port: v.pipe(v.number(problem), v.integer(problem), v.minValue(0, problem), v.maxValue(65_535, problem)),
+    },
+    problem,
+  ),
+  parse(typed) {
+    const [, v6, host = v6, port] = /^(?:(?:\[([\da-fA-F:]+)\]|([\w.-]+)):)?(\d+)$/.exec(typed ?? '') ?? [];
+    return port === undefined ? typed : { ...(host && { host }), port: Number(port) };
+  },
+};
+
+/** Like `listenAddress`, but a flag without a value selects a free port on loopback. */
+export const anyListenAddress: Kind<ListenAddress> = {
+  schema: v.union([
+    v.pipe(
+      v.literal(true),
+      v.transform(() => ({ port: 0 })),
+    ),
+    listenAddress.schema,
+  ]),
+  parse: listenAddress.parse,
+};
+
+/** The routes that one flag enables. A route that is not public checks its own token. */
+export interface Mount extends Pick<WebOptions, 'routes' | 'maxConnections' | 'sockets'> {
+  readonly at: ListenAddress;
+  /** The path of the page to open in a browser. */
+  readonly page?: string;
+  /** The path of the HTTP API, and the file or variable that has its token. */
+  readonly api?: { readonly path: string; readonly tokenIn: string };
+}
+
+export interface MountServer extends WebServer {
+  readonly api: Mount['api'] | undefined;
+  /** The address of the page that it serves, if it serves one. */
+  readonly page: string | undefined;
+  /** The path to show the user for monitoring tools. */
+  readonly path: '/metrics' | '/readyz';
+}
+
+/** Starts one server for each distinct address. */
+export async function serveMounts(
+  mesh: Pick<Mesh, 'health'>,
+  mounts: readonly Mount[],
+): Promise<readonly MountServer[]> {
+  const places = Map.groupBy(mounts, ({ at: { host, port } }) => `${host} ${port === 0 ? crypto.randomUUID() : port}`);
+  const servers: MountServer[] = [];
+  try {
+    for (const together of places.values()) {
+      const routes = Object.assign(healthRoutes(mesh), ...together.map((mount) => mount.routes));
+      const [{ at }] = together as [Mount];
+      const page = together.find((mount) => mount.page !== undefined)?.page;
+      const { api, maxConnections, sockets } = together.find((mount) => mount.api !== undefined) ?? {};
+      const server = await serveWeb({ ...at, routes, maxConnections, sockets });
+      const path = '/metrics' in routes ? '/metrics' : '/readyz';
+      servers.push({ ...server, api, path, page: page && `${server.address}${page}` });
+    }
+    return servers;
+  } catch (error) {
+    for (const server of servers) await server.stop();
+    throw error;
+  }
+}
+
+/** Returns the routes for liveness and readiness. With `?verbose`, a response also lists the findings and their advice. */
+function healthRoutes(mesh: Pick<Mesh, 'health'>): WebOptions['routes'] {
+  const answer = (isWell: boolean, word: string, request: Request): Response => {
+    const isVerbose = new URL(request.url).searchParams.has('verbose');
+    const lines = [isWell ? word : `not ${word}`, ...(isVerbose ? mesh.health().findings.map(describe) : [])];
+    return new Response(`${lines.join('\n')}\n`, { status: isWell ? 200 : 503 });
+  };
+  return {
+    '/livez': { answer: (request) => answer(mesh.health().alive, 'alive', request) },
+    '/readyz': { answer: (request) => answer(mesh.health().ready, 'ready', request) },
+  };
+}
+
+function describe({ check, found, advice, since, unready }: Finding): string {
+  const sign = unready === true ? '✗' : '!';
+  const began = since === undefined ? '' : ` (since ${new Date(since).toISOString()})`;
+  return `${sign} ${check}: ${found}${began}\n  → ${advice}`;
+}

@@ -1,0 +1,31 @@
+/**
+ * Which directory of a machine holds the validator of each home of cluster nodes. As for the root, a machine has one, so
+ * any one of the home's processes can start alone. `homes/home-NAME/` has the same `seat`, `kept/` and `wanted/` as the
+ * neighbourhood's root.
+ */
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { folderOfHome, homeOfFolder } from '../files/group-directories.ts';
+import { ifPresent, validatorDirIn } from './stored-nodes.ts';
+
+export const seatFolder = (root: string, home: string): string => join(root, 'homes', folderOfHome(home));
+
+/** Returns the homes that have a folder in the directory. */
+export async function homesIn(directory: string): Promise<string[]> {
+  const names = (await ifPresent(directory, readdir(directory))) ?? [];
+  return names.flatMap((name) => homeOfFolder(name) ?? []).sort();
+}
+
+/** Returns the homes whose validator on this machine is in `dataDir`. */
+export async function homesSeatedIn(root: string, dataDir: string): Promise<string[]> {
+  const seated: string[] = [];
+  for (const home of await homesIn(dataDir)) {
+    if ((await validatorDirIn(seatFolder(root, home))) === dataDir) seated.push(home);
+  }
+  return seated;
+}
+
+/** A directory without a `dataDir` stays with its home, so that its data is there when a process of that home starts. */
+export async function suits(dataDir: string, home: string | undefined): Promise<boolean> {
+  return (await homesIn(dataDir)).every((other) => other === home);
+}

@@ -1,0 +1,327 @@
+/** Builds a member that automatically finds the other nodes on this machine, and their validator. */
+
+import { dirname } from 'node:path';
+import { wrongOptions } from '../../base/checks/arguments.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { validatorNameAt } from '../../base/identity/node-name.ts';
+import { directOnes } from '../../base/identity/relayed-address.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import { isOfThisMachine } from '../../p2p/own-address.ts';
+import { defineGroup, encodeDefinition } from '../../protocols/store/group/definition.ts';
+import { validatorRole } from '../../protocols/store/group/reconfiguration.ts';
+import type { OrderingStatus } from '../../protocols/store/status.ts';
+import { lockDataDir } from '../../storage/data-dir.ts';
+import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
+import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
+import { loadOrCreateIdentity } from '../../storage/key-file.ts';
+import { stateDirectory, stateDirectoryIn } from '../../storage/state-directory.ts';
+import { assemble } from '../assemble.ts';
+import { checkAddresses } from '../check-addresses.ts';
+import { ensureNodeKey } from '../files/node-key.ts';
+import { type Opening, openDataDir } from '../files/open-data-dir.ts';
+import { groupMemory } from '../files/validator-files.ts';
+import { ClusterPlatform } from '../modes/cluster.ts';
+import type { ResolvedOptions } from '../options.ts';
+import type { Assembly, MeshParts } from '../parts.ts';
+import {
+  holdsIdentity,
+  type Neighbourhood,
+  type NeighbourhoodOptions,
+  openNeighbourhood,
+  type Seat,
+} from './neighbourhood.ts';
+import { requireOwnHome } from './own-home.ts';
+import { realHost } from './real-host.ts';
+import { shareKeysBeside } from './shared-keys.ts';
+import { type SecondNode, StandbyValidator } from './standby-validator.ts';
+import { stoppedBeside } from './stopped-beside.ts';
+
+const assembleCluster = async <Custom>(
+  assembly: Assembly<Custom>,
+  keys: EncryptionKeys | undefined,
+): Promise<MeshParts<Custom>> =>
+  assemble(
+    assembly,
+    new ClusterPlatform(assembly, await realHost(assembly, (dataDir) => openDataDir(dataDir, keys, assembly.options))),
+  );
+
+async function assembleApart<Custom>(
+  assembly: Assembly<Custom>,
+  keys: EncryptionKeys | undefined,
+): Promise<MeshParts<Custom>> {
+  const parts = await assembleCluster(assembly, keys);
+  // A second node steps down only if its `StandbyValidator` says so.
+  const isSecond = 'isBorrowed' in assembly.options;
+  if (!isSecond) assembly.lifecycle.add('stepping down', () => parts.stepDown?.());
+  return parts;
+}
+
+/** Builds the member. `startNode` starts a second node in this process, and `takeOver` fills a locked directory. */
+export async function assembleOnMachine<Custom>(
+  assembly: Assembly<Custom>,
+  startNode: (options: ResolvedOptions) => Promise<SecondNode>,
+  takeOver: ((dataDir: string) => Promise<void>) | undefined,
+): Promise<MeshParts<Custom>> {
+  const { options, lifecycle } = assembly;
+  checkAddresses(options);
+  const keys = readEncryptionKeys(options.encryptionKey);
+  // A wrong key is refused before the neighbourhood or a lock is written.
+  if (options.dataDir !== undefined) await readDirectoryKey(options.dataDir, keys);
+  await requireOwnHome(options);
+  const state = stateDirectory(options.dataDir);
+  // A validator with an in-memory log forgets its votes when it ends, so its identity must not be reused.
+  const isForgetful = !options.coordination.durable && options.dataDir === undefined;
+  // With `takeOver`, each directory counts as a container of its own.
+  const isContainer = takeOver !== undefined && options.dataDir !== undefined;
+  const looksAround = options.discover && state !== undefined && !isForgetful && !isContainer;
+  // A hybrid node shares a neighbourhood with its zone. Its bootstrap addresses imply nothing about the zone's validators.
+  const isHybrid = options.mode === 'hybrid';
+  const { validators, group, zoneValidators, found } = options.coordination;
+  const isTold = isHybrid
+    ? zoneValidators !== undefined
+    : validators !== undefined || group !== undefined || options.allow !== undefined;
+  if (found === 'now' && (!looksAround || isHybrid || isTold)) throw cannotFound();
+  if (!looksAround && takeOver !== undefined) {
+    if (options.dataDir === undefined)
+      throw wrongOptions({ dataDir: 'is needed for archive.takeOver, but need not last' });
+    const lock = await lockDataDir(options.dataDir);
+    await takeOver(options.dataDir).finally(() => lock.release());
+  }
+  if (!looksAround) return assembleApart(assembly, keys);
+  const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
+  const dialsOut = (await untilAborted(local, options.signal)).includes(false);
+  const isAlone = options.bootstrap.length + options.libp2p.peerDiscovery.length === 0;
+  const here = await openUsable(state, options, { dialsOut, isAlone, mayDecide: !isTold });
+  // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
+  if (here === undefined) return assembleApart(assembly, keys);
+  // Closed last, so that other nodes can find this one until it has stopped.
+  lifecycle.add('neighbourhood', () => here.close());
+  void here.lost.then(assembly.fail);
+  if (options.dataDir === undefined) await shareKeysBeside(here.dataDir, keys, options);
+  if (takeOver !== undefined && here.validatorDir !== here.dataDir) throw secondProcess(here);
+  await takeOver?.(here.dataDir);
+  // Founding needs the node's id, and its key must not reach the disk in the clear.
+  if (keys !== undefined) await loadOrCreateIdentity(here.dataDir, await openDataDir(here.dataDir, keys, options));
+  const decides = !isTold && here.validatorDir === here.dataDir;
+  if (decides) await here.declareMachines();
+  const founding = isHybrid || isTold ? undefined : { founder: await prepareFounding(here, options, dialsOut) };
+  const assembled = await assembleCluster<Custom>(
+    {
+      ...assembly,
+      onListening: (addresses) => here.listening(addresses),
+      neighbours: [...here.neighbours, ...here.beside],
+      isDataDirLocked: true,
+      stoppedBeside: options.dataDir === undefined ? () => stoppedBeside(here.dataDir, options.mesh, keys) : undefined,
+      mayDecide: isHybrid ? decides : here.homeSeat === undefined || here.homeSeat.validatorDir === here.dataDir,
+      founding,
+      options: {
+        ...options,
+        dataDir: here.dataDir,
+        ...(decides && !isHybrid ? deciding(options) : {}),
+      },
+    },
+    keys,
+  );
+  let parts: MeshParts<Custom> = { ...assembled, discoverable: true };
+  // One directory may have both seats. The root's then stands for both, since any process of the machine runs it.
+  const ofRoot = isTold ? undefined : here.seat;
+  const seats = [ofRoot, here.homeSeat?.validatorDir === ofRoot?.validatorDir ? undefined : here.homeSeat];
+  const held = seats.find((seat) => seat?.validatorDir === here.dataDir);
+  lifecycle.add('stepping down', async () => {
+    if (held === undefined || (await held.isLast())) await assembled.stepDown?.();
+  });
+  for (const seat of seats) {
+    if (seat !== undefined && seat !== held) parts = standBy(assembly, parts, here, seat, startNode);
+  }
+  if (seats.some((seat) => seat !== undefined && seat !== held)) lifecycle.add('standing by', () => here.stopping());
+  return parts;
+}
+
+/** Runs one of this machine's validators as a second node, whenever no other process runs it. */
+function standBy<Custom>(
+  { options, lifecycle, clock, onError }: Assembly<Custom>,
+  parts: MeshParts<Custom>,
+  here: Neighbourhood,
+  seat: Seat,
+  startNode: (options: ResolvedOptions) => Promise<SecondNode>,
+): MeshParts<Custom> {
+  const { validatorDir } = seat;
+  const isFirst = seat === here.seat;
+  const standby = new StandbyValidator({
+    validatorDir,
+    clock,
+    membership: parts.membership,
+    check: async () => {
+      const missing = await here.missingMachines();
+      if (missing.length > 0) throw lacking(missing);
+    },
+    start: async (signal) => {
+      if (isFirst) await here.declareMachines();
+      const isShared = options.dataDir === undefined && dirname(validatorDir) === dirname(here.dataDir);
+      const opening: Pick<Opening, 'isBorrowed'> = { isBorrowed: !isShared };
+      const second = secondNodeOptions(options, validatorDir, parts);
+      const seated = options.mode === 'hybrid' ? {} : inCluster(second, isFirst, await seat.home(), parts.id);
+      return startNode({ ...second, ...seated, ...opening, signal });
+    },
+    seat,
+    onError,
+  });
+  lifecycle.add('validator of this machine', () => standby.stop());
+  const { coordination } = parts;
+  const status: typeof coordination.status = () => {
+    const own = coordination.status();
+    const failing = <Status extends OrderingStatus>(group: Status): Status => ({
+      ...group,
+      failure: group.failure ?? standby.failure,
+    });
+    return isFirst || own.zone === undefined ? failing(own) : { ...own, zone: failing(own.zone) };
+  };
+  const stuckWork = () => [...parts.stuckWork(), ...standby.stuckWork()];
+  return { ...parts, coordination: { ...coordination, status }, stuckWork };
+}
+
+/**
+ * Opens the neighbourhood. If the state directory is unusable, as in many containers, a `dataDir` replaces it. Without
+ * one, returns undefined for a node that can run without a directory, and has no identity there.
+ */
+async function openUsable<Custom>(
+  state: string,
+  { mesh, mode, zone, home, dataDir, bootstrap, coordination, signal, logger }: ResolvedOptions<Custom>,
+  role: Pick<NeighbourhoodOptions, 'dialsOut' | 'isAlone' | 'mayDecide'>,
+): Promise<Neighbourhood | undefined> {
+  const machines = coordination.machines.map(({ name }) => name);
+  const place = mode === 'hybrid' ? { zone } : { home, mayDecideHome: coordination.zoneValidators === undefined };
+  const options = { ...role, ...place, mesh, dataDir, machines, signal, logger };
+  try {
+    return await openNeighbourhood(state, options);
+  } catch (error) {
+    if (!isQuorateError(error, 'DATA_DIR_UNUSABLE')) throw error;
+    if (dataDir !== undefined) {
+      if (!String(error.data['path']).startsWith(state)) throw error;
+      logger.warn(
+        `${error.message} This node keeps everything in ${dataDir} instead, and does not find other nodes of this machine by itself. QUORATE_STATE_DIR can name another directory for that.`,
+      );
+      return openNeighbourhood(stateDirectoryIn(dataDir), options);
+    }
+    if (await holdsIdentity(state, options)) throw error;
+    // On its own, this node could never acquire a lock. Fail now rather than at the first attempt.
+    if ((bootstrap.length === 0 && role.mayDecide) || coordination.found === 'now') throw nowhereToKeep(error);
+    logger.warn(
+      `${error.message} Until it starts with a directory that it can use, this node stores nothing, finds no others on this machine, and cannot be a validator: locks, votes and shared data need validators elsewhere.`,
+    );
+    return undefined;
+  }
+}
+
+/** Only the validator's process learns of a handover, so another would go on confirming. */
+function secondProcess({ validatorDir }: Neighbourhood): QuorateError {
+  const problem = `allows one process in a container, and this mesh belongs to another${validatorDir ? `, in ${validatorDir}` : ''}. Stop that one first, or connect to it as a client`;
+  return wrongOptions({ 'archive.takeOver': problem });
+}
+
+function cannotFound(): QuorateError {
+  return wrongOptions({
+    'coordination.found':
+      "can be 'now' only where validators are chosen automatically: with mode: 'cluster' and a state directory, and without validators, group, allow or discover: false",
+  });
+}
+
+function nowhereToKeep(error: QuorateError): QuorateError {
+  const message = `${error.message} QUORATE_STATE_DIR or dataDir can name another directory.`;
+  return new QuorateError('DATA_DIR_UNUSABLE', message, error.data, { cause: error });
+}
+
+function lacking(names: readonly string[]): QuorateError {
+  const what = `state machine${names.length === 1 ? '' : 's'} ${names.map((name) => `'${name}'`).join(', ')}`;
+  return new QuorateError(
+    'STATE_MACHINE_MISSING',
+    `The validator of this machine needs the ${what}, which this process does not define. Locks, votes and shared data wait until a program that defines it runs, or 'quorate up --load FILE' with a FILE that exports it in 'machines'.`,
+    { name: names[0] },
+  );
+}
+
+/** The default number of validators, one per machine. Four tolerate one that crashes, hangs or is malicious. */
+const defaultValidators = 4;
+
+const foundedAlready =
+  "This machine knows the validators of its mesh, so coordination.found: 'now' (--found now) founds nothing. Remove it: after the loss of this disk, it would found a second mesh.";
+
+/**
+ * Founds a group with this machine's validator as its only member, if the machine knows none and has nobody to ask.
+ * The validator may be running in an earlier process that is still waiting for a group (`GroupFinder`).
+ * With a bootstrap list or peer discovery, returns the validator for which it may found one later (`founding.ts`).
+ */
+async function prepareFounding<Custom>(
+  { validatorDir, dataDir, neighbourDialsOut, isDecidedBeside }: Neighbourhood,
+  { mesh, bootstrap, libp2p, coordination, logger }: ResolvedOptions<Custom>,
+  dialsOut: boolean,
+): Promise<NodeId | undefined> {
+  if (validatorDir === undefined) return undefined;
+  const [ofValidator, own] = [groupMemory(validatorDir), groupMemory(dataDir)];
+  const [known, remembered] = [await ofValidator.load(), await own.load()];
+  // What one node of a machine knows, all know. Otherwise a new one could confirm that there is no group.
+  if (known !== undefined && remembered === undefined) await own.save(known);
+  if (known === undefined && remembered !== undefined) await ofValidator.save(remembered);
+  const isNow = coordination.found === 'now';
+  if (known !== undefined || remembered !== undefined) {
+    if (isNow) logger.warn(foundedAlready);
+    return undefined;
+  }
+  if (!isNow && (isDecidedBeside || (neighbourDialsOut && !dialsOut))) return undefined;
+  const founder = await ensureNodeKey(validatorDir);
+  if (!isNow && bootstrap.length + libp2p.peerDiscovery.length > 0) return founder;
+  await ofValidator.save(encodeDefinition(defineGroup(mesh, [founder], 0)));
+  return undefined;
+}
+
+type DecidingOptions = Pick<ResolvedOptions, 'roles' | 'coordination'>;
+
+/** Returns the options that make a node this machine's validator: it offers to validate the group that it follows. */
+export function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
+  const { changes = 'trust', promoteUpTo = defaultValidators } = coordination;
+  return {
+    roles: roles.includes(validatorRole) ? roles : [...roles, validatorRole],
+    coordination: { ...coordination, changes, promoteUpTo },
+  };
+}
+
+const port = /\/(tcp|udp)\/\d+/;
+
+/** Returns the options for the second node: this node's, without its identity, agents, services and addresses. */
+function secondNodeOptions<Custom>(
+  { listen, metadata: _, ...options }: ResolvedOptions<Custom>,
+  dataDir: string,
+  { id, membership, addresses }: Pick<MeshParts<Custom>, 'id' | 'membership' | 'addresses'>,
+): ResolvedOptions {
+  return {
+    ...options,
+    name: validatorNameAt(membership.get(id)?.name ?? 'node'),
+    metadata: undefined,
+    dataDir,
+    // An address without a port has no free twin.
+    listen: listen.filter((address) => port.test(address)).map((address) => address.replace(port, '/$1/0')),
+    libp2p: { transports: options.libp2p.transports, peerDiscovery: [], services: {} },
+    announce: [],
+    bootstrap: directOnes(addresses()),
+    discover: false,
+    coordination: { ...options.coordination, found: 'majority' },
+    roles: [validatorRole],
+    capacity: {},
+    telemetry: false,
+  };
+}
+
+/** Returns what a cluster's second node validates. That depends on its directory, not on the process that runs it. */
+function inCluster(
+  second: ResolvedOptions,
+  isOfRoot: boolean,
+  home: string | undefined,
+  first: NodeId,
+): Pick<ResolvedOptions, 'home' | 'roles' | 'coordination'> {
+  const validators = second.coordination.validators?.map((id) => (id === 'self' ? first : id));
+  const coordination = { ...second.coordination, validators, zoneValidators: undefined };
+  return { home, ...(isOfRoot ? deciding({ roles: [], coordination }) : { roles: [], coordination }) };
+}
+
+export { checkAddresses };

@@ -1,0 +1,34 @@
+/** Keeps a data directory with its home. Under another name, its node would found an empty home, and desert the old one. */
+import { join } from 'node:path';
+import { QuorateError } from '../../base/errors.ts';
+import { hostName } from '../../base/identity/node-name.ts';
+import { folderOfHome } from '../files/group-directories.ts';
+import type { ResolvedOptions } from '../options.ts';
+import { homesIn } from './home-seats.ts';
+import { groupIn } from './stored-nodes.ts';
+
+/** Returns the homes whose groups a directory has followed. A restore may have left several. */
+async function homesKeptIn(dataDir: string, mesh: string): Promise<string[]> {
+  const folders = (await homesIn(dataDir)).map((home) => join(dataDir, folderOfHome(home)));
+  const groups = await Promise.all([dataDir, ...folders].map(groupIn));
+  return groups.flatMap((group) => (group?.name.startsWith(`${mesh}/`) ? group.name.slice(mesh.length + 1) : []));
+}
+
+/** Throws `DATA_DIR_UNUSABLE` if the directory belongs to other homes only. It writes nothing. */
+export async function requireOwnHome({
+  dataDir,
+  mesh,
+  mode,
+  home,
+  logger,
+}: Pick<ResolvedOptions, 'dataDir' | 'mesh' | 'mode' | 'home' | 'logger'>): Promise<void> {
+  if (dataDir === undefined || home === undefined) return;
+  const homes = await homesKeptIn(dataDir, mesh);
+  const [kept] = homes;
+  if (kept === undefined || homes.includes(home)) return;
+  const option = mode === 'hybrid' ? 'zone' : 'home';
+  const text = `The data directory ${dataDir} belongs to the home '${kept}', not to '${home}'. A home cannot be renamed. Start this node with ${option}: '${kept}', or give it an empty directory.`;
+  // The default zone of a hybrid node is its host name, which a container changes at each start.
+  if (mode === 'hybrid' && home === hostName()) logger.warn(text);
+  else throw new QuorateError('DATA_DIR_UNUSABLE', text, { path: dataDir, home: kept });
+}

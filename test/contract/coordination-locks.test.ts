@@ -1,0 +1,4 @@
+import { grantConformance } from '../../src/conformance/coordination-locks.ts';
+import { forMeshes } from './meshes.ts';
+
+forMeshes(grantConformance);
