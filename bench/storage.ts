@@ -11,19 +11,17 @@ import { restartFigures, transferFigures } from './storage/recovery.ts';
 import { saveFigures } from './storage/saves.ts';
 import { sqliteFigures } from './storage/sqlite.ts';
 
-const { json, onlySaves, strong, largeChunks, backlog, transferMB, tasks, semiSpaceMB, heapGrowthPercent } =
-  benchArguments({
-    onlySaves: 0,
-    strong: 0,
-    largeChunks: 0,
-    backlog: 1_000_000,
-    transferMB: 1_000,
-    tasks: 10_000,
-    semiSpaceMB: 0,
-    heapGrowthPercent: 0,
-  });
+const { json, onlySaves, strong, backlog, transferMB, tasks, semiSpaceMB, heapGrowthPercent } = benchArguments({
+  onlySaves: 0,
+  strong: 0,
+  backlog: 1_000_000,
+  transferMB: 1_000,
+  tasks: 10_000,
+  semiSpaceMB: 0,
+  heapGrowthPercent: 0,
+});
 
-await using group = await Group.start(semiSpaceMB, heapGrowthPercent, largeChunks > 0);
+await using group = await Group.start(semiSpaceMB, heapGrowthPercent);
 const parts = {
   saves: () => saveFigures(group, strong > 0 ? 'strong' : 'eventual'),
   backlog: () => backlogFigures(group, backlog, tasks),

@@ -88,7 +88,7 @@ export class Group implements AsyncDisposable {
   }
 
   /** The arguments limit the young and the old generation of the validators' heaps. 0 leaves that to Node.js. */
-  static async start(semiSpaceMB: number, heapGrowthPercent = 0, largeChunks = false): Promise<Group> {
+  static async start(semiSpaceMB: number, heapGrowthPercent = 0): Promise<Group> {
     const folder = mkdtempSync(join(tmpdir(), 'storage-'));
     const flags = ['--expose-gc', ...(semiSpaceMB > 0 ? [`--max-semi-space-size=${semiSpaceMB}`] : [])];
     if (heapGrowthPercent > 0) flags.push(`--heap-growing-percent=${heapGrowthPercent}`);
@@ -110,7 +110,7 @@ export class Group implements AsyncDisposable {
       ...common,
       dataDir: join(folder, 'client'),
       bootstrap: founders.map(({ address }) => address),
-      coordination: { timeoutMs: 60_000, largeChunks },
+      coordination: { timeoutMs: 60_000 },
     });
     return new Group(folder, founders, newcomer, mesh);
   }

@@ -392,12 +392,7 @@ export interface CoordinationOptions {
    * @defaultValue a third of the free disk space, adjusted as that changes. Without a disk, an eighth of the memory
    */
   readonly quotaBytes?: number;
-  /**
-   * Stores durable states, and items of lists, maps and streams, in chunks of about 24 KiB instead of 7 if they have
-   * 256 KiB or more. The validators then handle a third as many chunks, but a small edit sends three times the bytes, so
-   * measure your load.
-   * @defaultValue false
-   */
+  /** @deprecated Leave it out: larger chunks made no save faster, and are no longer written. `true` logs a warning. */
   readonly largeChunks?: boolean;
 }
 
@@ -475,5 +470,4 @@ export interface ResolvedCoordination {
   readonly zoneValidators: readonly (NodeId | 'self')[] | undefined;
   readonly machines: readonly DefinedStateMachine[];
   readonly quotaBytes: number | undefined;
-  readonly largeChunks: boolean | undefined;
 }

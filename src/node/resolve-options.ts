@@ -273,6 +273,8 @@ export function resolveOptions<Custom>(
   // Using the variable would cut an upgraded node off from those that run without a key.
   if (env['QUORATE_NETWORK_KEY'] && networkKey === undefined && rest.mode !== 'local')
     log.warn('This node has no network key. To use QUORATE_NETWORK_KEY, pass it to createMesh as networkKey.');
+  if (agreement.largeChunks)
+    log.warn('coordination.largeChunks has no effect, because it made no save faster. Remove the option.');
   const isHybrid = rest.mode === 'hybrid';
   return {
     ...rest,
@@ -292,7 +294,6 @@ export function resolveOptions<Custom>(
       changes: agreement.changes,
       promoteUpTo: agreement.promoteUpTo,
       quotaBytes: agreement.quotaBytes,
-      largeChunks: agreement.largeChunks,
       zoneValidators: agreement.zoneValidators,
       group: agreement.group?.toLowerCase(),
     },

@@ -2,24 +2,31 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { restoreFromArchive } from '../../src/node/backup/from-archive.ts';
 import { GroupValues } from '../../src/protocols/store/values/group-values.ts';
-import { noise, same } from '../protocols/store/values/samples.ts';
+import { cuttingWithin, largeDataBytes, noise, same } from '../protocols/store/values/samples.ts';
 import { directory, node } from './mesh-nodes.ts';
 
-it('large chunks are written only on request, and any node reads and restores them', async () => {
+it('largeChunks is accepted with a warning, and what it has stored is read and restored', async () => {
   using upload = vi.spyOn(GroupValues.prototype, 'upload');
   const largestChunk = () => Math.max(...upload.mock.lastCall![0].data.values().map(({ length }) => length));
   const root = await directory();
   const [archive, timeoutMs, value] = [join(root, 'archive'), 120_000, noise(3_000_000)];
   const plain = await node({ archive, dataDir: join(root, 'a'), coordination: { validators: ['self'], timeoutMs } });
-  const writer = await node({ bootstrap: plain.status().addresses, coordination: { largeChunks: true, timeoutMs } });
+  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  const writer = await node({
+    logger,
+    bootstrap: plain.status().addresses,
+    coordination: { largeChunks: true, timeoutMs },
+  });
 
-  await plain.coordination.map('files').set('small', value);
+  expect(logger.warn.mock.calls.join()).toContain('largeChunks has no effect');
+  await writer.coordination.map('files').set('small', value);
   expect(largestChunk()).toBe(12 * 1024);
-  // The writer learns the format of its group at its first upload.
-  await expect.poll(() => writer.coordination.map('files').set('large', value).then(largestChunk)).toBe(31 * 1024);
+  {
+    using _ = cuttingWithin(largeDataBytes);
+    await writer.coordination.map('files').set('large', value);
+    expect(largestChunk()).toBe(31 * 1024);
+  }
   expect(same((await plain.coordination.map('files').get('large'))?.value, value)).toBe(true);
-  await writer.coordination.tasks('jobs').add({ key: 'one', input: value });
-  expect(largestChunk()).toBe(12 * 1024);
 
   await writer.stop();
   await expect.poll(() => plain.status().coordination.archive?.lagMs).toBe(0);

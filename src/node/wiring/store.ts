@@ -33,12 +33,12 @@ export function storeFor<Custom>(
     ...ofGroup
   }: Pick<ClientParts, 'checkReach' | 'group' | 'requireWritable'> & { readonly home?: string | undefined } = {},
 ): Store {
-  const { timeoutMs, largeChunks } = options.coordination;
+  const { timeoutMs } = options.coordination;
   // With `takeOver`, the store may stop before the work that uses it.
   const onError: Store['onError'] = (error, where) => {
     if (!(lifecycle.signal.aborted && isQuorateError(error, 'STOPPED'))) report(error, where);
   };
-  const client = new CommandClient({ ordering, clock, rng, timeoutMs, largeChunks, ...ofGroup });
+  const client = new CommandClient({ ordering, clock, rng, timeoutMs, ...ofGroup });
   if (telemetry !== undefined) client.onLatency((ms) => telemetry.record('quorate.command.duration', ms));
   return {
     home,

@@ -56,8 +56,6 @@ export interface ClientParts {
   readonly rng: Rng;
   /** The default timeout of one attempt, in milliseconds. */
   readonly timeoutMs: number;
-  /** As `coordination.largeChunks`. */
-  readonly largeChunks?: boolean | undefined;
   /** Throws if it is certain that no validator would answer now. Called only for calls without a timeout. */
   readonly checkReach?: (() => void) | undefined;
   /**

@@ -16,7 +16,7 @@ import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes, maxValueBytes } from '../machine/limits.ts';
 import { reservationMs } from '../machine/values-reducer.ts';
 import { keyOf, maxUploads } from '../values/carrier.ts';
-import { type ChunkSizes, type CutValue, cut, dataBytes, largeDataBytes, storedCuts } from '../values/chunk-tree.ts';
+import { type CutValue, cut, storedCuts } from '../values/chunk-tree.ts';
 import type { Ordering, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { type Transfer, type TransferOptions, Transfers } from './transfers.ts';
 
@@ -27,16 +27,10 @@ const maxAttempts = 10;
 /** Upper bounds of an encoded reference, and of the head of any other item. */
 const referenceBytes = 80;
 const headBytes = 9;
-/** The values of other commands, such as a repeated input, may be compared by reference, and so have only one cut. */
-const uncompared: ReadonlySet<string> = new Set(['states.write', 'map.set', 'streams.append']);
-/** Below this, the few chunks that an edit sends would be much of the value. */
-const largeChunksFrom = 256 * 1024;
 
 export interface SenderParts {
   readonly ordering: Pick<Ordering, 'values'>;
   readonly clock: Clock;
-  /** As `coordination.largeChunks`. */
-  readonly largeChunks?: boolean | undefined;
   /** Sends a command without large values until it is answered. */
   readonly repeat: (command: Sent, options: RetryOptions) => Promise<Answer>;
 }
@@ -153,7 +147,7 @@ export class ValueSender {
     const value =
       sending.cuts.get(bytes) ??
       storedCuts.get(bytes) ??
-      (await this.#pacer.run(reporting(cut(bytes, this.#sizesFor(bytes, sending)), onProgress), signal));
+      (await this.#pacer.run(reporting(cut(bytes), onProgress), signal));
     signal.throwIfAborted();
     sending.cuts.set(bytes, value);
     this.#join(value.reference, sending);
@@ -181,11 +175,6 @@ export class ValueSender {
     const [answer] = await Promise.all([reserving, reserved, uploading]);
     onProgress();
     return answer.ok ? undefined : answer;
-  }
-
-  #sizesFor({ length }: Uint8Array, { command }: Sending): ChunkSizes {
-    const isLarge = length >= largeChunksFrom && uncompared.has(command.kind) && this.#parts.largeChunks === true;
-    return isLarge ? largeDataBytes : dataBytes;
   }
 
   async #reserve(value: ValueReference, { command, options }: Sending, signal: AbortSignal): Promise<Answer> {

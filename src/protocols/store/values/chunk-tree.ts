@@ -17,14 +17,9 @@ import { allocateChunk } from '../../../p2p/chunks/frames.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 
 /** The bytes of data in a chunk; the last may have fewer. */
-export interface ChunkSizes {
-  readonly least: number;
-  readonly most: number;
-}
-
-export const dataBytes: ChunkSizes = { least: 3 * 1024, most: 12 * 1024 };
-/** Two of these fill a frame of a push, and a full list of them is no larger than a pack of the archive. */
-export const largeDataBytes: ChunkSizes = { least: 20 * 1024, most: 31 * 1024 };
+export const dataBytes = { least: 3 * 1024, most: 12 * 1024 };
+/** Values that were stored with `coordination.largeChunks` have chunks of up to this size. */
+const maxDataBytes = 31 * 1024;
 /** A cut follows where the hash has 12 leading zeros. */
 const cutShift = 32 - 12;
 /** The entries of a list; the last of a level may have fewer. A list ends after a hash whose last digit is 0. */
@@ -55,7 +50,7 @@ export interface Shape {
 export function shapeOf(chunk: Uint8Array): Shape | undefined {
   const [level = 0] = chunk;
   const length = chunk.length - 1;
-  if (level === 0) return length > 0 && length <= largeDataBytes.most ? { level, bytes: length, parts: [] } : undefined;
+  if (level === 0) return length > 0 && length <= maxDataBytes ? { level, bytes: length, parts: [] } : undefined;
   const count = length / entryBytes;
   if (level > maxLevel || !Number.isInteger(count) || count > listEntries.most) return undefined;
   const view = Buffer.from(chunk.buffer, chunk.byteOffset + 1, length);
@@ -64,7 +59,7 @@ export function shapeOf(chunk: Uint8Array): Shape | undefined {
     return { hash: view.toString('hex', at, at + 32), bytes: view.readUInt32BE(at + 32) };
   });
   const bytes = sizeOf(parts);
-  const most = largeDataBytes.most * listEntries.most ** (level - 1);
+  const most = maxDataBytes * listEntries.most ** (level - 1);
   return bytes < 2 ** 32 && parts.every((part) => part.bytes > 0 && part.bytes <= most)
     ? { level, bytes, parts }
     : undefined;
@@ -96,13 +91,13 @@ export interface CutValue {
 export const storedCuts = new WeakMap<Uint8Array, CutValue>();
 
 /** Do not modify `value` while the result is in use. */
-export function* cut(value: Uint8Array, sizes: ChunkSizes = dataBytes): Sliced<CutValue> {
+export function* cut(value: Uint8Array): Sliced<CutValue> {
   const data = new Map<Hash, Uint8Array>();
   const lists = new Map<Hash, Uint8Array>();
-  const scratch = new Uint8Array(1 + sizes.most);
+  const scratch = new Uint8Array(1 + dataBytes.most);
   let parts: Part[] = [];
   for (let start = 0; start < value.length; ) {
-    const piece = value.subarray(start, endOfData(value, start, sizes));
+    const piece = value.subarray(start, endOfData(value, start));
     scratch.set(piece, 1);
     const name = hashOf(scratch.subarray(0, 1 + piece.length));
     data.set(name, piece);
@@ -145,9 +140,9 @@ function dataChunk(piece: Uint8Array | undefined): Uint8Array | undefined {
   return chunk;
 }
 
-function endOfData(value: Uint8Array, start: number, { least, most }: ChunkSizes): number {
-  const first = start + least;
-  const last = Math.min(value.length, start + most);
+function endOfData(value: Uint8Array, start: number): number {
+  const first = start + dataBytes.least;
+  const last = Math.min(value.length, start + dataBytes.most);
   if (first >= last) return last;
   // A byte has left the hash after 32 more.
   let rolling = 0;

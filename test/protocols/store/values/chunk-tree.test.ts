@@ -2,19 +2,12 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeLarge } from '../../../../src/base/encoding/codec.ts';
 import { Pacer } from '../../../../src/base/runtime/pacer.ts';
-import {
-  cut,
-  dataBytes,
-  encodeList,
-  largeDataBytes,
-  type Part,
-  shapeOf,
-} from '../../../../src/protocols/store/values/chunk-tree.ts';
+import { cut, dataBytes, encodeList, type Part, shapeOf } from '../../../../src/protocols/store/values/chunk-tree.ts';
 import { assemble, dataPartsOf } from '../../../../src/protocols/store/values/tree-walk.ts';
 import { ValueStore } from '../../../../src/protocols/store/values/value-store.ts';
 import { hashOf, MemoryChunkStore } from '../../../../src/storage/chunk-store.ts';
 import { runs } from '../../../simulation/seeds.ts';
-import { cutNow, from, joined, noise, same, stillClock } from './samples.ts';
+import { cutNow, cuttingWithin, from, joined, largeDataBytes, noise, same, stillClock } from './samples.ts';
 
 test('the format is frozen: these values keep their names', () => {
   const values = [new Uint8Array(0), Uint8Array.of(7), noise(100_000), noise(3_000_000), new Uint8Array(1_000_000)];
@@ -29,26 +22,30 @@ test('the format is frozen: these values keep their names', () => {
   `);
 });
 
-test.each([dataBytes, largeDataBytes])('every value is put together again, from chunks within %o', async (sizes) => {
-  const run = fc
-    .tuple(fc.nat(300_000), fc.nat(3))
-    .map(([length, seed]) => (seed === 0 ? new Uint8Array(length) : noise(length, seed)));
-  const edge = fc.constantFrom(0, 1, sizes.least, sizes.least + 1, sizes.most, 64 * sizes.most + 1);
-  const values = fc.oneof(
-    fc.array(run, { maxLength: 6 }).map((parts) => joined(...parts)),
-    edge.map((length) => new Uint8Array(length)),
-  );
-  await fc.assert(
-    fc.asyncProperty(values, async (value) => {
-      const { reference, chunk } = cutNow(value, sizes);
-      expect(reference.bytes).toBe(value.length);
-      expect(same(await assemble(reference, from(chunk)), value)).toBe(true);
-      const parts = (await dataPartsOf(reference, from(chunk))) as Part[];
-      expect(parts.slice(0, -1).every(({ bytes }) => bytes >= sizes.least && bytes <= sizes.most)).toBe(true);
-    }),
-    { numRuns: runs(150), seed: 26 },
-  );
-});
+test.each([{ ...dataBytes }, largeDataBytes])(
+  'every value is put together again, from chunks within %o',
+  async (sizes) => {
+    using _ = cuttingWithin(sizes);
+    const run = fc
+      .tuple(fc.nat(300_000), fc.nat(3))
+      .map(([length, seed]) => (seed === 0 ? new Uint8Array(length) : noise(length, seed)));
+    const edge = fc.constantFrom(0, 1, sizes.least, sizes.least + 1, sizes.most, 64 * sizes.most + 1);
+    const values = fc.oneof(
+      fc.array(run, { maxLength: 6 }).map((parts) => joined(...parts)),
+      edge.map((length) => new Uint8Array(length)),
+    );
+    await fc.assert(
+      fc.asyncProperty(values, async (value) => {
+        const { reference, chunk } = cutNow(value);
+        expect(reference.bytes).toBe(value.length);
+        expect(same(await assemble(reference, from(chunk)), value)).toBe(true);
+        const parts = (await dataPartsOf(reference, from(chunk))) as Part[];
+        expect(parts.slice(0, -1).every(({ bytes }) => bytes >= sizes.least && bytes <= sizes.most)).toBe(true);
+      }),
+      { numRuns: runs(150), seed: 26 },
+    );
+  },
+);
 
 test('a conversation of 2 MB that grows by 1 KB costs under 30,000 new bytes, each time', async () => {
   const message = (seed: number) => ({ role: 'user', content: Buffer.from(noise(750, seed)).toString('base64') });

@@ -1,6 +1,6 @@
 import { createCipheriv, hash } from 'node:crypto';
 import { atOnce } from '../../../../src/base/runtime/sliced.ts';
-import { type CutValue, cut } from '../../../../src/protocols/store/values/chunk-tree.ts';
+import { type CutValue, cut, dataBytes } from '../../../../src/protocols/store/values/chunk-tree.ts';
 import type { FetchChunks } from '../../../../src/protocols/store/values/tree-walk.ts';
 
 /** Returns bytes that look random, and depend only on the seed. */
@@ -15,6 +15,16 @@ export const joined = (...parts: Uint8Array[]): Uint8Array => new Uint8Array(Buf
 export const same = (a: unknown, b: Uint8Array): boolean => a instanceof Uint8Array && Buffer.compare(a, b) === 0;
 
 export const cutNow = (...given: Parameters<typeof cut>): CutValue => atOnce(cut(...given));
+
+/** The sizes in which 0.3.0 cut values with `coordination.largeChunks`. */
+export const largeDataBytes = { least: 20 * 1024, most: 31 * 1024 };
+
+/** Makes this process cut values in other sizes, until the result is disposed. */
+export function cuttingWithin(sizes: typeof dataBytes): Disposable {
+  const usual = { ...dataBytes };
+  Object.assign(dataBytes, sizes);
+  return { [Symbol.dispose]: () => void Object.assign(dataBytes, usual) };
+}
 
 export const stillClock = { now: () => 0 };
 
