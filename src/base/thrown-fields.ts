@@ -39,7 +39,7 @@ export function cutText(text: string, length: number): string {
 }
 
 export const fieldOf = (source: unknown, name: string | number): unknown =>
-  readable(() => (source as Record<string, unknown>)[name]);
+  readable(() => (source as Record<string, unknown> | undefined)?.[name]);
 
 /** Also true for errors of other realms. */
 export const isError = (value: unknown): value is Error =>

@@ -40,7 +40,8 @@ function byState(field?: string): Position {
     pass(item) {
       const state = write(field === undefined ? item : item[field]);
       const isNew = !isResumed || state !== last;
-      [last, isResumed] = [state, false];
+      last = state;
+      isResumed = false;
       return isNew;
     },
     resume() {

@@ -95,7 +95,8 @@ function firstFault(text: string): Fault | undefined {
       expected = afterValue();
     } else return { at, cause: causeOf(text, at, expected, previous, closer) };
     if (typeof end !== 'number') return end;
-    [at, previous] = [end, found];
+    at = end;
+    previous = found;
   }
 }
 

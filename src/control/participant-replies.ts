@@ -33,7 +33,10 @@ export const decision = named(
     missing: list(text),
     tally: v.object({
       counts: v.picklist(['weight', 'participants']),
-      ...{ needed: whole, total: whole, rejected: whole, missing: whole },
+      needed: whole,
+      total: whole,
+      rejected: whole,
+      missing: whole,
       choices: list(v.object({ value, count: whole, agents: list(text) })),
     }),
     decidedAt: time,

@@ -46,7 +46,8 @@ export async function* decodeLines(
     const end = afterLastLine(fresh, encoding);
     if (end > 0) {
       yield* linesIn(Buffer.concat([...begun, fresh.subarray(0, end)]), encoding);
-      [begun, begunBytes] = [[], 0];
+      begun = [];
+      begunBytes = 0;
     }
     const whole = encoding === 'utf-8' ? fresh.length : fresh.length - (fresh.length % 2);
     begun.push(fresh.subarray(end, whole));

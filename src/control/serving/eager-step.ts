@@ -13,7 +13,8 @@ export class EagerStep {
   #result: Promise<unknown> | undefined;
 
   constructor({ use, release }: EagerPermit, worker: Worker, parent: number, token: number) {
-    [this.use, this.release] = [use, release];
+    this.use = use;
+    this.release = release;
     this.#result = worker.invoke(
       'workflow',
       { type: 'step', call: -1, parent, token, attempt: 1 },

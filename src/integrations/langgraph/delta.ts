@@ -33,7 +33,8 @@ export function difference(base: Uint8Array, next: Uint8Array): Piece[] {
       if (at > covered) pieces.push(new Uint8Array(next.subarray(covered, at)));
       pieces.push([start, length]);
       at += length;
-      [covered, expected] = [at, start + length];
+      covered = at;
+      expected = start + length;
     }
     if (length >= convincingBytes) stride = 0;
     else [stride, fruitless] = [Math.max(anchorBytes, 2 * stride), fruitless + 1];

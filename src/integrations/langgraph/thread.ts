@@ -154,7 +154,8 @@ export class Thread implements ThreadIncarnation {
     for await (const saved of this.#grouped(`${this.prefix}c/`, after)) {
       if (saved.row.namespace !== namespace) {
         if (test(saved)) return true;
-        [namespace, skipped] = [saved.row.namespace, 0];
+        namespace = saved.row.namespace;
+        skipped = 0;
       } else if (++skipped === maxSkipped) return this.hasNewest(test, `${this.prefixOf(namespace)}~`);
     }
     return false;

@@ -102,7 +102,12 @@ export class MemoryBarrier extends Generations {
     const listed = (seen: readonly LocationReport[]): Value =>
       seen.map(([by, location, time]) => [by, [location, time]]);
     return {
-      ...{ id, terms: this.#config, epoch, nonce, generation, firstArrivalAt },
+      id,
+      terms: this.#config,
+      epoch,
+      nonce,
+      generation,
+      firstArrivalAt,
       arrivals: [...this.arrivals.values()].map(arrivalRow.pack),
       lapsed: [...this.lapsed].map(([key, [as, zone]]) => [key, as, zone]),
       reported: [...this.reported.keys()],

@@ -125,7 +125,8 @@ export class Cursor {
       after = end;
     }
     const early = this.#early;
-    [this.#early, this.#earlyBytes] = [[], 0];
+    this.#early = [];
+    this.#earlyBytes = 0;
     for (const update of early) this.onUpdate(update);
   }
 

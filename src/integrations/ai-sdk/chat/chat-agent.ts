@@ -43,12 +43,17 @@ export function chatAgent<Tools extends ToolSet = ToolSet>(
     maxWaitMs = Infinity,
     ...hosting
   } = options;
+  // `settings` runs outside of steps, and may call agents.
+  const hidden = { [lenient]: true };
   const definition = defineChat({
     name: kind,
     settings: ({ id, key, subject, alarms }) => settings({ id, key, subject, alarms }),
-    ...{ promptTurns, maxMessageBytes, stallMs, files, maxWaitMs },
-    // `settings` runs outside of steps, and may call agents.
-    ...{ [lenient]: true },
+    promptTurns,
+    maxMessageBytes,
+    stallMs,
+    files,
+    maxWaitMs,
+    ...hidden,
   });
   const agents = mesh.agents.host(definition, hosting);
   return {

@@ -17,7 +17,7 @@ export const chatOptions = {
 export const configMark = Symbol.for('quorate.chat');
 
 export function configOf(definition: AgentDefinition): ChatConfig {
-  const config: ChatConfig | undefined = Object(definition)[configMark];
+  const config = (definition as { [configMark]?: ChatConfig } | undefined)?.[configMark];
   if (config !== undefined) return config;
   throw invalid('There are no chats to serve', { definition: 'must be what defineChat has returned' });
 }

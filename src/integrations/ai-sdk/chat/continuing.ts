@@ -3,8 +3,10 @@
  * about what has not happened yet. The record passes through the loop, and not around it, so that `stopWhen`, `onEnd`
  * and the total usage are those of the whole turn.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { asSchema, jsonSchema, NoSuchToolError, type Tool, type ToolSet } from 'ai';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import { boundCopy } from '../../wrappers.ts';
 import type { Decide } from '../approvals.ts';
 import { Turns, toolSteps } from '../tool-steps.ts';
@@ -37,7 +39,7 @@ export function continuing<Given extends Settings & { tools: ToolSet }>(steps: T
   let shouldStop = false;
   const toolApproval: Decide = async (asked) => {
     const status = await (settings.toolApproval as Decide)(asked);
-    const { type } = Object(status);
+    const type = fieldOf(status, 'type');
     const call = steps.round.calls.find(({ toolCallId }) => toolCallId === asked.toolCall.toolCallId);
     const isTooLate =
       type === 'denied' ? call?.outcome !== undefined : type === 'user-approval' && (steps.isBehind || call?.step);

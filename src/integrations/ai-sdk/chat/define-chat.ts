@@ -1,7 +1,9 @@
 /** `defineChat`: adds the methods of a chat to the definition of an agent. */
+
 import type { ToolSet } from 'ai';
 import * as v from 'valibot';
 import { checked, checkOptions, functionOf, type Problems } from '../../../base/checks/arguments.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import {
   type ActionContext,
   type AgentApi,
@@ -55,7 +57,8 @@ const queries = Object.fromEntries(
   Object.entries(pageMethods).map(([name, method]) => [
     name,
     (call: QueryContext<ChatState>, asked: never) => {
-      const [chat, { tail }] = [chatIn(call), Object(asked)];
+      const chat = chatIn(call);
+      const tail = fieldOf(asked, 'tail') as string | undefined;
       // A tail is a form of `view`, so that the grants which name that method cover it.
       return name === 'view' && tail !== undefined
         ? tailReply(chat.tails.get(tail))
@@ -126,7 +129,7 @@ export function defineChat<
 >(
   options: DefineChatOptions<State, Local, Actions, Queries, View, Action, Query, Tools>,
 ): AgentDefinition<AgentApi<Actions, Queries> & ChatApi, View> {
-  const own = Object.fromEntries(Object.keys(schema.entries).map((name) => [name, Object(options)[name]]));
+  const own = Object.fromEntries(Object.keys(schema.entries).map((name) => [name, fieldOf(options, name)]));
   const config = checkOptions('definition of a chat', schema, own, () =>
     takenNamesIn(options),
   ) as unknown as ChatConfig;
@@ -161,7 +164,7 @@ function takenNamesIn(options: object): Problems {
   const methods = Object.keys({ ...actions, ...queries });
   const taken = Object.entries({ state: ['ending', 'failed'], actions: methods, queries: methods }).flatMap(
     ([group, names]) =>
-      names.filter((name) => name in Object(Object(options)[group])).map((name) => `${group}.${name}`),
+      names.filter((name) => name in Object(fieldOf(options, group))).map((name) => `${group}.${name}`),
   );
   return Object.fromEntries(taken.map((path) => [path, 'is a name that every chat uses. Choose another']));
 }

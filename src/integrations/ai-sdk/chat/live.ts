@@ -76,7 +76,8 @@ export class LiveAnswer {
     await using writer = await stream.open({ token });
     for (await this.#due.promise; !signal.aborted; await this.#due.promise) {
       const [chunks, { length }] = [this.#waiting, this.#tail];
-      [this.#waiting, this.#due] = [[], Promise.withResolvers()];
+      this.#waiting = [];
+      this.#due = Promise.withResolvers();
       await writer.write(JSON.stringify(chunks));
       this.#tail.onStored(length);
       if (chunks.some(isEnding)) return await writer.end();
@@ -89,11 +90,13 @@ export async function tailReply(tail: Tail | undefined): Promise<AsyncIterable<s
   return Object.assign(tail?.read() ?? ReadableStream.from<string>([]), { [passive]: true });
 }
 
+const uncounted = { [passive]: true };
+
 /** Reads a tail for `respond`. Limiters and breakers have counted the request already. */
 export const tailsIn =
   (mesh: Mesh): StreamCall =>
   (chat, message, options) =>
-    (mesh.agents.messagingFor(chat) ?? mesh).stream(chat, message, { ...options, ...{ [passive]: true } });
+    (mesh.agents.messagingFor(chat) ?? mesh).stream(chat, message, { ...options, ...uncounted });
 
 /** Yields a server-sent event at once, and whenever a turn begins. If it ends, an `EventSource` connects again. */
 export async function* changesIn(topic: Stream, left: AbortSignal): AsyncGenerator<string, void> {

@@ -122,7 +122,7 @@ const isOfTool = ({ name = '' }: RecalledCall): boolean => name.startsWith('tool
 const isRepair = (step: RecalledCall): boolean => Boolean(step.name?.startsWith('repair ') && resultIn(step));
 
 function repaired(answer: ModelAnswer, steps: readonly RecalledCall[]): ModelAnswer {
-  const repairs = new Map(steps.map(resultIn).map((call) => [Object(call).toolCallId, call as object]));
+  const repairs = new Map(steps.map(resultIn).map((call) => [fieldOf(call, 'toolCallId'), call as object]));
   const repair = (part: Part): Part =>
     part.type === 'tool-call' ? { ...part, ...repairs.get(part.toolCallId) } : part;
   return { ...answer, parts: answer.parts.map(repair) };
@@ -141,7 +141,7 @@ const approvedIn = ({ parts }: UIMessage): ToolCall[] =>
   parts.filter(isToolUIPart).flatMap((part) => {
     if (part.state !== 'approval-responded' || !part.approval.approved) return [];
     const { toolCallId, input, approval } = part;
-    return { toolName: getToolName(part), toolCallId, input, written: Object(approval).inputSchemaInput ?? input };
+    return { toolName: getToolName(part), toolCallId, input, written: fieldOf(approval, 'inputSchemaInput') ?? input };
   });
 
 /**
@@ -153,13 +153,13 @@ function assign(steps: readonly RecalledCall[], calls: readonly ToolCall[]): voi
   for (const step of steps) {
     if (step.name === undefined) next += 1;
     if (!isOfTool(step)) continue;
-    const id: unknown = Object(resultIn(step)).toolCallId ?? Object(step.input).toolCallId;
+    const id: unknown = fieldOf(resultIn(step), 'toolCallId') ?? fieldOf(step.input, 'toolCallId');
     const named = calls.find((call) => call.step === undefined && call.toolCallId === id);
     const later = calls.slice(next).filter((call) => call.step === undefined && step.name === `tool ${call.toolName}`);
     const call = named ?? later.find(({ written }) => isDeepStrictEqual(written, step.input)) ?? later[0];
     if (call === undefined) continue;
     next = calls.indexOf(call) + 1;
-    call.input ??= named === undefined ? step.input : Object(step.input).input;
+    call.input ??= named === undefined ? step.input : fieldOf(step.input, 'input');
     call.step = step;
     call.outcome = step.outcome;
   }

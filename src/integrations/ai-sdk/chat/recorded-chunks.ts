@@ -1,5 +1,7 @@
 /** Completes an answer from its record, if the loop could not begin or has ended before it had shown all. Pure. */
+
 import type { UIMessageChunk } from 'ai';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { Part } from '../recording.ts';
 import { errorIn, inputOf, type Round, resultIn, type ToolCall } from './record.ts';
 
@@ -57,13 +59,13 @@ function toolChunksOf(part: Part): UIMessageChunk[] {
 }
 
 function outputOf(call: ToolCall): UIMessageChunk[] {
-  const result = Object(resultIn(call));
+  const result: object = Object(resultIn(call));
   if (!('output' in result)) return [];
   return [{ type: 'tool-output-available', toolCallId: call.toolCallId, output: result.output ?? null }];
 }
 
 function failureOf(call: ToolCall, explain: Explain): UIMessageChunk[] {
-  const error: unknown = errorIn(call) ?? Object(resultIn(call)).thrown;
+  const error: unknown = errorIn(call) ?? fieldOf(resultIn(call), 'thrown');
   return error === undefined
     ? []
     : [{ type: 'tool-output-error', toolCallId: call.toolCallId, errorText: explain(error) }];

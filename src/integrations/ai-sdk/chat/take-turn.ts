@@ -68,7 +68,13 @@ export async function takeTurn(chat: Conversation, call: Call, asked: Turn): Pro
   const [{ now }, { keySeed }] = [flow, opening.answer as StoredMessage];
   const seedOf = (round: number): string => (round === 0 && keySeed) || idFrom(`${flow.id} ${now} ${round}`);
   const current: OpenTurn = {
-    ...{ seedOf, chat, before, prompt, journal, live, stop: chat.stopOf(flow.id) },
+    seedOf,
+    chat,
+    before,
+    prompt,
+    journal,
+    live,
+    stop: chat.stopOf(flow.id),
     call: { ...call, subject: flow.subject ?? asked.subject },
     turn: { id: asked.id, question, text },
   };

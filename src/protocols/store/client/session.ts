@@ -403,7 +403,8 @@ function batchesOf(renewals: readonly Renewal[], detached: number[]): Batch[] {
       ? batch.attach.length === maxChanges
       : batch.carry.some((other) => other.command.kind === command.kind);
     if (isFull || bytes + size > maxRenewalBytes) {
-      [batch, bytes] = [next(), 0];
+      batch = next();
+      bytes = 0;
       batches.push(batch);
     }
     batch[holding.attaches ? 'attach' : 'carry'].push(renewal);

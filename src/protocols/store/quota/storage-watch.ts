@@ -170,7 +170,8 @@ export class StorageWatch {
   async #read(): Promise<void> {
     const { onError } = this.#store;
     const within = { timeoutMs: readMs };
-    [this.#isReading, this.#isDue] = [true, false];
+    this.#isReading = true;
+    this.#isDue = false;
     try {
       await this.#readUsage(within, this.#isWatched);
     } catch (error) {

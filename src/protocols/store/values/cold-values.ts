@@ -174,7 +174,8 @@ export class ColdValues {
       const isCold = (value: ValueReference): boolean =>
         !warm.has(value.hash) && (archive.has(value) ?? supply.isExhausted());
       await this.#pacer.run(this.#leaveAll(unsorted.filter(isCold)), signal);
-      [last, isMore] = [unsorted.at(-1), unsorted.length === probeValues];
+      last = unsorted.at(-1);
+      isMore = unsorted.length === probeValues;
     }
     await store.collect(signal);
   }

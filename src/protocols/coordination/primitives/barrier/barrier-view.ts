@@ -89,7 +89,9 @@ export class BarrierView {
 
   /** Starts from what a query has told. That costs no command until a participant with a lease arrives. */
   join({ epoch, generation }: GenerationRef): void {
-    [this.#epoch, this.#generation, this.#isStale] = [epoch, generation, true];
+    this.#epoch = epoch;
+    this.#generation = generation;
+    this.#isStale = true;
   }
 
   /** Waits until the validators have the same location as the local registry for each participant that it knows. */

@@ -157,7 +157,8 @@ export class WorkerPool<Input, Result> implements Slots {
         this.#asked -= slots - 1;
         this.#exchanges -= 1;
         this.#credit = 0;
-        [slots, isExchange] = [1, false];
+        slots = 1;
+        isExchange = false;
         this.#stir?.();
       };
     }
