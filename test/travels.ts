@@ -1,4 +1,4 @@
-import { encodePayload } from '../src/base/encoding/payload.ts';
+import { encodePayload } from '../src/base/encoding/codec.ts';
 
 /** Whether a generated value can be sent at all: generators make functions, symbols and fields named __proto__ as well, now and then. */
 export function travels(value: unknown): boolean {

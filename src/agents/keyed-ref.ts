@@ -6,15 +6,14 @@
 
 import * as v from 'valibot';
 import { generatedKey, generatedOffer, runIdOf, startSuffix } from '../base/access/owned-ids.ts';
-import { whenSettled } from '../base/catching.ts';
+import { neverUnhandled, whenSettled } from '../base/catching.ts';
 import { checkCall, checked, text } from '../base/checks/arguments.ts';
-import { heldCopyOf } from '../base/effects.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../base/errors.ts';
 import { extraArgument, hasExtraArgument } from '../base/extra-argument.ts';
+import { heldCopyOf } from '../base/run-scope.ts';
 import { pause } from '../base/runtime/clock.ts';
 import { openedLater } from '../base/runtime/closable.ts';
-import { neverUnhandled } from '../base/runtime/emitter.ts';
 import { firstOf, untilAborted, within } from '../base/runtime/waiting.ts';
 import type { AgentId } from '../base/value.ts';
 import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';

@@ -77,3 +77,23 @@ export function whenSettled(promise: PromiseLike<unknown> | undefined): Promise<
 }
 
 const nothing = (): void => {};
+
+/** Like `whenSettled`, without the wait. It takes any value, such as the answer of a callback that should be synchronous. */
+export function ignorePromise(answer: unknown): void {
+  if (isThenable(answer)) void whenSettled(answer);
+}
+
+/** Wraps an async function so that callers need not await it: its promise never causes an unhandled rejection. */
+export function neverUnhandled<Call extends (...given: never[]) => Promise<unknown>>(call: Call): Call {
+  const calling = (...given: Parameters<Call>): Promise<unknown> => {
+    const promise = call(...given);
+    ignorePromise(promise);
+    return promise;
+  };
+  return calling as Call;
+}
+
+/** Reports whether the value is a promise or another object with a `then` method. */
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
+}

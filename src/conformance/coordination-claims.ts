@@ -1,8 +1,8 @@
 /** Conformance suite for claims. */
 
 import assert from 'node:assert/strict';
+import { ignorePromise } from '../base/catching.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
-import { ignorePromise } from '../base/runtime/emitter.ts';
 import type { ClaimStatus, Claims } from '../protocols/coordination/primitives/claims/claims.ts';
 import { eventually, failure, longTimeout, type MeshSubject, suite, three, wrongFields } from './suite.ts';
 

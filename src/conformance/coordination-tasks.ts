@@ -1,8 +1,8 @@
 /** Conformance suite for task queues. */
 
 import assert from 'node:assert/strict';
+import { ignorePromise } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
-import { ignorePromise } from '../base/runtime/emitter.ts';
 import type { Task, TaskInfo, TaskQueues, Tasks } from '../protocols/coordination/primitives/tasks/tasks.ts';
 import { casesOfGroups, taken } from './coordination-tasks-groups.ts';
 import {

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { freezeAll } from '../base/collections/frozen.ts';
-import { decodePayload, encodePayload } from '../base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../base/encoding/codec.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { type Rng, seededRng } from '../base/runtime/clock.ts';
 import type { Value } from '../base/value.ts';

@@ -10,7 +10,7 @@ import { existsSync, rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { isSystemError, warnUnless } from '../base/catching.ts';
-import { type OptionNames, refuseUnknown } from '../base/checks/known-names.ts';
+import { type OptionNames, refuseUnknown } from '../base/checks/arguments.ts';
 import { isQuorateError } from '../base/errors.ts';
 import { isNodeId } from '../base/identity/node-id.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';

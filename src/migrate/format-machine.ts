@@ -3,7 +3,7 @@
  * validator has declared it. Earlier releases accept that declaration, and one that meets a version that it lacks stops.
  */
 import * as v from 'valibot';
-import { encodePayload } from '../base/encoding/payload.ts';
+import { encodePayload } from '../base/encoding/codec.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { asStateMachine, defineStateMachine } from '../protocols/coordination/primitives/state-machines/define.ts';
 import { formatMachineName, withoutAbsentName } from '../protocols/coordination/primitives/state-machines/reducer.ts';

@@ -7,7 +7,7 @@ import type { Deploys } from '../agents/durable/deploys/deploys.ts';
 import type { DeployCheckOptions, DeployReport } from '../agents/durable/deploys/report.ts';
 import { homesInWords } from '../base/absent-homes.ts';
 import { checkCall, custom, functionOf, invalid } from '../base/checks/arguments.ts';
-import { decodePayload, encodePayload } from '../base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../base/encoding/codec.ts';
 import { QuorateError } from '../base/errors.ts';
 import { type DeployControl, deploysOf } from '../base/forwarding.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';

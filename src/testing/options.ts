@@ -1,7 +1,13 @@
 /** The options of `simulateMesh`, and their defaults. */
 import * as v from 'valibot';
-import { numberFrom, problemsIn, wholeFrom, wrongOptions } from '../base/checks/arguments.ts';
-import { type OptionNames, refuseUnknown } from '../base/checks/known-names.ts';
+import {
+  numberFrom,
+  type OptionNames,
+  problemsIn,
+  refuseUnknown,
+  wholeFrom,
+  wrongOptions,
+} from '../base/checks/arguments.ts';
 import type { Logger } from '../base/reporting/log.ts';
 import { defaultLogger } from '../node/default-logger.ts';
 import type { CoordinationOptions, MeshOptions, ResolvedOptions } from '../node/options.ts';

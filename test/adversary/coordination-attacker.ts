@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { decodePayload, encodePayload } from '../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../src/base/encoding/codec.ts';
 import { createIdentity, type Identity } from '../../src/base/identity/identity.ts';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import type { Value } from '../../src/base/value.ts';

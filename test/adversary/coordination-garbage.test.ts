@@ -1,6 +1,6 @@
 /** Bytes on the channels of coordination that mean nothing, or something else than they should. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../src/base/encoding/codec.ts';
 import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
 import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { encodeMessage } from '../../src/protocols/pbft/encoding.ts';

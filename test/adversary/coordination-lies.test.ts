@@ -1,7 +1,6 @@
 /** What is said of the group by those who have no say in it, and by the one validator in four that may lie. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { encodeValue } from '../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { encodePayload, encodeValue } from '../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import { encodeMessage, encodeOutcome } from '../../src/protocols/pbft/encoding.ts';
 import {

@@ -1,6 +1,6 @@
 /** Requests as a hostile member makes them: in the name of others, forged, repeated, too many, and malformed for every part of the machine. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import { seededRng } from '../../src/base/runtime/clock.ts';
 import { orderedRead } from '../../src/protocols/store/machine/machine.ts';

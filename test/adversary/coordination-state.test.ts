@@ -1,6 +1,6 @@
 /** How much one member can make every validator keep: each part of the machine filled by one client until it is refused. */
 import { describe, expect, it } from 'vitest';
-import { decodePayload, encodePayload } from '../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { Value } from '../../src/base/value.ts';
 import { createMachine } from '../../src/migrate/machine.ts';

@@ -1,7 +1,6 @@
 /** Strong claims in a hostile feed, and forged words in a zone of a barrier. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { encodeValue } from '../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { encodePayload, encodeValue } from '../../src/base/encoding/codec.ts';
 import { seededRng } from '../../src/base/runtime/clock.ts';
 import type { Value } from '../../src/base/value.ts';
 import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';

@@ -3,7 +3,7 @@ import { Socket } from 'node:net';
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodePayload, encodePayload } from '../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../src/base/encoding/codec.ts';
 import { limitedForMs, QuorateError } from '../../src/base/errors.ts';
 import {
   describeThrown,

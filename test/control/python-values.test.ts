@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { runInThisContext } from 'node:vm';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { type Decoded, decodeLarge, encodeLarge } from '../../src/base/encoding/codec.ts';
+import { type Decoded, decodeInert, decodeLarge, encodeLarge } from '../../src/base/encoding/codec.ts';
 import { copyPayload } from '../../src/base/encoding/payload-copy.ts';
-import { decodeInert, isSameStored } from '../../src/base/encoding/same-value.ts';
+import { isSameStored } from '../../src/base/encoding/same-value.ts';
 import { read, write } from '../../src/client/json.ts';
 import { readValue, writeValue } from '../../src/control/json-form.ts';
 

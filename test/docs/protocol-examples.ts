@@ -3,8 +3,7 @@
  * by the name that follows `hex` in the fence.
  */
 import { hash } from 'node:crypto';
-import { encodeValue } from '../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { encodePayload, encodeValue } from '../../src/base/encoding/codec.ts';
 import { createIdentity, type Identity } from '../../src/base/identity/identity.ts';
 import type { Value } from '../../src/base/value.ts';
 import { meshTag } from '../../src/crdt/feeds/envelope.ts';

@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { MemoryLockReducer } from '../../src/migrate/format-6/locks.ts';
 import { MemoryNumberReducer } from '../../src/migrate/format-6/numbers.ts';

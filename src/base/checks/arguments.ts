@@ -4,7 +4,7 @@
  */
 import * as v from 'valibot';
 import { type ErrorCode, QuorateError } from '../errors.ts';
-import { didYouMean, refuseUnknown } from './known-names.ts';
+import { didYouMean } from './known-names.ts';
 
 /** Maps each invalid field to a description of its problem. */
 export type Problems = Record<string, string>;
@@ -53,6 +53,46 @@ export function checked<S extends v.GenericSchema>(
   const parsed = v.safeParse(schema, given, { message: problemOf });
   if (parsed.success) return parsed.output;
   throw invalid(text, problemsIn(parsed.issues), code);
+}
+
+/** Lists every option of a type by name. A missing name is a compile error. */
+export type OptionNames<Options> = { readonly [Name in keyof Options]-?: true };
+
+/**
+ * Throws `INVALID_ARGUMENT` if `options` is not an object or has options that `taker` does not accept. `data.fields`
+ * lists each of them.
+ *
+ * This checks only the names, so it is cheap enough for `call`, `query` and `tryAcquire`. Elsewhere use `checkCall`,
+ * which calls this function and then validates the values.
+ *
+ * @example
+ * refuseUnknown('lock', { leaseMS: 5_000 }, { leaseMs: true });
+ * // lock has no option 'leaseMS' (Did you mean 'leaseMs'?).
+ */
+export function refuseUnknown(taker: string, options: object | undefined, known: Readonly<Record<string, true>>): void {
+  if (options === undefined) return;
+  if (typeof options !== 'object' || options === null) {
+    const names = Object.keys(known).join(', ');
+    throw new QuorateError(
+      'INVALID_ARGUMENT',
+      `The options of ${taker} are an object with any of ${names}; not ${String(options)}.`,
+      { fields: { options: 'must be an object' } },
+    );
+  }
+  // Inherited properties are ignored, so that an AbortController can be passed in place of `{ signal }`.
+  for (const name in options) {
+    if (known[name] !== true && Object.hasOwn(options, name)) throw unknownOptions(taker, options, known);
+  }
+}
+
+function unknownOptions(taker: string, options: object, known: Readonly<Record<string, true>>): QuorateError {
+  const names = Object.keys(known);
+  const unknown = Object.keys(options).filter((name) => known[name] !== true);
+  const list = unknown.map((name) => `'${name}'${didYouMean(name, names)}`).join(', ');
+  const fields = Object.fromEntries(unknown.map((name) => [name, `is not an option${didYouMean(name, names)}`]));
+  return new QuorateError('INVALID_ARGUMENT', `${taker} has no option ${list}. It has ${names.join(', ')}.`, {
+    fields,
+  });
 }
 
 /** Causes a compile error if `Options` has an option that the schema lacks. */

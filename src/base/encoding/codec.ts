@@ -1,9 +1,10 @@
 /**
- * The encodings of stored values. Protocol data is canonical: equal values have equal bytes. Users' values keep the order
+ * The encodings of values. Stored protocol data is canonical: equal values have equal bytes. Users' values keep the order
  * of their keys, and may have extensions (`extensions.ts`); `same-value.ts` compares them.
  */
 
 import type { Value } from '../value.ts';
+import { EncodedError, gettersField, type Raise } from './extensions.ts';
 import { lower, raise } from './payload-copy.ts';
 import { MalformedFrame, maxStored, PayloadReader, type Reading } from './payload-reader.ts';
 import { type Form, PayloadWriter } from './payload-writer.ts';
@@ -85,6 +86,20 @@ export const encodeLarge = (subject: string, value: unknown, limit: number = max
 /** Decodes whatever `encodeLarge` accepts. */
 export const decodeLarge = (bytes: Uint8Array): Decoded => decoded(bytes, stored);
 
+/** Errors stay data. Getters are derived from the fields, and are compared only if there are none. */
+const inert: Raise = {
+  error: (thrown) => new EncodedError(thrown) as unknown as Value,
+  instance(record) {
+    if (Object.keys(record).length > 1) Reflect.deleteProperty(record, gettersField);
+    return record;
+  },
+};
+
+const storedInert: Reading = { ...maxStored, raise: inert };
+
+/** Accepts what `decodeLarge` accepts, but only to check or compare it. It does the same on every machine. */
+export const decodeInert = (bytes: Uint8Array): Decoded => decoded(bytes, storedInert);
+
 /** Encodes a user's value that this node holds already, so only its size is limited. Read it with `decodeHeld`. */
 export const encodeHeld = (value: unknown, limit: number = Number.POSITIVE_INFINITY): Uint8Array =>
   encoded(value, limit, { trusted: true, lower }, true);
@@ -96,3 +111,18 @@ export const decodeHeld = (bytes: Uint8Array): Decoded => decoded(bytes, { ...un
  */
 export const encodeState = (value: unknown): Uint8Array => encoded(value, Number.POSITIVE_INFINITY, { trusted: true });
 export const decodeState = (bytes: Uint8Array): Decoded => decoded(bytes, { ...unlimited, trusted: true });
+
+/**
+ * Encodes a message, a command or a result. Keys are not sorted, which is fast, so use it only where no code re-encodes
+ * a value in order to sign or compare it. Throws like `encodeValue`.
+ */
+export const encodePayload = (value: unknown, limit: number): Uint8Array => encoded(value, limit);
+
+/** Like `encodePayload`, for a user's value: as it is encoded in a call. */
+export const encodeMessage = (value: unknown, limit: number): Uint8Array => encoded(value, limit, { lower });
+
+/** Decodes `bytes`, or returns the reason why they are invalid. Never throws for invalid input. */
+export const decodePayload = (bytes: Uint8Array): Decoded => decoded(bytes);
+
+/** Like `decodePayload`, in every form of CBOR. Only for a peer's frame whose bytes go no further than this node. */
+export const decodeAnyForm = (frame: Uint8Array): Decoded => decoded(frame, { anyForm: true });

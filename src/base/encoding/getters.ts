@@ -5,7 +5,7 @@
  * A getter that throws, or whose value cannot be sent, does not fail the whole value, because most are never read. It
  * throws that error when the receiver reads it.
  */
-import { ignorePromise } from '../runtime/emitter.ts';
+import { ignorePromise } from '../catching.ts';
 import { describeThrown, reviveThrown, type Thrown } from '../thrown.ts';
 import type { Value } from '../value.ts';
 import { type Fields, gettersField } from './extensions.ts';

@@ -7,9 +7,9 @@ import { describeThrown, reviveThrown, type Thrown } from '../thrown.ts';
 import { isError } from '../thrown-fields.ts';
 import { maxDepth, type Value } from '../value.ts';
 import { EncodedError, type Fields, gettersField, type Lower, type Raise } from './extensions.ts';
+import { copyNamed, copyFields as copyOwnFields } from './field-names.ts';
 import { getterNames, readGetters, withGetters } from './getters.ts';
 import { noted, noteOf, withNote } from './notes.ts';
-import { copyNamed, copyFields as copyOwnFields } from './numbered-fields.ts';
 import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
 
 /** Returns a deep copy of the value. Throws `UNSUPPORTED_VALUE`. */
@@ -128,3 +128,24 @@ export const raise: Raise = {
   instance: withGetters,
   noted,
 };
+
+/**
+ * Copies an argument that is read after its method has returned, such as metadata or criteria. Functions, schemas and
+ * instances are kept. Unlike `copyPayload` it refuses nothing, so that the usual validation can say what is wrong.
+ */
+export function defensiveCopy<T>(value: T): T {
+  return typeof value === 'object' ? (copyPlain(value, 0, new Map()) as T) : value;
+}
+
+function copyPlain(value: unknown, depth: number, copies: Map<object, object>): unknown {
+  if (typeof value !== 'object' || value === null || depth > maxDepth) return value;
+  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value);
+  const isList = Array.isArray(value);
+  if (!isList && (Object.getPrototypeOf(value) !== Object.prototype || '~standard' in value)) return value;
+  const known = copies.get(value);
+  if (known !== undefined) return known;
+  const made = (isList ? value.slice() : { ...value }) as Record<string, unknown>;
+  copies.set(value, made);
+  for (const name of Object.keys(made)) made[name] = copyPlain(made[name], depth + 1, copies);
+  return made;
+}

@@ -10,13 +10,12 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { maxDepth, type Value } from '../value.ts';
+import { copyBytes } from './byte-fields.ts';
 import { dateOfSeconds, dateOfText, halfFloat, hintTags } from './canonical-forms.ts';
-import { copyBytes } from './copy-bytes.ts';
 import { extendedMark, gettersField, type Raise, rebateFor, tags, weightOfError } from './extensions.ts';
+import { asciiText, defineField, emptyDictionary, isNumbered, KeyCache, makeSparse, shortText } from './field-names.ts';
 import { collide } from './map-keys.ts';
 import { noteField } from './notes.ts';
-import { defineField, emptyDictionary, isNumbered, makeSparse } from './numbered-fields.ts';
-import { asciiText, KeyCache, shortText } from './short-texts.ts';
 
 /** The bytes violate the protocol. The channel on which they arrived must be aborted. */
 export class MalformedFrame extends Error {

@@ -7,8 +7,8 @@
  */
 import { QuorateError } from '../errors.ts';
 import { maxDepth } from '../value.ts';
+import { copyBytes } from './byte-fields.ts';
 import { halfOf, sortedKeys } from './canonical-forms.ts';
-import { copyBytes } from './copy-bytes.ts';
 import { EncodedError, extendedMark, type Lower, rebateFor, tags, weightOfError } from './extensions.ts';
 import { needsWrapper, notedField, noteField, noteOf } from './notes.ts';
 import { maxItems, maxStored, shortBytes } from './payload-reader.ts';

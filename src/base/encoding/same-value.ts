@@ -4,26 +4,9 @@
  */
 import { hash } from 'node:crypto';
 import { isQuorateError } from '../errors.ts';
-import type { Value } from '../value.ts';
 import { sameBytes } from './byte-fields.ts';
-import { type Decoded, decoded, encoded } from './codec.ts';
-import { EncodedError, gettersField, type Raise } from './extensions.ts';
-import { maxStored, type Reading } from './payload-reader.ts';
+import { decodeInert, encoded } from './codec.ts';
 import { digestIn, referenceIn } from './value-reference.ts';
-
-/** Errors stay data. Getters are derived from the fields, and are compared only if there are none. */
-const inert: Raise = {
-  error: (thrown) => new EncodedError(thrown) as unknown as Value,
-  instance(record) {
-    if (Object.keys(record).length > 1) Reflect.deleteProperty(record, gettersField);
-    return record;
-  },
-};
-
-const storedInert: Reading = { ...maxStored, raise: inert };
-
-/** Accepts what `decodeLarge` accepts, but only to check or compare it. */
-export const decodeInert = (bytes: Uint8Array): Decoded => decoded(bytes, storedInert);
 
 /** Returns the value with sorted keys. What has no such form is returned as it is. */
 export function canonical(bytes: Uint8Array): Uint8Array {

@@ -2,7 +2,7 @@
  * Helpers for invoking application callbacks, such as listeners and loggers. An exception or a rejected promise in a
  * callback never reaches the caller and never ends the process.
  */
-import { whenSettled } from '../catching.ts';
+import { isThenable } from '../catching.ts';
 import { QuorateError } from '../errors.ts';
 
 export type Listener<T> = (event: T) => void;
@@ -19,26 +19,6 @@ export function callListener<Args extends unknown[]>(
   } catch (error) {
     onError(error);
   }
-}
-
-/** Like `whenSettled`, without the wait. It takes any value, such as the answer of a callback that should be synchronous. */
-export function ignorePromise(answer: unknown): void {
-  if (isThenable(answer)) void whenSettled(answer);
-}
-
-/** Wraps an async function so that callers need not await it: its promise never causes an unhandled rejection. */
-export function neverUnhandled<Call extends (...given: never[]) => Promise<unknown>>(call: Call): Call {
-  const calling = (...given: Parameters<Call>): Promise<unknown> => {
-    const promise = call(...given);
-    ignorePromise(promise);
-    return promise;
-  };
-  return calling as Call;
-}
-
-/** Reports whether the value is a promise or another object with a `then` method. */
-export function isThenable(value: unknown): value is PromiseLike<unknown> {
-  return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
 }
 
 /** A typed event emitter for cores and drivers. Listeners are called in the order in which they were added. */

@@ -7,10 +7,10 @@
  * promise.
  */
 
+import { isThenable } from '../catching.ts';
 import { messageOf } from '../errors.ts';
 import { backoffDelay } from './backoff.ts';
 import type { Clock, Timer } from './clock.ts';
-import { isThenable } from './emitter.ts';
 
 /** A part of a node that is failing. */
 export interface FailingPart {

@@ -1,10 +1,11 @@
 /** The leases that one node keeps for its clients. */
+
+import { ignorePromise } from '../../base/catching.ts';
 import { keepNewest } from '../../base/collections/newest.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { type LeaseRequest, leaseLost, newLeaseId, type Renewal, readLeaseId, type Subject } from './lease.ts';
 

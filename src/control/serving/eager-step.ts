@@ -2,8 +2,9 @@
  * The first attempt of a step that the code has yet to make. The client gets it with the previous outcome, and so
  * begins the step without a round trip. It ends the invocation at once if its code does something else.
  */
+
+import { ignorePromise } from '../../base/catching.ts';
 import type { EagerPermit } from '../../base/forwarding.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import type { Worker } from './worker.ts';
 
 export class EagerStep {

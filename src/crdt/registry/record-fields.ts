@@ -6,9 +6,9 @@
  * Invariant: every node reaches the same verdict on an entry, because no limit here depends on local state.
  * An invalid entry is treated as deleted, whatever its previous value, so that nodes that join later agree.
  */
-import type { OptionNames } from '../../base/checks/known-names.ts';
+import type { OptionNames } from '../../base/checks/arguments.ts';
 import { freezeMap } from '../../base/collections/frozen.ts';
-import { copyFields } from '../../base/encoding/numbered-fields.ts';
+import { copyFields } from '../../base/encoding/field-names.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';

@@ -2,9 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import type { UIMessageChunk } from 'ai';
 import * as v from 'valibot';
-import { warnUnless } from '../../base/catching.ts';
+import { ignorePromise, warnUnless } from '../../base/catching.ts';
 import { checkCall, checked, custom, text, wholeFrom } from '../../base/checks/arguments.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import {
   type Flow,
   isQuorateError,

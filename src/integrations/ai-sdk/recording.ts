@@ -1,13 +1,12 @@
 /** Makes one call of a model, and returns what its step stores. Only a whole answer is a result. */
 import { generateId, StreamProviderError, type wrapLanguageModel } from 'ai';
-import { nextSlice } from '../../base/access/admitted.ts';
 import { messageOf } from '../../base/errors.ts';
+import { nextSlice } from '../../base/run-scope.ts';
 import { fieldOf, isError } from '../../base/thrown-fields.ts';
 import { isQuorateError } from '../../index.ts';
 import { isRetryable } from './model-retries.ts';
 import { statusOf } from './provider-errors.ts';
-import type { Live } from './steps.ts';
-import { storable } from './steps.ts';
+import { type Live, storable } from './steps.ts';
 
 export type Model = ReturnType<typeof wrapLanguageModel>;
 export type Params = Parameters<Model['doGenerate']>[0];

@@ -1,8 +1,8 @@
 /** The HTTP API: checks a request, and runs its operation. */
 
+import { ignorePromise } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { realClock } from '../../base/runtime/clock.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { fairnessOf } from '../../control/access/fairness.ts';
 import { admit } from '../../control/access/guard.ts';

@@ -2,7 +2,7 @@
 import type { Server } from 'node:http';
 import { Server as NetServer } from 'node:net';
 import * as v from 'valibot';
-import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { refuseUnknown } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { milliseconds, wholeFrom } from '../../control/field.ts';
 

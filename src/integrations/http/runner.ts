@@ -1,7 +1,7 @@
 /** Runs the operations of admitted requests, for HTTP and for WebSocket. */
 import { ofAgents } from '../../base/access/grant.ts';
+import { ignorePromise } from '../../base/catching.ts';
 import { stopped } from '../../base/errors.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { type Facts, gatherFacts } from '../../control/facts.ts';
 import { writeValue, writeWithHints } from '../../control/json-form.ts';

@@ -20,8 +20,8 @@ import {
   RESUME,
 } from '@langchain/langgraph-checkpoint';
 import { LRUCache } from 'lru-cache';
+import { ignorePromise } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { digest } from '../rows.ts';
 import type { Saved, TaskRow, Thread } from './thread.ts';
 import type { Threads } from './threads.ts';

@@ -17,8 +17,7 @@ import {
 } from '@langchain/langgraph-checkpoint';
 import { LRUCache } from 'lru-cache';
 import { whenSettled } from '../../base/catching.ts';
-import { invalid } from '../../base/checks/arguments.ts';
-import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { invalid, refuseUnknown } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type MeshOfMaps, mapsOf } from '../homed-maps.ts';
 import { checkMesh, update } from '../rows.ts';

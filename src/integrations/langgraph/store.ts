@@ -19,8 +19,7 @@ import {
   validateNamespace,
 } from '@langchain/langgraph-checkpoint';
 import { whenSettled } from '../../base/catching.ts';
-import { invalid } from '../../base/checks/arguments.ts';
-import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { invalid, refuseUnknown } from '../../base/checks/arguments.ts';
 import type { Mesh, StrongMap } from '../../index.ts';
 import { checkMesh, digest, inBatches, update } from '../rows.ts';
 import { embed, similarity } from './vectors.ts';

@@ -1,6 +1,7 @@
 /** Answers clients with a token of `mesh.access`. The node checks the token before the body is read. */
+
+import { ignorePromise } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { problemForClients, problemResponse } from '../http/problems.ts';
 import type { GrantedSessions } from '../sessions/granted.ts';

@@ -9,7 +9,7 @@ import {
   type StreamEvent,
   UserError,
 } from '@openai/agents';
-import { nextSlice } from '../../base/access/admitted.ts';
+import { nextSlice } from '../../base/run-scope.ts';
 import { fieldOf } from '../../base/thrown-fields.ts';
 
 export interface Recording {

@@ -10,8 +10,7 @@ import {
   type SessionHistoryTransactionAwareSession,
   UserError,
 } from '@openai/agents';
-import { invalid } from '../../base/checks/arguments.ts';
-import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { invalid, refuseUnknown } from '../../base/checks/arguments.ts';
 import { type MeshOfMaps, mapsOf } from '../homed-maps.ts';
 import { checkMesh, digest } from '../rows.ts';
 import { History, type Once, type Revision, type Row } from './history.ts';

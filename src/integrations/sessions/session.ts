@@ -3,9 +3,9 @@
  * These are released when the connection closes.
  */
 import { basename } from 'node:path';
+import { ignorePromise } from '../../base/catching.ts';
 import { overlap, parsePatterns } from '../../base/checks/path-patterns.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { acquire } from '../../control/shell/acquire.ts';

@@ -7,8 +7,7 @@
  */
 
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
-import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
-import { encodePayload } from '../../base/encoding/payload.ts';
+import { decodeValue, encodePayload, encodeValue } from '../../base/encoding/codec.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { CommandContext } from '../../protocols/pbft/application.ts';
 import { isExpected } from '../../protocols/store/client/client.ts';

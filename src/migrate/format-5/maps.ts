@@ -4,7 +4,7 @@
  */
 import * as v from 'valibot';
 import { byKey, byText, Sorted } from '../../base/collections/sorted.ts';
-import { decodePayload } from '../../base/encoding/payload.ts';
+import { decodePayload } from '../../base/encoding/codec.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import * as mapRows from '../../protocols/coordination/primitives/atoms/map-reducer.ts';

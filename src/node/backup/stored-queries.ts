@@ -1,6 +1,6 @@
 /** Queries an agreed state that no validator runs. */
 import { homesPage } from '../../agents/shared/homes/commands.ts';
-import { decodePayload, encodePayload } from '../../base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../base/encoding/codec.ts';
 import { answerIn, parseReply } from '../../protocols/store/client/answers.ts';
 import type { Answer } from '../../protocols/store/declare.ts';
 import { maxQueryBytes } from '../../protocols/store/machine/limits.ts';

@@ -1,8 +1,7 @@
 /** Carries out on this node what the validators have voted for: exclusions, and the steps to a new network key. */
 import * as v from 'valibot';
 import { whenSettled } from '../../base/catching.ts';
-import { encodeValue } from '../../base/encoding/codec.ts';
-import { decodeAnyForm } from '../../base/encoding/payload.ts';
+import { decodeAnyForm, encodeValue } from '../../base/encoding/codec.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';

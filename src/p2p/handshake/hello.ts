@@ -15,8 +15,7 @@
  */
 import * as v from 'valibot';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
-import { encodeValue } from '../../base/encoding/codec.ts';
-import { decodeAnyForm } from '../../base/encoding/payload.ts';
+import { decodeAnyForm, encodeValue } from '../../base/encoding/codec.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 

@@ -6,8 +6,7 @@
  * gains nothing by asking.
  */
 import * as v from 'valibot';
-import { encodeValue } from '../../base/encoding/codec.ts';
-import { decodeAnyForm } from '../../base/encoding/payload.ts';
+import { decodeAnyForm, encodeValue } from '../../base/encoding/codec.ts';
 import { asError, isQuorateError, messageOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { directOnes } from '../../base/identity/relayed-address.ts';

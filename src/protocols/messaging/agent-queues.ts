@@ -1,5 +1,5 @@
 /** The mailbox and the running invocations of each local agent, with its limits, and whether its handlers hang. */
-import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
+import { type OptionNames, refuseUnknown } from '../../base/checks/arguments.ts';
 import { copies } from '../../base/copies.ts';
 import { type Current, current } from '../../base/deprecated.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -3,7 +3,7 @@
  * reading as soon as the outcome is certain.
  */
 
-import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { refuseUnknown } from '../../base/checks/arguments.ts';
 import { medianOf } from '../../base/collections/weighted.ts';
 import { encodeHeld } from '../../base/encoding/codec.ts';
 import { canonical } from '../../base/encoding/same-value.ts';

@@ -4,12 +4,12 @@
  */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { ignorePromise, isThenable } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { passive } from '../../base/forwarding.ts';
 import type { OnThrown } from '../../base/reporting/log.ts';
 import type { Activity } from '../../base/reporting/telemetry.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import type { AgentId } from '../../base/value.ts';
 import { AgentQueues, type AgentQueuesOptions } from './agent-queues.ts';

@@ -6,16 +6,14 @@
  * caller is free to change its object meanwhile. The same holds for options and criteria.
  */
 
-import { ignoring } from '../../base/catching.ts';
-import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { ignoring, neverUnhandled } from '../../base/catching.ts';
+import { copyPayload, defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { OnThrown } from '../../base/reporting/log.ts';
 import { during, type Telemetry } from '../../base/reporting/telemetry.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { openedLater } from '../../base/runtime/closable.ts';
-import { neverUnhandled } from '../../base/runtime/emitter.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';

@@ -1,10 +1,10 @@
 /** An outgoing message with its options, and the validation of those options. */
-import { causeFor, isInRunOf, isInWork } from '../../base/access/admitted.ts';
-import { invalid, type Problems } from '../../base/checks/arguments.ts';
-import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
-import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
+
+import { invalid, type OptionNames, type Problems, refuseUnknown } from '../../base/checks/arguments.ts';
+import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
+import { causeFor, isInRunOf, isInWork } from '../../base/run-scope.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { CallerNode } from './caller.ts';

@@ -1,7 +1,7 @@
 /** The types of `ref`, and the small proxy behind it. */
 
 import type { Arrived } from '../../base/arrived.ts';
-import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
+import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { hasExtraArgument } from '../../base/extra-argument.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';

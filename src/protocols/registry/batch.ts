@@ -1,6 +1,6 @@
 /** Applies several registry operations in order, with one of three ways to handle a failure. */
 
-import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
+import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { asError, QuorateError } from '../../base/errors.ts';
 import type { BatchOperation, BatchResult } from './registry.ts';
 import type { Applied, Step, Writes } from './writes.ts';

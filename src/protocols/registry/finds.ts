@@ -8,8 +8,7 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
-import { encodeValue } from '../../base/encoding/codec.ts';
-import { decodeAnyForm } from '../../base/encoding/payload.ts';
+import { decodeAnyForm, encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';

@@ -3,7 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { invalid } from '../../base/checks/arguments.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { pathOf } from '../../base/checks/schema-issues.ts';
-import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
+import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { messageOf, type QuorateError } from '../../base/errors.ts';
 import { agentIdProblem, isPlainObject, type Problems, type RecordFields } from '../../crdt/registry/record.ts';
 import {

@@ -1,7 +1,8 @@
 /** The agents of this process: their registrations, and their handlers, which are never replicated. */
 
+import { ignorePromise } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { Emitter, ignorePromise } from '../../base/runtime/emitter.ts';
+import { Emitter } from '../../base/runtime/emitter.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { AgentMetadata, AgentRecord } from '../../crdt/registry/record.ts';
 import type { AgentHandler, InputSchemas, LocalHandlers } from '../messaging/messaging.ts';

@@ -17,10 +17,10 @@ import {
   invalid,
   oneOf,
   type Problems,
+  refuseUnknown,
   text,
   wholeFrom,
 } from '../../base/checks/arguments.ts';
-import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { encodeValue } from '../../base/encoding/codec.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';

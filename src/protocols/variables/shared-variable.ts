@@ -1,6 +1,5 @@
 import * as v from 'valibot';
-import { checkCall, invalid, text } from '../../base/checks/arguments.ts';
-import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
+import { checkCall, invalid, type OptionNames, refuseUnknown, text } from '../../base/checks/arguments.ts';
 import { type Current, current } from '../../base/deprecated.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';

@@ -5,7 +5,7 @@
  * Each of them calls `decide`, the only place where the value changes. `SharedVariable` adds the rest.
  */
 
-import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { refuseUnknown } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';

@@ -11,7 +11,7 @@
  * The rules by which pages change, split and merge decide the root hash, so they too are part of the agreed format.
  * They look only at what a page encodes.
  */
-import { copyBytes } from '../../base/encoding/copy-bytes.ts';
+import { copyBytes } from '../../base/encoding/byte-fields.ts';
 import type { Hash } from '../chunk-store.ts';
 
 interface Common {

@@ -3,10 +3,9 @@
  * handle looks for the home, and then goes to the handle of that home.
  */
 import * as v from 'valibot';
-import { ignoring } from '../../base/catching.ts';
+import { ignorePromise, ignoring } from '../../base/catching.ts';
 import { checked } from '../../base/checks/arguments.ts';
 import { closable, endsNormally } from '../../base/runtime/closable.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { firstOf, untilAborted } from '../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { orderingOptions } from '../../protocols/store/store.ts';

@@ -7,15 +7,14 @@
  */
 
 import * as v from 'valibot';
-import { reportUnless } from '../../base/catching.ts';
+import { ignorePromise, neverUnhandled, reportUnless } from '../../base/catching.ts';
 import { checkCall, numberFrom, wholeFrom } from '../../base/checks/arguments.ts';
-import { encodeMessage } from '../../base/encoding/payload.ts';
+import { encodeMessage } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { ignorePromise, neverUnhandled } from '../../base/runtime/emitter.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import { describeThrown, withCauses } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';

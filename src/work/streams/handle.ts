@@ -1,10 +1,9 @@
 /** The handle of one stream: checks arguments, and passes the work on. */
 
 import * as v from 'valibot';
-import { isInRunOf } from '../../base/access/admitted.ts';
 import { checkCall, checked, custom, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
-import { beforeEffect, heldCopyOf } from '../../base/effects.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { beforeEffect, heldCopyOf, isInRunOf } from '../../base/run-scope.ts';
 import { closable } from '../../base/runtime/closable.ts';
 import { ifHandlerThrows } from '../../protocols/messaging/invocation.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';

@@ -1,6 +1,7 @@
 /** The items of one writer or topic that are not stored yet. One batch is on its way at a time, which keeps the order. */
+
+import { ignorePromise } from '../../base/catching.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { maxValueBytes } from '../../protocols/store/declare.ts';
 import { maxBatchItems, type Outcome, type Part } from './commands.ts';
 import { backlog, refusal } from './errors.ts';

@@ -1,9 +1,8 @@
 /** The writer of one attempt. Whatever becomes of it, the validators learn that it has gone. */
-import { whenSettled } from '../../base/catching.ts';
-import { encodePayload } from '../../base/encoding/payload.ts';
+import { ignorePromise, whenSettled } from '../../base/catching.ts';
+import { encodePayload } from '../../base/encoding/codec.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { describeThrown } from '../../base/thrown.ts';
 import { isRetryable } from '../../protocols/store/store.ts';

@@ -1,8 +1,7 @@
 /** Failures of a run: their form in the journal, and the errors that its code and the callers of `result` get. */
 
 import * as v from 'valibot';
-import { decodeLarge } from '../../base/encoding/codec.ts';
-import { encodePayload } from '../../base/encoding/payload.ts';
+import { decodeLarge, encodePayload } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import {

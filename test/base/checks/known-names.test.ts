@@ -1,5 +1,6 @@
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import { didYouMean, refuseUnknown } from '../../../src/base/checks/known-names.ts';
+import { refuseUnknown } from '../../../src/base/checks/arguments.ts';
+import { didYouMean } from '../../../src/base/checks/known-names.ts';
 import type { Criteria } from '../../../src/index.ts';
 
 const known = { timeoutMs: true, leaseMs: true, signal: true } as const;

@@ -1,8 +1,7 @@
 /** Why values are not read and written by cborg (decision 11). When a group of these fails, try it in our place. */
 import { decode, encode, rfc8949EncodeOptions } from 'cborg';
 import { describe, expect, it } from 'vitest';
-import { encodeValue } from '../../../src/base/encoding/codec.ts';
-import { decodeAnyForm } from '../../../src/base/encoding/payload.ts';
+import { decodeAnyForm, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { maxItems } from '../../../src/base/encoding/payload-reader.ts';
 import { collidingKeys } from '../../colliding-keys.ts';
 

@@ -2,12 +2,21 @@
 import { deepStrictEqual } from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decoded, decodeLarge, decodeValue, encodeLarge, encodeValue } from '../../../src/base/encoding/codec.ts';
+import {
+  decoded,
+  decodeInert,
+  decodeLarge,
+  decodePayload,
+  decodeValue,
+  encodeLarge,
+  encodeMessage,
+  encodePayload,
+  encodeValue,
+} from '../../../src/base/encoding/codec.ts';
 import { isExtended } from '../../../src/base/encoding/extensions.ts';
-import { decodePayload, encodeMessage, encodePayload } from '../../../src/base/encoding/payload.ts';
 import { copyPayload, raise } from '../../../src/base/encoding/payload-copy.ts';
 import { maxItems } from '../../../src/base/encoding/payload-reader.ts';
-import { canonical, decodeInert, isReordered, isSameStored } from '../../../src/base/encoding/same-value.ts';
+import { canonical, isReordered, isSameStored } from '../../../src/base/encoding/same-value.ts';
 import { travels } from '../../travels.ts';
 import { Answer, anyValue, usersValue } from '../../values.ts';
 

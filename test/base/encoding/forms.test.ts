@@ -2,9 +2,15 @@
 import { deepStrictEqual } from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decoded, decodeLarge, decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
-import { decodeAnyForm, decodePayload } from '../../../src/base/encoding/payload.ts';
-import { decodeInert } from '../../../src/base/encoding/same-value.ts';
+import {
+  decodeAnyForm,
+  decoded,
+  decodeInert,
+  decodeLarge,
+  decodePayload,
+  decodeValue,
+  encodeValue,
+} from '../../../src/base/encoding/codec.ts';
 import { maxDepth, type Value } from '../../../src/base/value.ts';
 import { decodeHelloFrame, encodeHelloFrame } from '../../../src/p2p/handshake/hello.ts';
 import { decodeFrame } from '../../../src/protocols/messaging/frame-reader.ts';

@@ -1,8 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
-import { encodeValue } from '../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../src/base/encoding/payload.ts';
+import { encodePayload, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../src/base/value.ts';
 import { createFeedDoc, FeedDocument, writeEntries } from '../../../src/crdt/feeds/document.ts';
 import { defaultFeedLimits } from '../../../src/crdt/feeds/limits.ts';

@@ -1,8 +1,7 @@
 /** The machine that migrates format 1. `test/releases/format-1.test.ts` compares it with the machine of that release. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeValue } from '../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../src/base/encoding/payload.ts';
+import { decodeValue, encodePayload } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { Value } from '../../../src/base/value.ts';
 import { endOfFormat1, MigratingMachine } from '../../../src/migrate/format-1/machine.ts';

@@ -1,7 +1,6 @@
 /** Seeded commands for proposals and barriers. Most aim at what a machine holds, so that they get far into the rules. */
 import { hash } from 'node:crypto';
-import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../src/base/encoding/payload.ts';
+import { decodeValue, encodePayload, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import { arrivalBytes, tagOf } from '../../../src/protocols/coordination/primitives/barrier/commands.ts';

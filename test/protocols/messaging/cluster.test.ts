@@ -1,8 +1,8 @@
 /** Two and more nodes: what happens to a call when something happens to its connection, its node or its agent. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { runScope } from '../../../src/base/access/admitted.ts';
 import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { runScope } from '../../../src/base/run-scope.ts';
 import type { ClusterMessagingStatus } from '../../../src/protocols/messaging/cluster.ts';
 import type { CallContext } from '../../../src/protocols/messaging/messaging.ts';
 import { MemoryCluster, type MemoryNode, type NodeOptions } from './harness.ts';

@@ -1,6 +1,6 @@
 /** Counts what a job costs in a simulated mesh. Give the mesh a fixed `latency`, and let it settle first. */
 import { vi } from 'vitest';
-import { decodePayload } from '../../../src/base/encoding/payload.ts';
+import { decodePayload } from '../../../src/base/encoding/codec.ts';
 import { SimulatedChannel } from '../../../src/p2p/simulated/channel.ts';
 import { GroupOrdering } from '../../../src/protocols/store/group/group-ordering.ts';
 import { EventfulApplication } from '../../../src/protocols/store/group/validator.ts';

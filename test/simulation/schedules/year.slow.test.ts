@@ -4,7 +4,7 @@
  * commands arrive up to 40 days late; and all of them are down for days.
  */
 import { expect, test } from 'vitest';
-import { decodePayload } from '../../../src/base/encoding/payload.ts';
+import { decodePayload } from '../../../src/base/encoding/codec.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Alarm } from '../../../src/base/runtime/alarm.ts';

@@ -1,7 +1,6 @@
 /** The reducers of schedules, runs and tasks in one machine. The test is the clock, and the node that fires. */
 
-import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
-import { decodePayload, encodePayload } from '../../../src/base/encoding/payload.ts';
+import { decodePayload, decodeValue, encodePayload, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { changesOf } from '../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { TasksReducer } from '../../../src/protocols/coordination/primitives/tasks/reducer.ts';

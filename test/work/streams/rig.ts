@@ -1,7 +1,6 @@
 /** The streams reducer in a machine. The test is the clock and the clients. */
 import { StatesReducer } from '../../../src/agents/shared/states/reducer.ts';
-import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../src/base/encoding/payload.ts';
+import { decodeValue, encodePayload, encodeValue } from '../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import type { Batch, Page, ReadRequest, Shown, Update } from '../../../src/work/streams/commands.ts';

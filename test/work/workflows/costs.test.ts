@@ -1,6 +1,6 @@
 /** What a run costs in messages, and that the shortcuts for a run of the starting node lose nothing. */
 import { describe, expect, it, vi } from 'vitest';
-import { decodePayload } from '../../../src/base/encoding/payload.ts';
+import { decodePayload } from '../../../src/base/encoding/codec.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
 import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';

@@ -1,6 +1,6 @@
 /** Runs when the storage is full, and on validators that are not upgraded yet. */
 import { describe, expect, it } from 'vitest';
-import { encodePayload } from '../../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../../src/base/encoding/codec.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
 import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';

@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
-import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { DeployControl, OpenInClient, ParkedCalls } from '../../../base/forwarding.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';

@@ -3,7 +3,7 @@
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { checkCall, text, wholeFrom } from '../../../base/checks/arguments.ts';
-import { defensiveCopy } from '../../../base/collections/defensive-copy.ts';
+import { defensiveCopy } from '../../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';

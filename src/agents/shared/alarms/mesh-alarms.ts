@@ -1,14 +1,13 @@
 /** The `alarms` of agents. Each is a schedule that calls its agent. */
 import * as v from 'valibot';
-import { runScope } from '../../../base/access/admitted.ts';
 import { checkCall, checked, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
+import { runScope } from '../../../base/run-scope.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { currentCall } from '../../../protocols/messaging/invocation.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import type { Store } from '../../../protocols/store/store.ts';
-import { orderingOptions, parseReply } from '../../../protocols/store/store.ts';
+import { orderingOptions, parseReply, type Store } from '../../../protocols/store/store.ts';
 import type { OwnedResources } from '../../../work/owned-resources.ts';
 import { alarmsOf, alarmsUnder, maxAlarmName } from '../../../work/schedules/alarm-names.ts';
 import { ringIdOf } from '../../../work/schedules/alarm-subjects.ts';

@@ -1,7 +1,7 @@
 /** The validators, as documents and the deletion of agents use them. A document's log is in the home of its name. */
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
-import { encodePayload } from '../../../base/encoding/payload.ts';
+import { encodePayload } from '../../../base/encoding/codec.ts';
 import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
@@ -11,8 +11,7 @@ import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts
 import { maxNameLength } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
-import type { CommandClient } from '../../../protocols/store/store.ts';
-import { isExpected, isReleased, parseReply, unwrap } from '../../../protocols/store/store.ts';
+import { type CommandClient, isExpected, isReleased, parseReply, unwrap } from '../../../protocols/store/store.ts';
 import { Homed } from '../../../work/homes/homed.ts';
 import { type Home, type Homes, servedBy } from '../../../work/homes/homes.ts';
 import { kindAbove } from '../../../work/host-rules.ts';

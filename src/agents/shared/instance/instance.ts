@@ -4,12 +4,11 @@
  * starts and stops. The instance never stops by itself: it tells its owner what has happened.
  */
 
-import { isOneOf, reportUnless, whenSettled } from '../../../base/catching.ts';
+import { isOneOf, neverUnhandled, reportUnless, whenSettled } from '../../../base/catching.ts';
 import type { OnThrown } from '../../../base/reporting/log.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
-import { neverUnhandled } from '../../../base/runtime/emitter.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import { type Thrown, withCauses } from '../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../base/value.ts';

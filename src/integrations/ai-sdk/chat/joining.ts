@@ -8,8 +8,8 @@
  * - Both count positions alike, however they merge deltas. Each position is passed on once, and in order.
  */
 import type { UIMessageChunk } from 'ai';
+import { ignorePromise } from '../../../base/catching.ts';
 import { isQuorateError } from '../../../base/errors.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { StreamEntry } from '../../../index.ts';
 import { deltaOf, withDelta } from './deltas.ts';
 

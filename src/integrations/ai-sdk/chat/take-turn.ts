@@ -4,9 +4,9 @@
  */
 import { isToolUIPart, type ToolSet, type UIMessage } from 'ai';
 import * as v from 'valibot';
-import { nextSlice } from '../../../base/access/admitted.ts';
 import { ignoring, whenSettled } from '../../../base/catching.ts';
 import { checked } from '../../../base/checks/arguments.ts';
+import { nextSlice } from '../../../base/run-scope.ts';
 import { Deadline, untilAborted } from '../../../base/runtime/waiting.ts';
 import { type ActionContext, isQuorateError, QuorateError } from '../../../index.ts';
 import { type Answer, answer, Declined } from './answer.ts';

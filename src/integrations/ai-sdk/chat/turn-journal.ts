@@ -1,6 +1,7 @@
 /** The journal of a turn. Its calls are read as data, so a deploy that changes them leaves no turn stuck. */
+
+import { ignorePromise } from '../../../base/catching.ts';
 import { forwarded, type RecalledCall, type RunControl } from '../../../base/forwarding.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { Flow, StepContext, StepOptions } from '../../../index.ts';
 
 export const controlOf = (flow: Flow): RunControl => Reflect.get(flow, forwarded);

@@ -14,7 +14,7 @@
  */
 import * as v from 'valibot';
 import { byKey } from '../../../base/collections/sorted.ts';
-import { decodePayload } from '../../../base/encoding/payload.ts';
+import { decodePayload } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, type CommandContext, type Context, done } from '../../../protocols/store/machine/context.ts';

@@ -1,6 +1,6 @@
 /** Commands, queries and stored records of the tasks reducer. */
 import * as v from 'valibot';
-import { decodePayload } from '../../../base/encoding/payload.ts';
+import { decodePayload } from '../../../base/encoding/codec.ts';
 import { maxLeaseMs, maxValueBytes, minLeaseMs } from '../../../protocols/store/machine/limits.ts';
 import { bytes, integer, knownNode, name, trace, whole } from '../../../protocols/store/machine/shapes.ts';
 
@@ -25,7 +25,7 @@ const maxWaitMs = 60_000;
 /** The largest timestamp that a `Date` can hold. */
 const maxTime = 8.64e15;
 
-/** Returns the schema of a value encoded by `payload.ts`. */
+/** Returns the schema of a value encoded by `encodePayload`. */
 const encoded = (most: number) =>
   v.pipe(
     bytes(most),

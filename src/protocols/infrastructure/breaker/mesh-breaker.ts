@@ -1,15 +1,14 @@
 /** One breaker: its options, and the state of each agent it protects. */
 
 import { calledMethod, isRunOf } from '../../../base/access/owned-ids.ts';
-import { invalid } from '../../../base/checks/arguments.ts';
-import { refuseUnknown } from '../../../base/checks/known-names.ts';
+import { ignorePromise } from '../../../base/catching.ts';
+import { invalid, refuseUnknown } from '../../../base/checks/arguments.ts';
 import { current } from '../../../base/deprecated.ts';
 import { isDeclined, isQuorateError, isRateLimited, QuorateError } from '../../../base/errors.ts';
-import { Emitter, ignorePromise } from '../../../base/runtime/emitter.ts';
+import { Emitter } from '../../../base/runtime/emitter.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { AttemptEnd, AttemptInfo } from '../../messaging/call-policy.ts';
-import type { NotDeliveredReason, RejectedReason, UnknownReason } from '../../messaging/outcome.ts';
-import { rejected } from '../../messaging/outcome.ts';
+import { type NotDeliveredReason, type RejectedReason, rejected, type UnknownReason } from '../../messaging/outcome.ts';
 import { coversMethod, type ProtectedAgents, protectedAgents } from '../protected-agents.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import { AgentBreaker, type AgentBreakerHost, type Passage } from './agent-breaker.ts';

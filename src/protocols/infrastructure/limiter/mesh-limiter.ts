@@ -1,4 +1,4 @@
-import { refuseUnknown } from '../../../base/checks/known-names.ts';
+import { refuseUnknown } from '../../../base/checks/arguments.ts';
 import { current } from '../../../base/deprecated.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';

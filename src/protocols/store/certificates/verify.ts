@@ -12,8 +12,7 @@
  */
 import { type KeyObject, verify as verifySignature } from 'node:crypto';
 import { Reader } from '../../../base/encoding/byte-fields.ts';
-import { decodeValue } from '../../../base/encoding/codec.ts';
-import { decodePayload } from '../../../base/encoding/payload.ts';
+import { decodePayload, decodeValue } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';

@@ -1,12 +1,12 @@
 /** Schemas and checks for the arguments that many coordination calls share. */
 
 import * as v from 'valibot';
-import { causeFor, isInRunOf } from '../../../base/access/admitted.ts';
 import { checked, oneOf } from '../../../base/checks/arguments.ts';
 import { encodeLarge, encodeValue } from '../../../base/encoding/codec.ts';
 import { digestOfStored } from '../../../base/encoding/same-value.ts';
 import { digests } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { causeFor, isInRunOf } from '../../../base/run-scope.ts';
 import type { Feature } from '../machine/formats.ts';
 import { maxNameLength, maxValueBytes } from '../machine/limits.ts';
 

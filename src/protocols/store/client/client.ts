@@ -6,13 +6,13 @@
  */
 
 import type * as v from 'valibot';
-import { beforeEffect } from '../../../base/effects.ts';
-import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
+import { ignorePromise } from '../../../base/catching.ts';
+import { decodePayload, encodePayload } from '../../../base/encoding/codec.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
+import { beforeEffect } from '../../../base/run-scope.ts';
 import { Backoff, backoffDelay } from '../../../base/runtime/backoff.ts';
 import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';

@@ -1,9 +1,9 @@
 /** A client that can only read the agreed state: that of a live group, of another process's node, or of a backup. */
 
+import { ignorePromise } from '../../../base/catching.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';

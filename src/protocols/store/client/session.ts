@@ -7,7 +7,7 @@
  */
 
 import * as v from 'valibot';
-import { encodePayload } from '../../../base/encoding/payload.ts';
+import { encodePayload } from '../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { duration } from '../../../base/reporting/duration.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';

@@ -4,10 +4,11 @@
  * Other commands overtake an upload, except those of the same lane. Uploads of one lane run side by side, and only
  * their commands wait for each other.
  */
+
+import { ignorePromise } from '../../../base/catching.ts';
 import { digests, encodeReference, type ValueReference } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { Pacer } from '../../../base/runtime/pacer.ts';
 import type { Sliced } from '../../../base/runtime/sliced.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';

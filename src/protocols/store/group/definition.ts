@@ -3,9 +3,8 @@
  * Its hash is the group's id, which every signature covers.
  */
 import * as v from 'valibot';
-import { encodePayload } from '../../../base/encoding/payload.ts';
-import type { NodeId } from '../../../base/identity/node-id.ts';
-import { isNodeId } from '../../../base/identity/node-id.ts';
+import { encodePayload } from '../../../base/encoding/codec.ts';
+import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import { foundingGroup, type Group, type GroupParameters, groupId, validatorsProblem } from '../../pbft/group.ts';
 import { maxValidators, resilienceProblem } from '../../pbft/quorum.ts';
 import { coordinationParameters } from '../machine/limits.ts';

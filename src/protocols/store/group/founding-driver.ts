@@ -1,8 +1,7 @@
 /** Runs `Founding` on the network, for as long as this node knows no group. */
 import * as v from 'valibot';
-import { encodePayload } from '../../../base/encoding/payload.ts';
-import type { NodeId } from '../../../base/identity/node-id.ts';
-import { isNodeId } from '../../../base/identity/node-id.ts';
+import { encodePayload } from '../../../base/encoding/codec.ts';
+import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, every } from '../../../base/runtime/clock.ts';
 import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
 import { frameAs } from '../machine/shapes.ts';

@@ -1,6 +1,6 @@
 /** The messages between nodes and validators, other than those of the agreement protocol. */
 import * as v from 'valibot';
-import { encodePayload } from '../../../base/encoding/payload.ts';
+import { encodePayload } from '../../../base/encoding/codec.ts';
 import { maxAnswerBytes, maxCommandBytes } from '../machine/limits.ts';
 import { bytes, bytesOf, frameAs, whole } from '../machine/shapes.ts';
 import { maxDefinitionBytes } from './definition.ts';

@@ -10,8 +10,7 @@
  */
 
 import * as v from 'valibot';
-import { encodeValue } from '../../../base/encoding/codec.ts';
-import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
+import { decodePayload, encodePayload, encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';

@@ -1,8 +1,7 @@
 /** Schemas that several reducers share. Every replica must accept the same input, so a change is a protocol change. */
 
 import * as v from 'valibot';
-import { decodeAnyForm, decodePayload } from '../../../base/encoding/payload.ts';
-import { decodeInert } from '../../../base/encoding/same-value.ts';
+import { decodeAnyForm, decodeInert, decodePayload } from '../../../base/encoding/codec.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';

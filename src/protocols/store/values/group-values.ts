@@ -1,6 +1,6 @@
 /** The traffic of large values in one group: this node's uploads and loads, and those of others if it is a validator. */
 import * as v from 'valibot';
-import { encodePayload } from '../../../base/encoding/payload.ts';
+import { encodePayload } from '../../../base/encoding/codec.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';

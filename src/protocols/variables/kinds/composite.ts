@@ -6,12 +6,12 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
+import { ignorePromise } from '../../../base/catching.ts';
 import { custom } from '../../../base/checks/arguments.ts';
 import { pathOf } from '../../../base/checks/schema-issues.ts';
 import { freezeAll } from '../../../base/collections/frozen.ts';
 import { decodeValue, encodeInOrder, encodeValue } from '../../../base/encoding/codec.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { CompositeOptions } from '../variable-options.ts';
 import type { Checked, Facts, Kind, KindDefinition } from './kind.ts';
 

@@ -1,6 +1,7 @@
 /** Selects the rule for a definition, and keeps its results within the allowed values. */
+
+import { ignorePromise } from '../../../base/catching.ts';
 import { encodeValue } from '../../../base/encoding/codec.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Kind } from '../kinds/kind.ts';
 import type { BuiltInRule, CustomRule } from '../variable-options.ts';

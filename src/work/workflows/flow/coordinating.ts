@@ -5,10 +5,9 @@
 
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { checkCall, checked, invalid, oneOf } from '../../../base/checks/arguments.ts';
-import { refuseUnknown } from '../../../base/checks/known-names.ts';
+import { ignorePromise } from '../../../base/catching.ts';
+import { checkCall, checked, invalid, oneOf, refuseUnknown } from '../../../base/checks/arguments.ts';
 import { noNode } from '../../../base/identity/node-id.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { firstOf, untilAborted } from '../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import * as auctions from '../../../protocols/coordination/primitives/auctions/answers.ts';

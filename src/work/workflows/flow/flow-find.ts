@@ -3,7 +3,7 @@
 import * as v from 'valibot';
 import { homesInWords } from '../../../base/absent-homes.ts';
 import { checkCall, oneOf, wholeFrom } from '../../../base/checks/arguments.ts';
-import { defensiveCopy } from '../../../base/collections/defensive-copy.ts';
+import { defensiveCopy } from '../../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { pause } from '../../../base/runtime/clock.ts';
 import { NonRetryableError } from '../../../base/thrown.ts';

@@ -3,9 +3,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { agentOfRun } from '../../../base/access/owned-ids.ts';
+import { ignorePromise } from '../../../base/catching.ts';
 import { checked } from '../../../base/checks/arguments.ts';
 import { isQuorateError } from '../../../base/errors.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { Value } from '../../../base/value.ts';
 import { variableName } from '../../../protocols/variables/definition.ts';
 import type { Caller } from '../../../protocols/variables/learning/learner.ts';

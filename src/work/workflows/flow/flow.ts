@@ -1,10 +1,10 @@
 /** Implements `Flow`, the API of workflow code, on top of an execution. */
 
 import * as v from 'valibot';
+import { ignorePromise, isThenable } from '../../../base/catching.ts';
 import { checkCall, checked, functionOf, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { forwarded, type RunControl } from '../../../base/forwarding.ts';
-import { ignorePromise, isThenable } from '../../../base/runtime/emitter.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { encodeInput, givenName, type Store, signalArguments } from '../../../protocols/store/store.ts';

@@ -6,8 +6,8 @@
  * finds the same.
  */
 
+import { ignorePromise } from '../../../base/catching.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';

@@ -8,7 +8,7 @@
  * - A command that the code sends between steps waits for the result, and ends the lookahead for this execution.
  */
 
-import { ignorePromise } from '../../../base/runtime/emitter.ts';
+import { ignorePromise } from '../../../base/catching.ts';
 import { maxValueBytes } from '../../../protocols/store/declare.ts';
 import { notOwner } from '../failures.ts';
 import type { Entry, Written } from '../journal/commands.ts';

@@ -3,8 +3,8 @@
  * approvals and cancellations. The copy has every entry, but only some values: the others are read when needed.
  */
 
-import { outsideOfRuns } from '../../../base/effects.ts';
 import { isQuorateError, type QuorateError } from '../../../base/errors.ts';
+import { outsideOfRuns } from '../../../base/run-scope.ts';
 import { delay } from '../../../base/runtime/clock.ts';
 import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';

@@ -1,9 +1,9 @@
 /** The time in which one node executes one run, and how it ends. The run's code and its steps can find it. */
 
 import type { AsyncLocalStorage } from 'node:async_hooks';
-import { type RunScope, runScope } from '../../../base/access/admitted.ts';
 import { invalid } from '../../../base/checks/arguments.ts';
 import type { QuorateError } from '../../../base/errors.ts';
+import { type RunScope, runScope } from '../../../base/run-scope.ts';
 import type { HeldLock, Store } from '../../../protocols/store/store.ts';
 import { zoneIn } from '../../homes/names.ts';
 import { kindAbove } from '../../host-rules.ts';

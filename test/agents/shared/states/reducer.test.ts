@@ -5,8 +5,7 @@ import { IdFilter } from '../../../../src/agents/shared/states/id-filter.ts';
 import { maxConflicts, StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
 import { deletionMs } from '../../../../src/agents/shared/states/saves.ts';
 import { asDeletion, descend, includes, type Saved } from '../../../../src/agents/shared/states/version-vector.ts';
-import { encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 
 const nothing: Saved = { state: undefined, savedAt: 0 };

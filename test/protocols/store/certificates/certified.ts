@@ -1,8 +1,7 @@
 /** Groups with real keys, what they certify, and how they change: material for tests of verification. */
 
 import { Writer } from '../../../../src/base/encoding/byte-fields.ts';
-import { encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { encodePayload, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { createIdentity, type Identity } from '../../../../src/base/identity/identity.ts';
 import { headDigest, writeProof } from '../../../../src/protocols/pbft/encoding.ts';
 import type { Group } from '../../../../src/protocols/pbft/group.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../src/base/encoding/codec.ts';
 import { QuorateError } from '../../../../src/base/errors.ts';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { CommandClient } from '../../../../src/protocols/store/client/client.ts';

@@ -1,6 +1,6 @@
 /** Locks, tasks and names of several nodes under their sessions, with time by hand and commands that go astray. */
 import { describe, expect, it } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../src/base/encoding/codec.ts';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { OrderedLocks } from '../../../../src/protocols/coordination/primitives/locks/ordered-locks.ts';
 import { LockReducer } from '../../../../src/protocols/coordination/primitives/locks/reducer.ts';

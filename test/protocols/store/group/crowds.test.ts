@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
-import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../../../src/base/encoding/codec.ts';
 import { type GroupNode, GroupWorld } from './group-world.ts';
 
 const tick = encodePayload({ kind: 'tick' }, 64);

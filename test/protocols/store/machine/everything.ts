@@ -2,8 +2,7 @@
 import fc from 'fast-check';
 import { createReducers } from '../../../../src/agents/reducers.ts';
 import { fencedAfter } from '../../../../src/agents/shared/states/version-vector.ts';
-import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { decodeValue, encodePayload, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';

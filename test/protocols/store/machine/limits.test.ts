@@ -1,8 +1,7 @@
 /** State that has grown to its bound: what would add to it is refused, everything else goes on, and it can always be stored and read back. */
 import * as v from 'valibot';
 import { afterEach, describe, expect, it } from 'vitest';
-import { encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { MapReducer } from '../../../../src/migrate/format-5/maps.ts';
 import { createMachine } from '../../../../src/migrate/machine.ts';

@@ -1,8 +1,7 @@
 /** The machine with all reducers: what holds for every command, whoever answers it. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { createMachine } from '../../../../src/migrate/machine.ts';
 import { loadMigrations } from '../../../../src/migrate/reducers.ts';

@@ -2,8 +2,7 @@
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { decodeValue, encodePayload, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { type CoordinationMachine, tickCommand } from '../../../../src/protocols/store/machine/machine.ts';

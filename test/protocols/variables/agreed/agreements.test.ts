@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { fromEntry, toEntry } from '../../../../src/protocols/variables/agreed/agreements.ts';
 

@@ -8,7 +8,7 @@
  * - Justice: no replica has diverged, and no node was blamed.
  */
 import { expect } from 'vitest';
-import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { type Rng, seededRng } from '../../../../src/base/runtime/clock.ts';
 import type { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';

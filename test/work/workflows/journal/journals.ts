@@ -1,7 +1,7 @@
 /** A machine with only the journal, and four nodes that talk to it. */
 
 import { expect } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { JournalReducer as FormerReducer } from '../../../../src/migrate/format-5/journal/reducer.ts';

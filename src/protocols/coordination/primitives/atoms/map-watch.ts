@@ -6,14 +6,13 @@
  * and compared with what the reader has seen, and the chain resumes from there.
  */
 import type * as v from 'valibot';
+import { ignorePromise } from '../../../../base/catching.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
-import { ignorePromise } from '../../../../base/runtime/emitter.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
 import { integer } from '../../../store/declare.ts';
-import type { CommandClient, Following } from '../../../store/store.ts';
-import { decodeStored, isReleased, parseReply } from '../../../store/store.ts';
+import { type CommandClient, decodeStored, type Following, isReleased, parseReply } from '../../../store/store.ts';
 import type { MapChange } from './atoms.ts';
 import { changeSchema, maxPageEntries, pageSchema, topicOf } from './map-reducer.ts';
 import { accepted } from './refusals.ts';

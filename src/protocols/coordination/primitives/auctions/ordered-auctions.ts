@@ -1,8 +1,7 @@
 /** Implements `Auctions` on top of any ordering. */
 import * as v from 'valibot';
 import { ignoring } from '../../../../base/catching.ts';
-import { checkCall, checked } from '../../../../base/checks/arguments.ts';
-import { refuseUnknown } from '../../../../base/checks/known-names.ts';
+import { checkCall, checked, refuseUnknown } from '../../../../base/checks/arguments.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { noNode } from '../../../../base/identity/node-id.ts';
 import { OwnContext } from '../../../../base/runtime/own-context.ts';

@@ -2,13 +2,11 @@
  * Implements `Barriers` on top of any ordering. In a single-process mesh, hierarchical barriers behave as flat ones.
  */
 import * as v from 'valibot';
-import { checkCall, invalid, wholeFrom } from '../../../../base/checks/arguments.ts';
-import { type OptionNames, refuseUnknown } from '../../../../base/checks/known-names.ts';
+import { neverUnhandled } from '../../../../base/catching.ts';
+import { checkCall, invalid, type OptionNames, refuseUnknown, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
-import { neverUnhandled } from '../../../../base/runtime/emitter.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
-import type { Store } from '../../../store/store.ts';
-import { orderingArguments, orderingOptions } from '../../../store/store.ts';
+import { orderingArguments, orderingOptions, type Store } from '../../../store/store.ts';
 import { isAway, isPerson, requireHost, roams } from '../voices.ts';
 import type {
   ArriveOptions,

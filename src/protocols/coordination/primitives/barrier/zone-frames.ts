@@ -1,6 +1,6 @@
 /** The barrier messages between the nodes of a zone. Decoding never throws. */
 import * as v from 'valibot';
-import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { encodePayload } from '../../../../base/encoding/codec.ts';
 import { bytes, frameAs, whole } from '../../../store/declare.ts';
 import { atSchema, attemptFields, nonceSchema, outcomeSchema, signatureSchema } from './commands.ts';
 import { maxParticipants, nameSchema } from './config.ts';

@@ -2,8 +2,7 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../../../base/catching.ts';
-import { decodeValue } from '../../../../base/encoding/codec.ts';
-import { decodePayload } from '../../../../base/encoding/payload.ts';
+import { decodePayload, decodeValue } from '../../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../../base/value.ts';

@@ -2,8 +2,7 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../../../base/catching.ts';
-import { checkCall, checked, wholeFrom } from '../../../../base/checks/arguments.ts';
-import { refuseUnknown } from '../../../../base/checks/known-names.ts';
+import { checkCall, checked, refuseUnknown, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { type Current, current } from '../../../../base/deprecated.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';

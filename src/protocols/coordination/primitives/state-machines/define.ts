@@ -1,13 +1,11 @@
 /** Defines user state machines and runs them: their schemas, reducer and state. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
-import { checked, wholeFrom } from '../../../../base/checks/arguments.ts';
-import { refuseUnknown } from '../../../../base/checks/known-names.ts';
+import { ignorePromise } from '../../../../base/catching.ts';
+import { checked, refuseUnknown, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { pathOf } from '../../../../base/checks/schema-issues.ts';
-import { decodeState, encodeState } from '../../../../base/encoding/codec.ts';
-import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { decodeState, encodePayload, encodeState } from '../../../../base/encoding/codec.ts';
 import { messageOf, QuorateError } from '../../../../base/errors.ts';
-import { ignorePromise } from '../../../../base/runtime/emitter.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../../store/declare.ts';
 import { namesIn } from '../../../store/store.ts';

@@ -1,14 +1,12 @@
 /** The handles of user state machines, and the command by which a validator declares its machines. */
 import * as v from 'valibot';
 import { checkCall } from '../../../../base/checks/arguments.ts';
-import { decodePayload, encodePayload } from '../../../../base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../base/encoding/codec.ts';
 import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { Answer } from '../../../store/declare.ts';
-import { maxValueBytes } from '../../../store/declare.ts';
-import type { Store } from '../../../store/store.ts';
-import { encodedWithin, orderingArguments, otherVersion, readArguments } from '../../../store/store.ts';
+import { type Answer, maxValueBytes } from '../../../store/declare.ts';
+import { encodedWithin, orderingArguments, otherVersion, readArguments, type Store } from '../../../store/store.ts';
 import { topicOf } from './reducer.ts';
 import { accepted, reasonIn } from './refusals.ts';
 import type { AnyStateMachine, StateMachine, StateMachineDefinition, StateMachines } from './state-machines.ts';

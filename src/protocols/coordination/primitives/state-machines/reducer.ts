@@ -9,12 +9,11 @@
  */
 import * as v from 'valibot';
 import { byKey } from '../../../../base/collections/sorted.ts';
-import { decodePayload } from '../../../../base/encoding/payload.ts';
+import { decodePayload } from '../../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { FatalApplicationError } from '../../../pbft/application.ts';
-import type { Reducer } from '../../../store/declare.ts';
 import {
   type Answer,
   bytes,
@@ -23,6 +22,7 @@ import {
   done,
   knownNode,
   maxValueBytes,
+  type Reducer,
   whole,
 } from '../../../store/declare.ts';
 import { machinesShare, maxPlainBytes } from './define.ts';

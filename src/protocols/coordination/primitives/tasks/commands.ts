@@ -1,8 +1,7 @@
 /** Commands, queries and answers of the tasks reducer. */
 
 import * as v from 'valibot';
-import { decodePayload } from '../../../../base/encoding/payload.ts';
-import { decodeInert } from '../../../../base/encoding/same-value.ts';
+import { decodeInert, decodePayload } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { maxThrownBytes } from '../../../../base/thrown.ts';
 import {
@@ -81,7 +80,7 @@ export const maxRate = 1e9;
 /** The largest timestamp that a `Date` can hold. */
 const maxTime = 8.64e15;
 
-/** Returns the schema of a value encoded by `payload.ts`. */
+/** Returns the schema of a value encoded by `encodePayload`. */
 const encoded = (most: number) =>
   v.pipe(
     bytes(most),

@@ -1,5 +1,5 @@
 /** Decides what an error of a handler means for its task. */
-import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { encodePayload } from '../../../../base/encoding/codec.ts';
 import { limitedForMs, messageOf } from '../../../../base/errors.ts';
 import { describeThrown, isNonRetryable, maxThrownBytes, type Thrown } from '../../../../base/thrown.ts';
 import { type CommandOf, maxPauseMs, maxTextLength } from './commands.ts';

@@ -1,31 +1,30 @@
 /** The worker's handle for a task. It renews the lease, signals the loss of the task, and ends the task once. */
 
 import * as v from 'valibot';
-import { whenSettled } from '../../../../base/catching.ts';
+import { ignorePromise, isThenable, neverUnhandled, whenSettled } from '../../../../base/catching.ts';
 import { checked } from '../../../../base/checks/arguments.ts';
-import { encodeLarge } from '../../../../base/encoding/codec.ts';
-import { encodeMessage } from '../../../../base/encoding/payload.ts';
+import { encodeLarge, encodeMessage } from '../../../../base/encoding/codec.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Activity, Facts, TraceContext, Work } from '../../../../base/reporting/telemetry.ts';
-import { ignorePromise, isThenable, neverUnhandled } from '../../../../base/runtime/emitter.ts';
 import { firstOf, untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Answer } from '../../../store/declare.ts';
-import type { KeptLease, Store } from '../../../store/store.ts';
 import {
   decodeStored,
   encodedWithin,
   grantLost,
   isExpected,
   isSuspect,
+  type KeptLease,
   type Lease,
   type LossReason,
   lossReasonOf,
   parseReply,
   type RetryOptions,
   type Sent,
+  type Store,
 } from '../../../store/store.ts';
 import { askReply, changesOf, maxNoteBytes, maxTextLength, type TakenTask, type TaskRecord } from './commands.ts';
 import { CrashIsolation } from './crash-isolation.ts';

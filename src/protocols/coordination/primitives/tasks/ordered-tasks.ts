@@ -2,7 +2,7 @@
 
 import { whenSettled } from '../../../../base/catching.ts';
 import { checkCall, checked, invalid, unknownIn } from '../../../../base/checks/arguments.ts';
-import { encodeMessage } from '../../../../base/encoding/payload.ts';
+import { encodeMessage } from '../../../../base/encoding/codec.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { during } from '../../../../base/reporting/telemetry.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
@@ -10,13 +10,15 @@ import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf, hasLeft, within } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { OrderingOptions, ReadOptions } from '../../../store/options.ts';
-import type { RetryOptions, Sent, Store } from '../../../store/store.ts';
 import {
   checkNames,
   encodedWithin,
   orderingArguments,
   parseReply,
+  type RetryOptions,
   readArguments,
+  type Sent,
+  type Store,
   signalArguments,
 } from '../../../store/store.ts';
 import {

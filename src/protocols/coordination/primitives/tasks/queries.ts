@@ -1,9 +1,8 @@
 /** Answers the queries about tasks. Each reads one page of an index. */
 
-import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { encodePayload } from '../../../../base/encoding/codec.ts';
 import type { Value } from '../../../../base/value.ts';
-import type { RowReader } from '../../../store/declare.ts';
-import { dateAt } from '../../../store/declare.ts';
+import { dateAt, type RowReader } from '../../../store/declare.ts';
 import { maxPageQuestions, type TaskQuery, type TaskRecord, taskStates } from './commands.ts';
 import { groups } from './group.ts';
 import { allLists, queues } from './queue.ts';

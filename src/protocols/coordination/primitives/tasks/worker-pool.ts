@@ -7,14 +7,13 @@
  * that finds nothing joins it at once. From the task that it gets, the number of slots in use doubles with each answer.
  */
 
-import { taskScope } from '../../../../base/access/admitted.ts';
+import { taskScope } from '../../../../base/run-scope.ts';
 import type { Timer } from '../../../../base/runtime/clock.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
 import { Turns } from '../../../../base/runtime/turns.ts';
 import { firstOf } from '../../../../base/runtime/waiting.ts';
 import type { Answer } from '../../../store/declare.ts';
-import type { Store } from '../../../store/store.ts';
-import { underLease } from '../../../store/store.ts';
+import { type Store, underLease } from '../../../store/store.ts';
 import { maxExchanged } from './commands.ts';
 import type { HeldTask, Slots } from './held-task.ts';
 import type { Batch, Report, Taker } from './taker.ts';

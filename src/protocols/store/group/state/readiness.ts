@@ -1,7 +1,7 @@
 /** The question "do you have the state?", which a validator asks before the validators change. One channel for each. */
 
 import * as v from 'valibot';
-import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { encodePayload } from '../../../../base/encoding/codec.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../../../base/runtime/clock.ts';

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import { MapReducer } from '../../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';
 import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';

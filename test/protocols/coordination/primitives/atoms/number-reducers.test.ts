@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import { MemoryNumberReducer } from '../../../../../src/migrate/format-6/numbers.ts';
 import { converters } from '../../../../../src/migrate/reducers.ts';
 import {

@@ -1,7 +1,6 @@
 /** The reducer of auctions in its machine, told what happens line by line. */
 import { createHash } from 'node:crypto';
-import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload, encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { createIdentity, type Identity } from '../../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';

@@ -1,8 +1,7 @@
 /** What must hold after any commands whatever. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodeValue, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
 import type { AuctionView } from '../../../../../src/protocols/coordination/primitives/auctions/record.ts';

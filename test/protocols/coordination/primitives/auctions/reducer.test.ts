@@ -1,7 +1,6 @@
 /** Auctions, line by line. */
 import { describe, expect, test } from 'vitest';
-import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodeValue, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import * as limits from '../../../../../src/protocols/coordination/primitives/auctions/limits.ts';
 import { maxAnswerBytes } from '../../../../../src/protocols/store/machine/limits.ts';

@@ -1,6 +1,6 @@
 /** Only the node on which a named participant lives can arrive in its name. */
 import { describe, expect, test } from 'vitest';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { tagOf } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
 import { configFromOptions } from '../../../../../src/protocols/coordination/primitives/barrier/config.ts';

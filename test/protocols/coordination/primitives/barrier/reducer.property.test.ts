@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import type { BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import type { Outcome } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';
 import { tickCommand } from '../../../../../src/protocols/store/machine/machine.ts';

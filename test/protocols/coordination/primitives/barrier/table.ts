@@ -1,9 +1,8 @@
 /** One machine with barriers, told what happens line by line; time stands still until it is moved. */
 import { verify as verifySignature } from 'node:crypto';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import { createIdentity, type Identity } from '../../../../../src/base/identity/identity.ts';
-import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
-import { publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../../../src/base/identity/node-id.ts';
+import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
 import type { BarrierOptions } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';
 import { arrivalBytes } from '../../../../../src/protocols/coordination/primitives/barrier/commands.ts';

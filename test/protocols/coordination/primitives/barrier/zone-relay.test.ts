@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Channel } from '../../../../../src/p2p/network.ts';
 import type { Barrier, BarrierPassage } from '../../../../../src/protocols/coordination/primitives/barrier/barrier.ts';

@@ -1,7 +1,6 @@
 /** Nodes of several zones on the simulated network, in front of one machine that puts commands in order at once. */
 
-import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { decodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, decodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { QuorateError } from '../../../../../src/base/errors.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';

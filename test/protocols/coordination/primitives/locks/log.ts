@@ -1,6 +1,6 @@
 /** The reducer of grants in its machine, told what happens line by line. */
 
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';

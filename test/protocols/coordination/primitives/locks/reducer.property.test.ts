@@ -1,7 +1,7 @@
 /** What must hold after any commands whatever. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
 import { endingOf } from '../../../../../src/protocols/coordination/primitives/locks/endings.ts';

@@ -1,6 +1,5 @@
 /** Seeded commands for grants, counters and sequences, dense enough that they wait, conflict and expire. */
-import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { encodePayload, encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { encodeReference } from '../../../../../src/base/encoding/value-reference.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';

@@ -1,8 +1,7 @@
 /** What must hold after any commands whatever. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { encodePayload, encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import type { ProposalRecord } from '../../../../../src/protocols/coordination/primitives/proposals/commands.ts';
 import type { DecisionRule } from '../../../../../src/protocols/coordination/primitives/proposals/proposals.ts';
 import { count, thresholdOf } from '../../../../../src/protocols/coordination/primitives/proposals/tally.ts';

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { decodeValue, encodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodeValue, encodePayload, encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import {
   keepDecidedMs,
   maxParticipants,

@@ -1,6 +1,5 @@
 /** A reducer and the world it sees, for tests that read like minutes of a meeting. */
-import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload, encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import { type NodeId, nodeIdFromPublicKey } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
 import {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { maxClients, QuotasReducer } from '../../../../../src/protocols/coordination/primitives/quotas/reducer.ts';
 import { CoordinationMachine } from '../../../../../src/protocols/store/machine/machine.ts';

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import { defineStateMachine } from '../../../../../src/protocols/coordination/primitives/state-machines/define.ts';
 import { StateMachinesReducer } from '../../../../../src/protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../../../../../src/protocols/coordination/primitives/state-machines/state-machines.ts';

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import { seal } from '../../../../../src/protocols/coordination/primitives/state-machines/seal.ts';
 
 const read = (value: unknown): unknown => {

@@ -1,6 +1,6 @@
 /** Handles whose replies get lost, whose processes die, and whose handlers fail for reasons that are not theirs. */
 import { describe, expect, it } from 'vitest';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import { QuorateError } from '../../../../../src/base/errors.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';

@@ -1,6 +1,6 @@
 /** Workers and readers with large values, slow transfers and a full store, with time under control. */
 import { expect, it, vi } from 'vitest';
-import { encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import { pause } from '../../../../../src/base/runtime/clock.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';

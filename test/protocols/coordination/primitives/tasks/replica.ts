@@ -1,6 +1,6 @@
 /** A machine that holds only tasks, driven by hand. */
 
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
+import { decodePayload, encodePayload } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
 import { TasksReducer as Format5Reducer } from '../../../../../src/migrate/format-5/tasks/reducer.ts';

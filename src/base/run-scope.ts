@@ -1,6 +1,10 @@
-/** The limits of a subject, and a node's load, hold back new work. What admitted work does is part of that work. */
+/**
+ * Tells the layers below workflows which run or task the calling code is part of. What such code sends is no new work,
+ * so limits and load do not hold it back. But it may know a step's result that is not stored yet, and then has to wait.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { LoadControl } from '../load/load-control.ts';
+import { copyPayload } from './encoding/payload-copy.ts';
+import type { LoadControl } from './load/load-control.ts';
 
 /** As much of a run as the layers below workflows need. */
 export interface RunScope {
@@ -12,6 +16,7 @@ export interface RunScope {
     };
     readonly isOfAgent: boolean;
     readonly over: { readonly aborted: boolean };
+    readonly lookahead?: { beforeEffect(): Promise<void> | undefined } | undefined;
   };
   readonly step?: { readonly isUndo: boolean };
 }
@@ -43,3 +48,20 @@ export function nextSlice(costMs?: number): Promise<void> | undefined {
   const tenure = runScope.getStore()?.tenure;
   return tenure?.run.store.load?.nextSlice(tenure.isOfAgent, costMs);
 }
+
+/** Returns a promise if an effect of the calling code must wait until a result is stored. It rejects if the run is lost. */
+export function beforeEffect(): Promise<void> | undefined {
+  const place = runScope.getStore();
+  return place?.step === undefined ? place?.tenure.lookahead?.beforeEffect() : undefined;
+}
+
+/** Like `beforeEffect`, and resolves with the value as it is now. The caller may change it meanwhile. */
+export function heldCopyOf<T>(value: T): Promise<T> | undefined {
+  const storing = beforeEffect();
+  if (storing === undefined) return undefined;
+  const copy = copyPayload(value) as T;
+  return storing.then(() => copy);
+}
+
+/** Unlike `exit`, this does not switch the hooks of Node.js 22 off and on. */
+export const outsideOfRuns = <T>(work: () => T): T => runScope.run(undefined as never, work);

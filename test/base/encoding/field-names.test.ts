@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { copyFields } from '../../../src/base/encoding/numbered-fields.ts';
+import { copyFields } from '../../../src/base/encoding/field-names.ts';
 import { readFields } from '../../../src/crdt/registry/record-fields.ts';
 
 describe('objects with numbered fields', () => {
