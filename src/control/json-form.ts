@@ -10,7 +10,7 @@ import { QuorateError } from '../base/errors.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
 import { maxDepth, type Value } from '../base/value.ts';
 import { layoutOf, pack, unpack } from './json-arrays.ts';
-import { hintField, hintOf, isHinted, withHint } from './json-hints.ts';
+import { hintField, hintOf, withHint } from './json-hints.ts';
 import { measureJson, tooDeep } from './json-size.ts';
 
 type Inner = (json: unknown) => unknown;
@@ -90,6 +90,9 @@ const thrown: v.GenericSchema = v.strictObject({
   cause: v.optional(v.union([v.string(), v.lazy(() => thrown)])),
   errors: v.optional(v.array(v.lazy(() => thrown))),
 });
+
+const isHinted = (fields: Fields): fields is { [hintField]: string; [notedField]: unknown } =>
+  typeof fields[hintField] === 'string' && notedField in fields && Object.keys(fields).length === 2;
 
 /** Clients take every object with both fields of a note for the value in it. */
 const needsEscape = (fields: Fields): boolean =>

@@ -1,20 +1,9 @@
-/**
- * A *hint* is a client's text about a list, Map or record, such as the dtype of an array (docs/protocol/values.md). It
- * stays on the value in its note, and only clients that ask get it back.
- *
- * Release 0.2.0 shows its programs any note that has a new field. So a hint is kept in `floats`, as places that the value
- * does not have: a name with a prefix, or a negative index for each character.
- */
-import type { Fields } from '../base/encoding/json-tags.ts';
-import { needsWrapper, notedField, noteOf, withNote } from '../base/encoding/notes.ts';
+import { needsWrapper, noteOf, withNote } from '../base/encoding/notes.ts';
 import { QuorateError } from '../base/errors.ts';
 
 export const hintField = 'quorate.hint';
 const prefix = `${hintField} `;
 const maxListHint = 256;
-
-export const isHinted = (fields: Fields): fields is { [hintField]: string; [notedField]: unknown } =>
-  typeof fields[hintField] === 'string' && notedField in fields && Object.keys(fields).length === 2;
 
 const placesIn = (value: object) => (noteOf(value)?.['floats'] ?? []) as readonly (string | number)[];
 

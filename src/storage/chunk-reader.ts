@@ -9,7 +9,7 @@ import { messageOf, QuorateError } from '../base/errors.ts';
 import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
 import { type ChunkView, isHash } from './chunk-store.ts';
 import type { Cipher } from './encryption/cipher.ts';
-import { isAt } from './owner-file.ts';
+import { isAt } from './ownership.ts';
 import { isDamageInSqlite, sqlite } from './sqlite.ts';
 import { unusable } from './whole-file.ts';
 

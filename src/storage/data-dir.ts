@@ -6,8 +6,7 @@ import { codeOf, ignoring, isSystemError } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
 import { sqliteResultOf } from '../base/runtimes.ts';
 import { lockFile } from './file-lock.ts';
-import { thisProcess } from './owner-file.ts';
-import { type Ownership, takeOwnership } from './ownership.ts';
+import { type Ownership, takeOwnership, thisProcess } from './ownership.ts';
 import { createWhole, ifThere, isTemporary, unusable } from './whole-file.ts';
 
 export const lockName = 'node.lock';

@@ -14,8 +14,7 @@ import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { Sealing } from '../base/encoding/sealing.ts';
 import { systemOf } from '../base/system.ts';
-import { isAt } from './owner-file.ts';
-import { type Fence, fenceOf } from './ownership.ts';
+import { type Fence, fenceOf, isAt } from './ownership.ts';
 import { ifThere, renameOver, replacedFile, syncDirectory } from './whole-file.ts';
 
 export interface LogFile {

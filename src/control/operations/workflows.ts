@@ -7,7 +7,7 @@ import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { visibleCalls } from '../access/calls.ts';
+import { visibleCalls } from '../access/guard.ts';
 import { listingRuns, onRun, rerunning, startingRun } from '../access/owned-work.ts';
 import { argument, flag, json, oneOf, option, overHttp, text, timeout, wholeFrom, words } from '../field.ts';
 import { plainValue, preview } from '../json.ts';
