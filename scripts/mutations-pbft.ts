@@ -22,7 +22,7 @@ interface Mutation {
 const mutations: readonly Mutation[] = [
   {
     name: 'quorum off by one',
-    file: 'quorum.ts',
+    file: 'group.ts',
     find: 'return Math.floor((n + f) / 2) + 1;',
     replace: 'return Math.floor((n + f) / 2);',
   },

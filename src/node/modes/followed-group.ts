@@ -18,7 +18,7 @@ import { type CoordinationParts, coordinationOver } from '../../protocols/coordi
 import type { Membership } from '../../protocols/membership/membership.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
-import { maxFaulty } from '../../protocols/pbft/quorum.ts';
+import { maxFaulty } from '../../protocols/pbft/group.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { verifyCertificate } from '../../protocols/store/certificates/verify.ts';
 import type { GroupEntries } from '../../protocols/store/group/announcements.ts';
@@ -141,8 +141,7 @@ export class FollowedGroup<Custom> {
     this.#store = storeFor(assembly, ordering, host, this.#nameOf, directory, {
       home: parts.home,
       checkReach,
-      group: () => ordering.currentClient,
-      requireWritable: (within) => ordering.requireWritable(within),
+      group: ordering,
     });
     this.#tenure = new GroupTenure(assembly as Assembly<unknown>, ordering, this.#store);
     this.#archiveWatch = watchArchive({
@@ -371,7 +370,7 @@ export class FollowedGroup<Custom> {
       this.#equivocators.look();
       for (const listener of this.#roleListeners) listener();
     }
-    if (event.kind === 'replica' && event.event.kind === 'evidence') this.#equivocators.witness(event.event.evidence);
+    if (event.kind === 'evidence') this.#equivocators.witness(event.evidence);
     if (event.kind === 'validating') {
       const { onError } = this.#assembly;
       this.#reportFormerProcess().catch((error: unknown) =>

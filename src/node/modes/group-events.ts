@@ -42,14 +42,12 @@ export function reportGroupEvent<Custom>(
       validators: event.group.validators.map(nameOf),
     });
     events.emit('validators', { epoch: event.group.epoch, validators: event.group.validators, f: event.group.f });
-  } else if (event.kind === 'replica' && event.event.kind === 'evidence') {
-    reportEquivocation(assembly, event.event.evidence, nameOf);
-  } else if (event.kind === 'replica' && event.event.kind === 'diverged') {
+  } else if (event.kind === 'evidence') {
+    reportEquivocation(assembly, event.evidence, nameOf);
+  } else if (event.kind === 'diverged') {
     logger.error(
       'The state of this validator differs from that of a quorum, so it adopts theirs; look for non-determinism in its state machines.',
-      {
-        seq: event.event.seq,
-      },
+      { seq: event.seq },
     );
   }
 }

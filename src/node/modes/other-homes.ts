@@ -96,8 +96,7 @@ export class OtherHomes<Custom> {
     const store = storeFor(this.#assembly, ordering, this.#host, nameOf, directory, {
       home: name,
       checkReach: () => requireHome(name, ordering, membership, this.#host.network),
-      group: () => ordering.currentClient,
-      requireWritable: (within) => ordering.requireWritable(within),
+      group: ordering,
     });
     const primitives = coordinationOver(store, {
       validators: new GroupValidators(ordering, nameOf),

@@ -31,7 +31,7 @@ export function storeFor<Custom>(
   {
     home = rootName,
     ...ofGroup
-  }: Pick<ClientParts, 'checkReach' | 'group' | 'requireWritable'> & { readonly home?: string | undefined } = {},
+  }: Pick<ClientParts, 'checkReach' | 'group'> & { readonly home?: string | undefined } = {},
 ): Store {
   const { timeoutMs } = options.coordination;
   // With `takeOver`, the store may stop before the work that uses it.

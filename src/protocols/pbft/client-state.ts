@@ -3,7 +3,6 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { type ClientEffect, type ClientOptions, type CommandOutcome, defaultClientOptions } from './client-contract.ts';
 import { type Group, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
 import { type Digest, digestOf, type Operation, type Request } from './messages.ts';
-import { RequestWindow } from './request-window.ts';
 import type { ValidationContext } from './validate.ts';
 
 /** A command that a caller is waiting for. */
@@ -39,6 +38,39 @@ export interface OutstandingRead extends Waiting {
   readonly replies: Map<NodeId, Digest>;
   /** When the read is ordered or repeated, unless enough validators agree by then. */
   dueAt: number;
+}
+
+/** Half a second of a link with 1 Mbit/s. A window that is not full takes one more command, however large. */
+const leastBytes = 65_536;
+const targetMs = 1_000;
+
+/**
+ * Bounds the bytes of a client's requests in flight by what its validators answer in a second.
+ *
+ * A channel delivers in order, so whatever was sent is ahead of the next renewal of a lease. Commands that wait in the
+ * client's queue are not.
+ */
+class RequestWindow {
+  #bytes = leastBytes;
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Returns how long so many bytes may need to leave. A retry before that would only queue up behind them. */
+  msFor(bytes: number): number {
+    return (targetMs * bytes) / this.#bytes;
+  }
+
+  /** Takes the time of a request, which was the last of `inFlight` bytes. The window at most doubles. */
+  onAnswer(inFlight: number, tookMs: number): void {
+    const fitting = inFlight * Math.min(2, targetMs / tookMs);
+    if (tookMs > targetMs || fitting > this.#bytes) this.#bytes = Math.max(leastBytes, fitting);
+  }
+
+  onTimeout(): void {
+    this.#bytes = leastBytes;
+  }
 }
 
 export interface ClientState {

@@ -1,7 +1,7 @@
 /** Messages to bytes and back. Decoding checks size and shape only; validate.ts checks what they mean. */
 import { type Field, list, Reader, record, type ValueOf, Writer } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type GroupParameters, idLength, nodeId } from './group.ts';
+import { type GroupParameters, idLength, maxValidators, nodeId } from './group.ts';
 import {
   type Batch,
   type CheckpointHead,
@@ -26,7 +26,6 @@ import {
   statusSlots,
   viewChangeContent,
 } from './messages.ts';
-import { maxValidators } from './quorum.ts';
 
 const typeOf = new Map<number, MessageType>(
   Object.entries(messageNumbers).map(([type, number]) => [number, type as MessageType]),

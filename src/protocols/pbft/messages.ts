@@ -22,8 +22,7 @@ import {
   Writer,
 } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { groupFields, nodeId } from './group.ts';
-import { maxValidators } from './quorum.ts';
+import { groupFields, maxValidators, nodeId } from './group.ts';
 
 export const messageNumbers = {
   request: 1,

@@ -22,12 +22,13 @@ import {
   type GroupParameters,
   groupFields,
   isValidator,
+  maxValidators,
   nodeId,
   quorumOf,
+  resilienceProblem,
   validatorsProblem,
 } from './group.ts';
 import { type Digest, digestOf, maxEpochs } from './messages.ts';
-import { maxValidators, resilienceProblem } from './quorum.ts';
 
 /** The part of the replicated state that names the validators; the same everywhere at the same sequence. */
 export interface Membership {
@@ -71,7 +72,7 @@ export function voteForValidators(
   return { kind: 'voted', effective: since };
 }
 
-/** Switches to the next validators if their epoch begins. Call it after each executed sequence. */
+/** Switches to the next validators if their epoch begins. Call it before each checkpoint, since epochs end at those. */
 export function passEpoch(membership: Membership, executed: number): void {
   if (membership.next?.since !== executed) return;
   membership.current = membership.next;

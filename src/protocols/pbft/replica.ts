@@ -32,8 +32,8 @@ import {
 } from './normal-case.ts';
 import { sliceCost } from './pacing.ts';
 import { onRead } from './reads.ts';
-import { armSuspicion, epochEnd, executedBy, isSilent, type ReplicaState, type Turn } from './state.ts';
-import { isBusy, onStatus, tick } from './status.ts';
+import { armSuspicion, epochEnd, executedBy, isBusy, isSilent, type ReplicaState, type Turn } from './state.ts';
+import { onStatus, tick } from './status.ts';
 import { clockSeq, onClock } from './timekeeping.ts';
 import { onCatchUp, onFetched, onFetchState, onStatePart, onStored } from './transfer.ts';
 import type { Accepted } from './validate.ts';

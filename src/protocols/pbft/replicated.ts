@@ -73,9 +73,11 @@ export function executeBatch(state: Replicated, batch: Batch, limits: GroupParam
     request,
     result: executeOnce(state.sessions, request, limits, () => run(state, request, place, limits, costs), time),
   }));
-  if (time !== undefined && seq % limits.checkpointInterval === 0) expireReplies(state.sessions, time);
   state.executed = seq;
-  passEpoch(state.membership, seq);
+  if (seq % limits.checkpointInterval === 0) {
+    if (time !== undefined) expireReplies(state.sessions, time);
+    passEpoch(state.membership, seq);
+  }
   return results;
 }
 

@@ -293,6 +293,17 @@ export function hasSteppedDown({ steppedDown, group, view }: ReplicaState): bool
 }
 export const votes = (state: ReplicaState): boolean => isValidator(state.group, state.self);
 
+/** Returns true if this replica has work in progress that may need messages from others. */
+export function isBusy(state: ReplicaState): boolean {
+  const waiting = state.log.highest > executedBy(state) || state.pending.count > 0;
+  return waiting || !state.active || state.suspecting || isCopying(state);
+}
+
+/** Returns true while this replica gets its state from peers. */
+function isCopying({ transfer, fetching, isDamaged }: ReplicaState): boolean {
+  return transfer !== undefined || fetching !== undefined || isDamaged;
+}
+
 /** Returns the last sequence of this epoch, or infinity if no change of validators is decided. */
 export function epochEnd(state: ReplicaState): number {
   const { current, next } = state.replicated.membership;

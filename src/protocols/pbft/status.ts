@@ -12,6 +12,7 @@ import {
   answerTimeOf,
   broadcast,
   executedBy,
+  isBusy,
   isPrimary,
   isSilent,
   peerOf,
@@ -27,17 +28,6 @@ import { askForCertified, noteView, withdrawSuspicion } from './view-change.ts';
 const maxRelayed = 16;
 /** The most decisions reported to a lagging replica at once. */
 const maxClaims = 64;
-
-/** Returns true if this replica has work in progress that may need messages from others. */
-export function isBusy(state: ReplicaState): boolean {
-  const waiting = state.log.highest > executedBy(state) || state.pending.count > 0;
-  return waiting || !state.active || state.suspecting || isCopying(state);
-}
-
-/** Returns true while this replica gets its state from peers. */
-function isCopying({ transfer, fetching, isDamaged }: ReplicaState): boolean {
-  return transfer !== undefined || fetching !== undefined || isDamaged;
-}
 
 /** Returns how many batches this replica lags behind, according to the last status of at least one honest peer. */
 export function behind(state: ReplicaState): number {

@@ -16,9 +16,8 @@ import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type ClockReading, dateFrom, maxSlewedMs, readClock } from './agreed-time.ts';
 import type { Now } from './effects.ts';
-import { isValidator } from './group.ts';
+import { isValidator, quorumOf } from './group.ts';
 import type { Batch, StatePart } from './messages.ts';
-import { quorum } from './quorum.ts';
 import { peerOf, type ReplicaState, send, type Turn } from './state.ts';
 
 /** An older state shows that the group stood still meanwhile, so a new primary starts from the wall clocks. */
@@ -155,7 +154,7 @@ function votesOf({ group, self, peers }: ReplicaState, { monotonicMs, wallMs }: 
     if (id !== self && clockOffset !== undefined) votes.push(monotonicMs + clockOffset);
     else if (id === self || statuses >= maxStatusesWithoutClock) votes.push(wallMs);
   }
-  return votes.length < quorum(group.validators.length, group.f) ? undefined : votes.sort((a, b) => a - b);
+  return votes.length < quorumOf(group) ? undefined : votes.sort((a, b) => a - b);
 }
 
 const preferringOwn = (time: number, { wallMs }: Now): number =>
@@ -171,7 +170,7 @@ function medianWallTime(state: ReplicaState, now: Now): number | undefined {
 function wallTimeNear(estimate: number, state: ReplicaState, now: Now): number {
   const votes = votesOf(state, now);
   if (votes === undefined) return preferringOwn(estimate, now);
-  const needed = quorum(state.group.validators.length, state.group.f);
+  const needed = quorumOf(state.group);
   const [earliest, latest] = [votes[votes.length - needed] as number, votes[needed - 1] as number];
   return preferringOwn(Math.min(Math.max(estimate, earliest), latest), now);
 }

@@ -9,7 +9,15 @@
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Decoded, foundingDigest, headDigest, openPacket, type Packet } from './encoding.ts';
-import { type Group, type GroupParameters, isValidator, preparesNeededBy, primaryOf, quorumOf } from './group.ts';
+import {
+  type Group,
+  type GroupParameters,
+  isValidator,
+  preparesNeededBy,
+  primaryOf,
+  quorumOf,
+  resilienceProblem,
+} from './group.ts';
 import {
   bodyBytes,
   type CatchUp,
@@ -26,7 +34,6 @@ import {
   type Request,
   type ViewChange,
 } from './messages.ts';
-import { resilienceProblem } from './quorum.ts';
 import { planNewView } from './re-proposals.ts';
 
 export interface SignatureClaim {

@@ -47,7 +47,6 @@ export {
   type Rows,
   type Share,
   type Sort,
-  shareOf,
   type Table,
   table,
 } from './machine/rows.ts';
@@ -67,5 +66,5 @@ export {
   trace,
   whole,
 } from './machine/shapes.ts';
-export { nextThing, someSharers } from './machine/shares.ts';
+export { nextThing, shareOf, someSharers } from './machine/shares.ts';
 export { since } from './machine/since.ts';

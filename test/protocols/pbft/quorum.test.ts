@@ -1,12 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import {
-  maxFaulty,
-  preparesNeeded,
-  quorum,
-  requireResilience,
-  weakQuorum,
-} from '../../../src/protocols/pbft/quorum.ts';
+import { maxFaulty, preparesNeeded, quorum, requireResilience, weakQuorum } from '../../../src/protocols/pbft/group.ts';
 
 const groups = fc
   .record({ f: fc.integer({ min: 0, max: 15 }), extra: fc.integer({ min: 0, max: 15 }) })

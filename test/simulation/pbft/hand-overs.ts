@@ -3,7 +3,7 @@
  * Every host reads and writes all the while, because an answer is stale only for a moment.
  */
 import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
-import { maxFaulty } from '../../../src/protocols/pbft/quorum.ts';
+import { maxFaulty } from '../../../src/protocols/pbft/group.ts';
 import { disturbances, type Fault, type Plan, planFor } from './plan.ts';
 
 /** The validators of each epoch, the founders first. */

@@ -114,7 +114,7 @@ export class SimulatedReplica {
       onVerdict(inspected.verdict, from);
       return;
     }
-    if (!isNeeded(this.state, inspected.accepted.message)) return;
+    if (inspected.claims.length > 0 && !isNeeded(this.state, inspected.accepted.message)) return;
     const sound = inspected.claims.every((claim) => keys.verify(claim.signer, claim.bytes, claim.signature));
     if (sound) this.#feed({ type: 'message', accepted: inspected.accepted });
     else onVerdict('bad-signature', from);

@@ -1,6 +1,6 @@
 /** What one seed does: group, conditions, faults and adversaries, drawn before anything runs. */
 import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
-import { maxFaulty } from '../../../src/protocols/pbft/quorum.ts';
+import { maxFaulty } from '../../../src/protocols/pbft/group.ts';
 import { adversaryNames } from './adversaries/catalogue.ts';
 import type { Conditions } from './world.ts';
 

@@ -14,7 +14,7 @@ import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import type { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import { MapReducer } from '../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { atomsOver } from '../../../src/protocols/coordination/primitives/atoms/ordered-atoms.ts';
-import { quorum } from '../../../src/protocols/pbft/quorum.ts';
+import { quorum } from '../../../src/protocols/pbft/group.ts';
 import { isRetryable } from '../../../src/protocols/store/client/client.ts';
 import { coordinationParameters } from '../../../src/protocols/store/machine/limits.ts';
 import { reservationMs } from '../../../src/protocols/store/machine/values-reducer.ts';

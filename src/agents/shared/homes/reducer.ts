@@ -13,15 +13,18 @@
  * - So a unit is settled in one home at most.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { maxFaulty } from '../../../protocols/pbft/quorum.ts';
-import type {
-  QuotaClass,
-  RowCommandContext,
-  RowContext,
-  RowReader,
-  RowReducer,
+import { maxFaulty } from '../../../protocols/pbft/group.ts';
+import {
+  type Answer,
+  done,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowReader,
+  type RowReducer,
+  since,
+  table,
 } from '../../../protocols/store/declare.ts';
-import { type Answer, done, since, table } from '../../../protocols/store/declare.ts';
 import { rootName } from '../../../work/homes/names.ts';
 import { hostsOfKind, kindAbove } from '../../../work/host-rules.ts';
 import {

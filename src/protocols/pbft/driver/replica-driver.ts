@@ -252,7 +252,8 @@ export class ReplicaDriver {
       this.#parts.onRefused(from, 'not-a-member');
       return;
     }
-    if (!isNeeded(this.#state, accepted.message)) return;
+    // Triage only saves verifications, and where no validator lies, most messages need none.
+    if (claims.length > 0 && !isNeeded(this.#state, accepted.message)) return;
     if (claims.length > maxOnThread) void this.#admitLater(from, accepted, claims);
     else if (claims.every((claim) => this.#parts.verifier.verify(claim))) this.#feed({ type: 'message', accepted });
     else this.#parts.onRefused(from, isOwnRequest(from, accepted.message) ? 'foreign-request' : 'bad-signature');

@@ -23,11 +23,11 @@ import {
   type GroupParameters,
   groupId,
   isValidator,
+  maxValidators,
   requireParameters,
   weakQuorumOf,
 } from '../../pbft/group.ts';
 import { maxEpochs } from '../../pbft/messages.ts';
-import { maxValidators } from '../../pbft/quorum.ts';
 import { checkProof, type SignatureClaim } from '../../pbft/validate.ts';
 import { coordinationParameters, maxAnswerBytes, maxCommandBytes } from '../machine/limits.ts';
 import { type Certificate, localGroupId, statementBytes } from './certificate.ts';

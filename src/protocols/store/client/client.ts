@@ -58,16 +58,20 @@ export interface ClientParts {
   readonly timeoutMs: number;
   /** Throws if it is certain that no validator would answer now. Called only for calls without a timeout. */
   readonly checkReach?: (() => void) | undefined;
-  /**
-   * Returns an object that stands for the group which calls reach now, or undefined while they would wait for one.
-   * Without it, the state is that of this process, and no call waits.
-   */
-  readonly group?: (() => object | undefined) | undefined;
+  /** Without a group, the state is that of this process, and no call waits. */
+  readonly group?: CalledGroup | undefined;
+}
+
+interface CalledGroup {
+  /** Stands for the group which calls reach now. It is undefined while they would wait for one. */
+  readonly currentClient: object | undefined;
   /** Rejects if the group takes no command, whatever its format. */
-  readonly requireWritable?: ((options?: OrderingOptions) => Promise<void>) | undefined;
+  requireWritable(options?: OrderingOptions): Promise<void>;
 }
 
 export class CommandClient {
+  /** The number of commands that have been answered. */
+  answered = 0;
   readonly #parts: ClientParts;
   readonly #sender: ValueSender;
   readonly #loader: ValueLoader;
@@ -148,6 +152,7 @@ export class CommandClient {
       await this.#requireNewest(command, within);
       answer = decodeAnswer(await ordering.submit(bytes, within));
     }
+    this.answered += 1;
     const ms = this.#parts.clock.now() - began;
     for (const listener of this.#latencyListeners) listener(ms);
     return answer;
@@ -328,7 +333,7 @@ export class CommandClient {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#heldCalls.add(resolve);
     // A group that gives way may have no validator left to answer the read, whose timeout would hide the reason.
-    if (sort === 'command') this.#parts.requireWritable?.(options).catch(reject);
+    if (sort === 'command') this.#parts.group?.requireWritable(options).catch(reject);
     this.#sharedFormatRead(until).catch(reject);
     try {
       await untilAborted(promise, options?.signal);
@@ -354,7 +359,7 @@ export class CommandClient {
   }
 
   get #group(): object | undefined {
-    return this.#parts.group === undefined ? this : this.#parts.group();
+    return this.#parts.group === undefined ? this : this.#parts.group.currentClient;
   }
 
   get #knownFormat(): number {

@@ -11,7 +11,7 @@ import * as v from 'valibot';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
-import { maxValidators, quorum, resilienceProblem } from '../../pbft/quorum.ts';
+import { maxValidators, quorum, resilienceProblem } from '../../pbft/group.ts';
 import { type EntryKey, entryKeys } from '../../sharing/entry-keys.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import { bytesOf, integer } from '../machine/shapes.ts';

@@ -5,8 +5,15 @@
 import * as v from 'valibot';
 import { encodePayload } from '../../../base/encoding/codec.ts';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
-import { foundingGroup, type Group, type GroupParameters, groupId, validatorsProblem } from '../../pbft/group.ts';
-import { maxValidators, resilienceProblem } from '../../pbft/quorum.ts';
+import {
+  foundingGroup,
+  type Group,
+  type GroupParameters,
+  groupId,
+  maxValidators,
+  resilienceProblem,
+  validatorsProblem,
+} from '../../pbft/group.ts';
 import { coordinationParameters } from '../machine/limits.ts';
 import { decodedAs, integer, whole } from '../machine/shapes.ts';
 

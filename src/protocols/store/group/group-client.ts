@@ -57,12 +57,12 @@ export class GroupClient {
       nameOf,
       ownFailure,
       group: founders,
-      send: (to, packet) => traffic.send(to, packet),
-      onRefused: (from, verdict) => traffic.refuse(from, verdict),
+      send: traffic.send,
+      onRefused: traffic.refuse,
       onGroup: (group, proof) => this.#onGroup(group, proof, parts.onGroup),
       ...(defer === undefined ? {} : { defer }),
     });
-    this.events = new EventFeed(founders, clock, (to, frame) => traffic.sendFrame(to, frame), tools.onError);
+    this.events = new EventFeed(founders, clock, traffic.sendFrame, tools.onError);
     this.#certifier = new Certifier(tools);
     this.#health = new Questions(clock);
   }

@@ -384,9 +384,9 @@ export class GroupOrdering implements Ordering {
 
   /** Throws if this node's group gives way to another, and so takes no command. */
   #assertWritable(): void {
-    const { announcements, definition, isNamed } = this.#finder;
-    if (announcements.splitBrain?.givesWay !== true || definition === undefined) return;
-    throw twoGroups(definition.name, announcements.splitBrain, isNamed);
+    const { splitBrain } = this;
+    if (splitBrain?.givesWay !== true || this.definition === undefined) return;
+    throw twoGroups(this.definition.name, splitBrain, this.#finder.isNamed);
   }
 
   get #isLeaving(): boolean {

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { maxFaulty, quorum, requireResilience } from '../../pbft/quorum.ts';
+import { maxFaulty, quorum, requireResilience } from '../../pbft/group.ts';
 import { orderingArguments, orderingOptions } from '../client/arguments.ts';
 import type { OrderingOptions } from '../options.ts';
 import { idOf } from './definition.ts';

@@ -39,6 +39,7 @@ export interface GroupOrderingParts
   readonly onListenerError: (error: unknown, where: string) => void;
   readonly log: (level: 'debug' | 'info' | 'warn' | 'error', message: string, data?: Record<string, unknown>) => void;
   readonly onEvent: (event: GroupEvent) => void;
+  readonly onExecuted?: LifecycleParts['onExecuted'];
 }
 
 export type GroupEvent =
@@ -65,12 +66,13 @@ export function groupTools(
 
 /** No file is opened before `logsClosed` has resolved. */
 export function lifecycleParts(parts: GroupOrderingParts, logsClosed: Promise<unknown>) {
-  const { makeMachine, loadMachine, openLog, stores, validatorSince, options, onEvent } = parts;
+  const { makeMachine, loadMachine, openLog, stores, validatorSince, options, onEvent, onExecuted } = parts;
   return {
     makeMachine,
     loadMachine,
     validatorSince,
     onEvent,
+    onExecuted,
     openLog: (definition) => logsClosed.then(() => openLog(definition)),
     stores: {
       openStore: (definition, name) => logsClosed.then(() => stores.openStore(definition, name)),

@@ -15,8 +15,7 @@
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Group } from '../../pbft/group.ts';
-import { maxFaulty, quorum } from '../../pbft/quorum.ts';
+import { type Group, maxFaulty, quorum } from '../../pbft/group.ts';
 
 export interface Machine {
   readonly id: NodeId;

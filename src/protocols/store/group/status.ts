@@ -3,7 +3,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Network } from '../../../p2p/network.ts';
 import type { Membership } from '../../membership/membership.ts';
-import { quorum } from '../../pbft/quorum.ts';
+import { quorum } from '../../pbft/group.ts';
 import type { GroupTrust } from '../certificates/verify.ts';
 import type { OrderingStatus } from '../status.ts';
 import { idOf } from './definition.ts';

@@ -171,7 +171,7 @@ export class GroupTraffic {
     this.#isResting = false;
   }
 
-  send(to: NodeId, packet: Packet): void {
+  readonly send = (to: NodeId, packet: Packet): void => {
     if (this.#isResting) return;
     if (!isEncoded(packet)) {
       queueMicrotask(() => {
@@ -181,10 +181,10 @@ export class GroupTraffic {
     }
     if (answers.has(packet[0] ?? 0)) this.#chargeAnswer(to, packet);
     this.#messages.send(to, packet);
-  }
+  };
 
   /** Sends a frame. Drops one that is too large, such as a very long succession. */
-  sendFrame(to: NodeId, frame: GroupFrame): void {
+  readonly sendFrame = (to: NodeId, frame: GroupFrame): void => {
     if (this.#isResting) return;
     if (to === this.#parts.self) {
       queueMicrotask(() => {
@@ -202,19 +202,19 @@ export class GroupTraffic {
     }
     this.#chargeAnswer(to, bytes);
     this.#frames.send(to, bytes);
-  }
+  };
 
   broadcastFrame({ validators }: Group, frame: GroupFrame): void {
     for (const validator of validators) this.sendFrame(validator, frame);
   }
 
-  refuse(from: NodeId, verdict: string): void {
+  readonly refuse = (from: NodeId, verdict: string): void => {
     this.count(`agreement: ${verdict}`);
     if (verdict === 'foreign-request') this.budget.charge(from, foreignRequestMs);
     if (violations.has(verdict) && from !== this.#parts.self) {
       this.#parts.onMisbehaviour(from, `agreement: ${verdict}`);
     }
-  }
+  };
 
   count(reason: string): void {
     this.refused.set(reason, (this.refused.get(reason) ?? 0) + 1);

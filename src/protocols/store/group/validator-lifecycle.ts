@@ -16,6 +16,7 @@ import { createMemoryLog, type WriteAheadLog } from '../../pbft/driver/write-ahe
 import type { LogRecord, ReplicaEvent } from '../../pbft/effects.ts';
 import { decodeOutcome, decodeStable } from '../../pbft/encoding.ts';
 import { isValidator } from '../../pbft/group.ts';
+import type { RequestResult } from '../../pbft/replicated.ts';
 import { type CoordinationMachine, RulesNotLoadedError } from '../machine/machine.ts';
 import type { GroupAnnouncements } from './announcements.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
@@ -30,7 +31,7 @@ import { Validator, type ValidatorParts } from './validator.ts';
 export type ValidatorEvent =
   /** The replica of this process has started. */
   | { readonly kind: 'validating' }
-  | { readonly kind: 'replica'; readonly event: ReplicaEvent }
+  | Extract<ReplicaEvent, { kind: 'evidence' | 'diverged' }>
   /** A store is damaged. The replica starts again, and repairs it. */
   | { readonly kind: 'repairing'; readonly error: QuorateError }
   /** A chunk of a large value is damaged. The replica goes on, and fetches it again. */
@@ -60,6 +61,8 @@ export interface LifecycleParts {
   /** Called with this replica's succession to the current validators. */
   readonly onSuccession: (succession: Uint8Array) => void;
   readonly onEvent: (event: ValidatorEvent) => void;
+  /** Observes the requests of each executed batch. */
+  readonly onExecuted?: ((results: readonly RequestResult[]) => void) | undefined;
 }
 
 /** The system's error codes for a full disk. */
@@ -195,7 +198,7 @@ export class ValidatorLifecycle {
           this.#blank = undefined;
           void this.#claim(definition);
         }
-        onEvent({ kind: 'replica', event });
+        if (event.kind === 'evidence' || event.kind === 'diverged') onEvent(event);
       },
       onFailed: (error) => {
         if (this.#beginsMigration(error.cause) || this.#beginsRepair(error)) this.#starting = this.#start(definition);
@@ -313,6 +316,7 @@ export class ValidatorLifecycle {
   }
 
   #onExecuted({ results }: Extract<ReplicaEvent, { kind: 'executed' }>): void {
+    this.#parts.onExecuted?.(results);
     if (!this.#parts.trustChanges) return;
     for (const { request, result } of results) {
       const { operation, client } = request;

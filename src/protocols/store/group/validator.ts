@@ -101,7 +101,7 @@ export class Validator {
     this.#application = new EventfulApplication(parts.machine, traffic, identity.id);
     this.flow = new FlowControl(clock, parts.machine.values);
     this.#tick = new Alarm(clock, () => this.#onDue());
-    this.events = new EventServer((to, frame) => traffic.sendFrame(to, frame));
+    this.events = new EventServer(traffic.sendFrame);
     const { name, founders, parameters } = definition;
     const { tree } = parts.machine;
     this.#rows = new RowReplicator({ ...parts, tree, clock, onFailed: (error) => this.replica.fail(error) });
@@ -127,7 +127,7 @@ export class Validator {
         if (isWithheld) traffic.count('agreement: withheld from a validator that must be upgraded');
         else traffic.send(to, packet);
       },
-      onRefused: (from, verdict) => traffic.refuse(from, verdict),
+      onRefused: traffic.refuse,
       onEvent: (event) => this.#onEvent(event),
     });
     this.primaryWatch = new PrimaryWatch(this.replica, clock, parts.tools.onError);

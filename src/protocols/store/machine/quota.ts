@@ -1,5 +1,5 @@
 /** What the quota admits. All shares are fractions of it, and the same at every replica. */
-import { maxFaulty, quorum } from '../../pbft/quorum.ts';
+import { maxFaulty, quorum } from '../../pbft/group.ts';
 import type { QuotaClass } from './row-reducer.ts';
 import type { Totals } from './row-store.ts';
 

@@ -35,9 +35,6 @@ export type Sort = (typeof sorts)[number];
 /** What one subject has in one thing. `key` is that of a task or an entry, and otherwise empty. */
 export type Share = readonly [subject: string, sort: Sort, name: string, key: string];
 
-export const shareOf = (subject: string | undefined, sort: Sort, name: string, key = ''): Share | undefined =>
-  subject === undefined ? undefined : [subject, sort, name, key];
-
 /** Whom a row is charged to. */
 export interface Payer {
   readonly node: NodeId;

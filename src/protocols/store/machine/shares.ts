@@ -18,6 +18,9 @@ const sharers = table<[sort: Sort, name: string, subject: string, number: number
 const uses = table<[subject: string], Use>('subjects.use');
 export const subjectsBySize = table<[bytes: number, subject: string]>('subjects.size');
 
+export const shareOf = (subject: string | undefined, sort: Sort, name: string, key = ''): Share | undefined =>
+  subject === undefined ? undefined : [subject, sort, name, key];
+
 export const sharedSorts = ['agent', 'stream', 'document'] as const;
 const mayBeShared = (sort: Sort): boolean => sharedSorts.some((one) => one === sort);
 

@@ -8,9 +8,9 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done } from './context.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
 import { type MachineValues, reservingReducer } from './row-store.ts';
-import { type RowReader, shareOf, table } from './rows.ts';
+import { type RowReader, table } from './rows.ts';
 import { name, whole } from './shapes.ts';
-import { useOf } from './shares.ts';
+import { shareOf, useOf } from './shares.ts';
 import { since } from './since.ts';
 import { beyondLimits } from './subjects-reducer.ts';
 

@@ -87,6 +87,7 @@ export class StorageWatch {
   readonly #alarm: Alarm;
   /** Limits the rate of reads. A burst can follow the usage through every twentieth of the quota. */
   readonly #reads: Allowance;
+  readonly #stopAwaitingWrites: () => void;
   #unsubscribe: readonly (() => void)[] | undefined;
   #usage: Usage | undefined;
   #notUpgraded: readonly NodeId[] | undefined;
@@ -94,7 +95,6 @@ export class StorageWatch {
   #isDue = false;
   #isWatched = false;
   #isStopped = false;
-  #commands = 0;
   /** What `look` saw when it last asked for a read, and when. */
   #seen = { work: '', at: Number.NEGATIVE_INFINITY };
 
@@ -104,10 +104,7 @@ export class StorageWatch {
     this.#alarm = new Alarm(store.clock, () => this.#readSoon());
     this.#reads = new Allowance(store.clock, 1, 32);
     // A node that writes knows of a full store at the first look at its health.
-    store.client.onLatency(() => {
-      this.#commands += 1;
-      this.#follow();
-    });
+    this.#stopAwaitingWrites = store.client.onLatency(() => this.#follow());
   }
 
   /** The usage, and the validators that need an upgrade, as of the last read. */
@@ -127,7 +124,7 @@ export class StorageWatch {
   look(): void {
     const now = this.#store.clock.now();
     const { group, present, replica } = this.#parts.status();
-    const work = `${group} ${present} ${this.#commands} ${replica?.executed}`;
+    const work = `${group} ${present} ${this.#store.client.answered} ${replica?.executed}`;
     this.#isWatched = true;
     // No event tells that one more validator has declared its format.
     const mayHaveChanged = work !== this.#seen.work || this.#notUpgraded !== undefined;
@@ -153,6 +150,7 @@ export class StorageWatch {
 
   #follow(): void {
     if (this.#unsubscribe !== undefined || !this.#canRead) return;
+    this.#stopAwaitingWrites();
     const read = (): void => this.#readSoon();
     this.#unsubscribe = [usageTopic, this.#parts.formatTopic].map((topic) =>
       this.#store.client.subscribe(topic, { onEvent: read, onGap: read }),

@@ -5,8 +5,7 @@
 import { keepNewest } from '../../../base/collections/newest.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
-import type { Group } from '../../pbft/group.ts';
-import { quorum } from '../../pbft/quorum.ts';
+import { type Group, quorum } from '../../pbft/group.ts';
 import type { UploadOptions } from './carrier.ts';
 import type { CutValue } from './chunk-tree.ts';
 import type { ValueFrame } from './frames.ts';

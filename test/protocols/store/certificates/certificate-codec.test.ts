@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../../src/base/errors.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
-import { maxValidators } from '../../../../src/protocols/pbft/quorum.ts';
+import { maxValidators } from '../../../../src/protocols/pbft/group.ts';
 import type { Certificate } from '../../../../src/protocols/store/certificates/certificate.ts';
 import {
   certificateFromJson,

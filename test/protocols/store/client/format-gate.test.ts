@@ -22,7 +22,13 @@ function setUp(format: number) {
     return encodePayload(since <= world.group.format ? [value] : ['INVALID_ARGUMENT', { reason: 'malformed' }], 256);
   };
   const ordering = { submit: answer, query: answer } as Ordering;
-  const client = new CommandClient({ ordering, clock, rng: seededRng(1), timeoutMs: 5_000, group: () => world.group });
+  const group = {
+    get currentClient() {
+      return world.group;
+    },
+    requireWritable: () => Promise.resolve(),
+  };
+  const client = new CommandClient({ ordering, clock, rng: seededRng(1), timeoutMs: 5_000, group });
   const pass = async (ms: number): Promise<void> => {
     for (let passed = 0; passed < ms; passed += 100) {
       await settle();

@@ -12,12 +12,9 @@ async function setUp() {
   await group.world.settled(ordering.submit(tick));
   /** Returns the number of commands in each request that has run since the last call. */
   const requests = () =>
-    validator.events.splice(0).flatMap((one) => {
-      if (one.kind !== 'replica' || one.event.kind !== 'executed') return [];
-      return one.event.results.map(({ request: { operation } }) =>
-        operation.kind === 'commands' ? operation.commands.length : 0,
-      );
-    });
+    validator.executed
+      .splice(0)
+      .map(({ request: { operation } }) => (operation.kind === 'commands' ? operation.commands.length : 0));
   requests();
   return { world: group.world, ordering, requests };
 }

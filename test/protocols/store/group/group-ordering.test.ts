@@ -188,9 +188,7 @@ describe('a group of validators', () => {
     const voter = group.nodes[0] as GroupNode;
     await group.world.settled(voter.ordering.reconfigure(group.founders.slice(1), f).catch(() => undefined));
     for (let n = 0; n < 5; n++) await group.world.settled(add(voter, 1));
-    const votes = voter.events
-      .flatMap((one) => (one.kind === 'replica' && one.event.kind === 'executed' ? one.event.results : []))
-      .filter(({ request }) => request.operation.kind === 'reconfigure');
+    const votes = voter.executed.filter(({ request }) => request.operation.kind === 'reconfigure');
     expect(votes).toHaveLength(f === 0 ? trusting : 1);
   });
 
@@ -226,9 +224,7 @@ describe('a group of validators', () => {
     isBusy = false;
     await group.world.settled(Promise.all(loads));
     await group.world.run(12_000); // Nor do they when an outranked vote gets its turn.
-    const votes = voters[0].events
-      .flatMap((one) => (one.kind === 'replica' && one.event.kind === 'executed' ? one.event.results : []))
-      .filter(({ request }) => request.operation.kind === 'reconfigure');
+    const votes = voters[0].executed.filter(({ request }) => request.operation.kind === 'reconfigure');
     expect(votes.length).toBeLessThanOrEqual(5);
     expect(voters[0].ordering.validator?.votesLike(voters[1].id)).toBe(true);
   });

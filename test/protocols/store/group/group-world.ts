@@ -8,6 +8,7 @@ import type { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts'
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../../src/p2p/simulated/world.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
+import type { RequestResult } from '../../../../src/protocols/pbft/replicated.ts';
 import { CommandClient } from '../../../../src/protocols/store/client/client.ts';
 import { GroupOrdering } from '../../../../src/protocols/store/group/group-ordering.ts';
 import type {
@@ -16,8 +17,7 @@ import type {
   GroupOrderingParts,
 } from '../../../../src/protocols/store/group/ordering-parts.ts';
 import type { StoreFiles } from '../../../../src/protocols/store/group/state/stores.ts';
-import type { Reducers } from '../../../../src/protocols/store/machine/machine.ts';
-import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
+import { CoordinationMachine, type Reducers } from '../../../../src/protocols/store/machine/machine.ts';
 import { MemoryFiles, MemoryStores } from '../../../../src/testing/memory-files.ts';
 
 export interface GroupNode {
@@ -26,6 +26,7 @@ export interface GroupNode {
   readonly network: SimulatedNetwork;
   readonly ordering: GroupOrdering;
   readonly events: GroupEvent[];
+  readonly executed: RequestResult[];
   readonly misbehaved: string[];
   /** Survives the process. */
   readonly disk: MemoryFiles;
@@ -111,6 +112,7 @@ export class GroupWorld {
     const network = this.world.network(identity, {});
     this.#options.onProcess?.(network);
     const events: GroupEvent[] = [];
+    const executed: RequestResult[] = [];
     const misbehaved: string[] = [];
     const founders = { validators: this.founders, f: this.#options.f ?? 1 };
     const ordering = new GroupOrdering({
@@ -154,9 +156,10 @@ export class GroupWorld {
       },
       log: () => undefined,
       onEvent: (event) => void events.push(event),
+      onExecuted: (results) => void executed.push(...results),
     });
     await this.world.settled(network.start());
-    const node = { id: identity.id, identity, network, ordering, events, misbehaved, disk, stores, memory };
+    const node = { id: identity.id, identity, network, ordering, events, executed, misbehaved, disk, stores, memory };
     this.nodes.push(node);
     for (const other of this.nodes) {
       if (other.network.process.state !== 'running' || other === node) continue;

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import { maxFaulty, quorum, resilienceProblem } from '../../../../src/protocols/pbft/group.ts';
 import { maxEpochs } from '../../../../src/protocols/pbft/messages.ts';
-import { maxFaulty, quorum, resilienceProblem } from '../../../../src/protocols/pbft/quorum.ts';
 import { PrimaryRecord } from '../../../../src/protocols/store/group/primary-watch.ts';
 import { nextSeats, type Seat, type Seating, type Spare, stays } from '../../../../src/protocols/store/group/seats.ts';
 

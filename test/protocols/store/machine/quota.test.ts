@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { maxFaulty, quorum } from '../../../../src/protocols/pbft/quorum.ts';
+import { maxFaulty, quorum } from '../../../../src/protocols/pbft/group.ts';
 import { quotaAmong } from '../../../../src/protocols/store/machine/quota.ts';
 
 const sizes = fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 13 });

@@ -154,7 +154,7 @@ export class Scene implements Disposable {
         await world.settled(this.#expectEntry(this.node(id), key, { consistency: 'local' }));
     }
     const events = this.group.nodes.flatMap((node) => node.events);
-    expect(events.filter((one) => one.kind === 'replica' && one.event.kind === 'diverged')).toEqual([]);
+    expect(events.filter((one) => one.kind === 'diverged')).toEqual([]);
     expect(this.group.nodes.flatMap(({ misbehaved }) => misbehaved)).toEqual([]);
     expect(this.#violations).toEqual([]);
   }

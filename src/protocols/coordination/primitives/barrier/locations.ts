@@ -15,7 +15,7 @@
  * - A change also changes the barrier's nonce, which arrivals name. So no node arrives without having seen the change.
  */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { maxFaulty } from '../../../pbft/quorum.ts';
+import { maxFaulty } from '../../../pbft/group.ts';
 import type { Context } from '../../../store/declare.ts';
 
 /** How long a report counts, in milliseconds. Nodes repeat a dispute every second, and so the validators report anew. */

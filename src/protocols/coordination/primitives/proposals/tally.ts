@@ -5,7 +5,7 @@
  * rejected once no value can achieve that any more.
  */
 import { hash } from 'node:crypto';
-import { quorum } from '../../../pbft/quorum.ts';
+import { quorum } from '../../../pbft/group.ts';
 import type { ParticipantRecord, VoteRecord } from './commands.ts';
 import type { DecisionRule } from './proposals.ts';
 
