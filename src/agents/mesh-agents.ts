@@ -1,26 +1,23 @@
+/**
+ * `mesh.agents`. It checks the arguments of a request, and passes it to the durable or to the supervised agents. Those
+ * know nothing of each other but the functions that the constructor gives them.
+ */
+
 import { reportUnless } from '../base/catching.ts';
 import { checkCall, checked } from '../base/checks/arguments.ts';
-import { copyPayload } from '../base/encoding/payload-copy.ts';
-import { isQuorateError, QuorateError } from '../base/errors.ts';
+import { QuorateError } from '../base/errors.ts';
 import { deploys, type InvitedMethods, invitations } from '../base/forwarding.ts';
-import type { NodeId } from '../base/identity/node-id.ts';
 import type { Rng } from '../base/runtime/clock.ts';
-import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
 import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
 import type { FindOptions, FoundAgents } from '../crdt/registry/search.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
-import type { Membership } from '../protocols/membership/membership.ts';
 import type { KindRules } from '../protocols/messaging/limits.ts';
-import type { LocalMessaging } from '../protocols/messaging/local.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
-import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
-import { maxValueBytes } from '../protocols/store/declare.ts';
-import type { OwnedResources } from '../work/owned-resources.ts';
-import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
+import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
 import type {
   AgentDefinition,
@@ -58,63 +55,40 @@ import {
   startArguments,
   stopArguments,
 } from './arguments.ts';
-import { CallCycles } from './durable/calls/call-cycles.ts';
-import { DurableHost } from './durable/calls/durable-host.ts';
+import { type DeletionParts, deleteAgent, deleteAgents } from './deletion.ts';
 import { invitedMethods } from './durable/calls/invited.ts';
 import { factsOf, isAgentDefinition, kindOf } from './durable/definition/hosting.ts';
-import { Deploys } from './durable/deploys/deploys.ts';
-import { AgentSearch } from './durable/search/agent-search.ts';
+import type { Deploys } from './durable/deploys/deploys.ts';
+import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents.ts';
+import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
 import type { SleepingKinds } from './durable/sleep/kinds.ts';
 import { isClaimOfWake } from './durable/sleep/requests.ts';
-import { Sleep, type SleepParts } from './durable/sleep/sleep.ts';
-import { StoredKinds } from './durable/sleep/stored-kinds.ts';
-import { serveViews } from './durable/views/view-host.ts';
-import { ViewWatches } from './durable/views/view-watches.ts';
-import { keyedRef, keyedTarget, type RefParts, withId } from './keyed-ref.ts';
 import type { KnownHomes } from './shared/homes/known-homes.ts';
-import type { KindHosts } from './shared/hosts/kind-hosts.ts';
-import type { AgentFeatures, PlainContext } from './shared/kinds/context.ts';
-import { type HostedKind, kindConfig } from './shared/kinds/kind-options.ts';
+import { KindHosts } from './shared/hosts/kind-hosts.ts';
+import type { PlainContext } from './shared/kinds/context.ts';
+import { HostedKinds, type HostedKindsParts } from './shared/kinds/hosted-kinds.ts';
+import { type HostedKind, type KindConfig, kindConfig } from './shared/kinds/kind-options.ts';
 import { byId } from './shared/placement/residents.ts';
-import { type PlacementRequest, Placer } from './supervised/placement/placer.ts';
-import { rebalance } from './supervised/placement/rebalance.ts';
-import { OrderedStates, type OrderedStatesParts } from './supervised/saves/ordered-states.ts';
-import { SavedStates, type SavedStatesParts } from './supervised/saves/saved-states.ts';
-import { namedValuesOf } from './supervised/specs/named-values.ts';
-import { SpecStore } from './supervised/specs/spec-store.ts';
 import {
   type MoveOptions,
   type StartRequest,
   SupervisedAgents,
+  type SupervisedAgentsParts,
   type WaitOptions,
 } from './supervised/supervised-agents.ts';
-import { Supervisor, type SupervisorParts } from './supervised/supervisor/supervisor.ts';
 import { makeTeam, type TeamTools } from './teams/make-team.ts';
 
-export interface MeshAgentsParts
-  extends Omit<
-      SupervisorParts,
-      'startChild' | 'durable' | 'client' | 'specs' | 'states' | 'kinds' | 'place' | 'hasRoom' | 'rules'
-    >,
-    Pick<OrderedStatesParts, 'client' | 'status'>,
-    Pick<SleepParts, 'suspects' | 'rules'>,
-    Pick<SavedStatesParts, 'store' | 'peers'> {
-  readonly registry: LocalRegistry;
-  readonly rng: Rng;
-  readonly membership: Membership;
-  readonly messaging: LocalMessaging;
-  readonly infrastructure: Infrastructure;
-  readonly features: AgentFeatures;
-  readonly workflows: HomeWorkflows;
+/** The parts that the constructor adds. */
+type Joints = 'hosts' | 'kinds' | 'startChild' | 'attachRunner' | 'mayWake' | 'isClaimOfWake' | 'supervised' | 'move';
+
+export interface MeshAgentsParts extends Omit<HostedKindsParts & DurableAgentsParts & SupervisedAgentsParts, Joints> {
   readonly homes: KnownHomes;
+  readonly rng: Rng;
+  readonly infrastructure: Infrastructure;
 }
 
 type SavedOptions = NonNullable<Parameters<Agents['saved']>[0]>;
 
-/** Errors of a single move that do not fail a rebalancing. */
-const harmlessMoveErrors: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);
-const canWake = (owned: OwnedResources): boolean => owned.canWake === true;
-const batchSize = 256;
 const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
 
 export class MeshAgents implements Agents {
@@ -127,91 +101,53 @@ export class MeshAgents implements Agents {
   readonly [deploys]: Deploys;
   readonly [invitations]: InvitedMethods<MeshFlow> = invitedMethods;
   readonly #parts: MeshAgentsParts;
-  readonly #supervisor: Supervisor;
-  readonly #placer: Placer;
-  readonly #states: SavedStates;
+  readonly #hosted: HostedKinds;
   readonly #supervised: SupervisedAgents;
-  readonly #sleep: Sleep;
-  readonly #views: ViewWatches;
-  readonly #search: AgentSearch;
+  readonly #durable: DurableAgents;
   readonly #refs: RefParts;
-  /** Durable calls go on until their agents have left, which is after the node's workflows have stopped. */
-  readonly #runs: HomeWorkflows;
-  readonly #kinds = new Map<string, HostedKind>();
+  readonly #deletion: DeletionParts;
 
   constructor(parts: MeshAgentsParts) {
     this.#parts = parts;
-    const specs = new SpecStore(parts.entries, parts.clock, parts.hlc, (bytes) => parts.store.putShort(bytes));
-    // Peers may ask for what this disk holds.
-    parts.store.ready().catch((error: unknown) => parts.onError(error, 'opening the saved states of agents'));
-    const orderedStates = new OrderedStates(parts);
-    const authorsOf = (id: AgentId): NodeId[] => specs.of(id).map(({ author }) => author);
-    const states = new SavedStates({ ...parts, orderedStates, hosts: specs.hosts, authorsOf });
-    this.#states = states;
-    this.hosts = specs.hosts;
-    this.namedValues = () => namedValuesOf(specs, states);
-    const kinds = this.#kinds;
-    this.#placer = new Placer(specs, parts.membership, parts.clock, kinds);
-    const startChild: SupervisorParts['startChild'] = (parent) => (kind, options) =>
+    this.hosts = new KindHosts(parts.entries, parts.clock);
+    this.#hosted = new HostedKinds({ ...parts, hosts: this.hosts });
+    const startChild: DurableAgentsParts['startChild'] = (parent) => (kind, options) =>
       this.#start(kind, options, { parent });
-    this.#runs = new HomeWorkflows(parts.homes, (home) => parts.workflows.at(home).worker.store);
-    const durable = new DurableHost(parts.homes, this.#runs);
-    parts.messaging.dispatcher.durable = durable;
-    parts.messaging.watchCall = new CallCycles({ ...parts, workflows: this.#runs }).watch;
-    this.#supervisor = new Supervisor({
-      ...parts,
-      durable,
-      specs,
-      states,
-      kinds,
-      place: (wanted) => this.#placer.place(wanted),
-      hasRoom: (wanted) => this.#placer.hasRoom(wanted),
-      startChild,
-    });
+    const shared = { ...parts, hosts: this.hosts, kinds: this.#hosted.byName, startChild };
     const supervised = new SupervisedAgents({
-      ...parts,
-      supervisor: this.#supervisor,
-      placer: this.#placer,
+      ...shared,
+      attachRunner: (...instance) => durable.attachRunner(...instance),
+      mayWake: (id) => durable.kinds.mayWake(id),
       isClaimOfWake,
-      mayWake: (id) => this.#sleep.kinds.mayWake(id),
     });
-    this.#supervised = supervised;
-    this.#sleep = new Sleep({
-      ...parts,
-      durable,
-      startChild,
-      hosts: specs.hosts,
+    const durable: DurableAgents = new DurableAgents({
+      ...shared,
+      move: (id, options) => this.move(id, options),
       supervised: {
         runs: (id) => supervised.keeps(id),
         has: (id) => supervised.needsSpec(id),
         start: (id, input) => supervised.startAwake(kindOfId(id), id, input),
+        obstacleOf: (kind) => parts.resumption.obstacleOf(kind),
       },
     });
-    this.sleepingKinds = this.#sleep.kinds;
-    const hasSpec = (id: AgentId): boolean => supervised.keeps(id);
-    parts.messaging.unheard = new StoredKinds({ ...parts, kinds: this.#sleep.kinds, hasSpec });
-    this[deploys] = new Deploys({
-      ...parts,
-      workers: [parts.workflows.root.worker, this.#runs.root.worker],
-      kinds: this.#sleep.kinds,
-      take: (id) => this.#bringHere(id),
-    });
-    serveViews(parts, kinds);
-    this.#views = new ViewWatches({ ...parts, kinds: this.#sleep.kinds });
-    this.#search = new AgentSearch({ ...parts, kinds: this.#sleep.kinds });
+    this.#supervised = supervised;
+    this.#durable = durable;
+    this.#deletion = { ...parts, durable, supervised };
     this.#refs = {
       messaging: parts.messaging,
-      workflows: this.#runs,
-      supervised,
-      kinds: this.#sleep.kinds,
-      sleep: this.#sleep,
+      workflows: durable.runs,
+      kinds: durable.kinds,
+      startAndSend: (...sent) => supervised.startAndSend(...sent),
     };
+    this.namedValues = () => supervised.namedValues();
+    this.sleepingKinds = durable.kinds;
+    this[deploys] = durable.deploys;
     this.manager = {
       rulesOf: (id) => this.#rulesOf(id),
       keeps: (id) => supervised.keeps(id),
       replicasOf: (kind) => supervised.replicasOf(kind),
       awaited: (criteria, exclude) => supervised.awaited(criteria, exclude),
-      wakeable: (criteria, wanted) => this.#search.wakeable(criteria, wanted),
+      wakeable: (criteria, wanted) => durable.search.wakeable(criteria, wanted),
       whenBack: (id, wait) => supervised.whenBack(id, wait),
       wake: (id) => supervised.wake(id),
     };
@@ -219,7 +155,7 @@ export class MeshAgents implements Agents {
 
   /** Unlike the workflows of the mesh, these work until the agents of a stopping node have left. */
   get runs(): HomeWorkflows {
-    return this.#runs;
+    return this.#durable.runs;
   }
 
   host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View> {
@@ -237,18 +173,10 @@ export class MeshAgents implements Agents {
         fields: { factory: 'must be a function' },
       });
     }
-    const { features, onError } = this.#parts;
+    const { features } = this.#parts;
     const make = (plain: PlainContext) =>
       (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
-    const sleeping = config.idleMs === undefined ? undefined : this.#sleep.kindOf(config, config.idleMs, make);
-    const hosted: HostedKind = sleeping ?? { config, factory: make };
-    const former = this.#kinds.get(kind);
-    const runs = !this[deploys].isCollecting;
-    const disown = runs ? this.#parts.homes.declare(kind, config.home) : undefined;
-    if (runs) this.#supervisor.define(hosted);
-    const undeclare = runs ? this.#parts.rules.declare(kind, config.hosts) : undefined;
-    if (former !== undefined) this.#sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${kind}'`));
-    if (sleeping !== undefined && runs) this.#sleep.define(sleeping);
+    const stopHosting = this[deploys].isCollecting ? undefined : this.#host(config, make);
     const forget = this[deploys].define({ config, factory: factory as never });
     return {
       name: kind,
@@ -257,24 +185,38 @@ export class MeshAgents implements Agents {
       watch: (key, watchOptions) => this.watch<View>(this.get(kind, key).id, watchOptions),
       [Symbol.asyncDispose]: async () => {
         forget();
-        await Promise.all([this.#supervisor.undefine(hosted), this.#sleep.undefine(hosted)]);
-        undeclare?.();
-        disown?.();
+        await stopHosting?.();
       },
     };
   }
 
-  async #bringHere(id: AgentId): Promise<void> {
-    const { self } = this.#parts.entries;
-    const { node } = await this.#sleep.wake(id, { node: self }, {});
-    if (node !== self) await this.move(id, { to: self });
+  /** Returns the function that ends the hosting. Any kind may have supervised agents, such as the children of others. */
+  #host(config: KindConfig, factory: HostedKind['factory']): () => Promise<void> {
+    const { homes, rules, onError } = this.#parts;
+    const { supervisor } = this.#supervised;
+    const { sleep } = this.#durable;
+    const { name, idleMs } = config;
+    const sleeping = idleMs === undefined ? undefined : sleep.kindOf(config, idleMs, factory);
+    const kind: HostedKind = sleeping ?? { config, factory };
+    const former = this.#hosted.byName.get(name);
+    const forgetHome = homes.declare(name, config.home);
+    this.#hosted.add(kind);
+    supervisor.onDefined(kind);
+    const forgetHosts = rules.declare(name, config.hosts);
+    if (former !== undefined) sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${name}'`));
+    if (sleeping !== undefined) sleep.define(sleeping);
+    return async () => {
+      await Promise.all([this.#hosted.remove(kind, () => supervisor.clear(name)), sleep.undefine(kind)]);
+      forgetHosts();
+      forgetHome();
+    };
   }
 
   #rulesOf(id: AgentId): KindRules | undefined {
-    const config = this.#kinds.get(this.#parts.registry.lookup(id)?.kind ?? '')?.config;
+    const config = this.#hosted.byName.get(this.#parts.registry.lookup(id)?.kind ?? '')?.config;
     if (config === undefined) return undefined;
     const { concurrency, mailboxSize, idleMs } = config;
-    return { concurrency, mailboxSize, admits: idleMs === undefined ? undefined : this.#sleep.admits };
+    return { concurrency, mailboxSize, admits: idleMs === undefined ? undefined : this.#durable.sleep.host.admits };
   }
 
   start<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>> {
@@ -284,135 +226,58 @@ export class MeshAgents implements Agents {
   async #start<Api>(kind: string, options: StartOptions = {}, wanted: StartRequest): Promise<StartedAgent<Api>> {
     checkCall('start', startArguments, options, { kind });
     // A child lives as long as its parent.
-    const sleeps = this.#sleep.kinds.has(kind) && wanted.parent === undefined;
+    const sleeps = this.#durable.kinds.has(kind) && wanted.parent === undefined;
     const { id = this.#newId(sleeps ? `${kind}/` : `${kind}-`), input } = options;
     checkStart(id, input);
     this.#parts.rules.require(id);
     if (sleeps && kindOfId(id) === kind) {
-      const { signal, timeoutMs } = options;
-      await this.#sleep.wake(id, { input: copyPayload(input) }, options);
-      if (this.#sleep.has(id)) await this.#parts.records.keep(id, kind, { signal, timeoutMs });
-    } else if (sleeps && !this.#supervised.keeps(id)) {
+      await this.#durable.start(id, options);
+      return keyedRef<Api>(this.#refs, kind, id);
+    }
+    if (sleeps && !this.#supervised.keeps(id)) {
       const text = `The kind '${kind}' has idleMs, so the ids of its agents are '${kind}/KEY', not '${id}'. Use agents.get('${kind}', key).`;
       throw new QuorateError('INVALID_ARGUMENT', text, { id, kind });
-    } else await this.#supervised.start(kind, id, options, wanted);
-    return sleeps && kindOfId(id) === kind
-      ? keyedRef<Api>(this.#refs, kind, id)
-      : withId(this.#parts.messaging.ref<Api>(id), id);
+    }
+    await this.#supervised.start(kind, id, options, wanted);
+    return withId(this.#parts.messaging.ref<Api>(id), id);
   }
 
   async stop(id: AgentId, options: WaitOptions = {}): Promise<boolean> {
     checkCall('stop', stopArguments, options, { id });
     this.#parts.rules.require(id);
-    return this.#sleep.has(id) ? this.#sleep.stop(id, options) : this.#supervised.stop(id, options);
+    return this.#durable.has(id) ? this.#durable.stop(id, options) : this.#supervised.stop(id, options);
   }
 
   async delete(id: AgentId, given: WaitOptions & DeleteAgentOptions = {}): Promise<boolean> {
     checkCall('delete', deleteArguments, given, { id });
-    checkAgentId(id);
-    this.#parts.rules.require(id);
-    const { keepDocuments, ...options } = given;
-    const { resources, documents } = this.#parts.features;
-    const had = await Promise.all(resources.filter(canWake).map((owned) => owned.delete(id, options)));
-    const wasRunning = await (this.#sleep.has(id)
-      ? this.#sleep.stop(id, options, { isDeleted: true })
-      : this.#supervised.stop(id, options));
-    await this.#supervised.untilEnded(id, options);
-    // The agent's resources go first, because an alarm could wake it anew.
-    had.push(...(await Promise.all(resources.map((owned) => owned.delete(id, options)))));
-    if (!keepDocuments && (wasRunning || (await this.#namesAgent(id, options))))
-      had.push(await documents.delete(id, options));
-    const { specs, replicator } = this.#supervisor;
-    const sleeps = this.#sleep.kinds.mayWake(id) || this.#parts.homes.ruleOf(kindOfId(id)) !== undefined;
-    if (!sleeps || specs.newest(id) !== undefined) had.push(await untilAborted(replicator.erase(id), options.signal));
-    if (sleeps) had.push(await this.#sleep.delete(id, options));
-    this.#sleep.lastErrors.forget(kindOfId(id), { id, isPrefix: false });
-    await this.#parts.settled();
-    return wasRunning || had.includes(true);
-  }
-
-  /** Any name can be a document's, so only an agent that exists, or `KIND/KEY` of a known kind, takes documents along. */
-  async #namesAgent(id: AgentId, options: WaitOptions): Promise<boolean> {
-    const { specs } = this.#supervisor;
-    if (this.#sleep.kinds.mayWake(id) || specs.hosts.of(kindOfId(id)).length > 0) return true;
-    return specs.newest(id) !== undefined || (await this.#parts.records.get(id, options)) !== undefined;
+    return deleteAgent(this.#deletion, id, given);
   }
 
   async *all(kind: string, options: Parameters<Agents['all']>[1] = {}): AsyncGenerator<KeyedAgent, void> {
     const { prefix, after, signal, onAbsent } = checkCall('all', allArguments, options, { kind });
     const range = { prefix: `${kind}/${prefix}`, after: after && `${kind}/${after}`, signal, onAbsent };
     for await (const { id, node, bytes, savedAt } of this.#parts.records.list(kind, range)) {
-      yield {
-        id,
-        key: id.slice(kind.length + 1),
-        state: node === undefined ? 'asleep' : 'awake',
-        node,
-        bytes,
-        savedAt,
-      };
+      const state = node === undefined ? 'asleep' : 'awake';
+      yield { id, key: id.slice(kind.length + 1), state, node, bytes, savedAt };
     }
   }
 
   find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents> {
-    return this.#search.find(criteria, options);
+    return this.#durable.search.find(criteria, options);
   }
 
   async inspect(id: AgentId, options: InspectOptions = {}): Promise<AgentDetails | undefined> {
     const { largeValues, signal, timeoutMs } = checkCall('inspect', inspectArguments, options, { id });
-    const { records } = this.#parts;
-    const record = await records.get(id, { signal, timeoutMs });
-    if (record === undefined) return undefined;
-    const [content, lastError] = await Promise.all([
-      records.contentOf(id, largeValues || record.bytes <= maxValueBytes, { signal, timeoutMs }),
-      this.#sleep.lastErrors.find(record.kind, id),
-    ]);
-    return { ...record, ...content, lastError };
+    return this.#durable.inspect(id, largeValues, { signal, timeoutMs });
   }
 
   async kinds(options?: Parameters<Agents['kinds']>[0]): Promise<readonly KindCount[]> {
-    const wanted = checkCall('kinds', kindsArguments, options);
-    const { records, homes } = this.#parts;
-    // The hosts of a kind with homes may all be cut off.
-    const kinds = [...new Set([...this.#sleep.kinds.names(), ...homes.kinds()])].sort();
-    const counting = Promise.all(kinds.map((kind) => this.#sleep.countAwake(kind, wanted)));
-    const [kept, awakeOf] = await Promise.all([records.counts(kinds, wanted), counting]);
-    return kinds.map((kind, at) => {
-      const awake = awakeOf[at] as number;
-      return { kind, agents: Math.max(kept[at] as number, awake), awake };
-    });
+    return this.#durable.countByKind(checkCall('kinds', kindsArguments, options));
   }
 
   async deleteAll(kind: string, options: KeyRange & DeleteAgentOptions = {}): Promise<number> {
     const { prefix: keys, signal, keepDocuments } = checkCall('deleteAll', deleteAllArguments, options, { kind });
-    const { records, features, homes } = this.#parts;
-    const prefix = `${kind}/${keys}`;
-    this.#parts.rules.require(prefix);
-    const wait = signal === undefined ? {} : { signal };
-    const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
-      agent.kind === kind && agent.id.startsWith(prefix);
-    const stopAwake = async (isDeleted: boolean) =>
-      inBatches(await this.#sleep.awake(kind, prefix, wait), async ({ id, node }) => {
-        const wasAwake = await this.#sleep.stopAwake({ id, node }, wait, { isDeleted });
-        // An agent whose only edits are still on their way has now lost its record.
-        if (wasAwake && isDeleted && !keepDocuments) await features.documents.delete(id, wait);
-        return wasAwake;
-      });
-    const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, { ...wait, keepDocuments });
-    // Without this, an absent home would leave the agents of the others without their alarms.
-    if (homes.ruleOf(kind) !== undefined) await records.requireAll(kind, prefix, wait);
-    await Promise.all(features.resources.filter(canWake).map((owned) => owned.deleteAll(prefix, wait)));
-    let count = await inBatches(this.#supervised.list().filter(isMeant), deleteOne);
-    await stopAwake(true);
-    await Promise.all(features.resources.map((owned) => owned.deleteAll(prefix, wait)));
-    if (!keepDocuments) await features.documents.deleteAll(prefix, wait);
-    count += await records.deleteAll(kind, { prefix, signal });
-    await stopAwake(false);
-    this.#sleep.lastErrors.forget(kind, { id: prefix, isPrefix: true });
-    // Some agents have saves, but have never had a record.
-    for await (const saved of records.saved(prefix, wait)) {
-      if (isMeant(saved) && (await deleteOne(saved))) count += 1;
-    }
-    return count;
+    return deleteAgents(this.#deletion, kind, `${kind}/${keys}`, { keepDocuments, ...(signal && { signal }) });
   }
 
   async *saved(options: SavedOptions = {}): AsyncGenerator<SavedAgent, void> {
@@ -423,7 +288,7 @@ export class MeshAgents implements Agents {
   async move(id: AgentId, options: MoveOptions = {}): Promise<void> {
     checkCall('move', moveArguments, options);
     this.#parts.rules.require(`${id}`);
-    await (this.#sleep.has(id) ? this.#sleep.move(id, options.to, options) : this.#supervised.move(id, options));
+    await (this.#durable.has(id) ? this.#durable.move(id, options.to, options) : this.#supervised.move(id, options));
   }
 
   get<Api = AnyApi>(of: string | AgentDefinition<Api>, which: string | object): StartedAgent<Api> {
@@ -437,7 +302,8 @@ export class MeshAgents implements Agents {
   }
 
   messagingFor(id: AgentId): KeyedMessaging | undefined {
-    const [kind, { kinds }] = [kindOfId(id), this.#sleep];
+    const kind = kindOfId(id);
+    const { kinds } = this.#durable;
     if (!kinds.has(kind) && kinds.hosts.of(kind).length === 0) return undefined;
     checkAgentId(id);
     const record = this.#parts.registry.lookup(id);
@@ -445,18 +311,15 @@ export class MeshAgents implements Agents {
   }
 
   watch<View = Value>(id: AgentId, options?: Pick<StartOptions, 'signal'>): AsyncIterable<View> {
-    return this.#views.watch<View>(id, options);
+    return this.#durable.views.watch<View>(id, options);
   }
 
   team<Reply = Value>(name: string, options: TeamOptions<Reply>): Promise<Team<Reply>> {
     const { self } = this.#parts.entries;
     // The team is pinned from the start, so that it ends with this node even if the node dies before it runs.
     const startHere: TeamTools['startHere'] = (kind, asked) => this.#start(kind, asked, { host: self, isPinned: true });
-    return makeTeam(
-      { ...this.#parts, self, startHere, agents: this, search: this.#search, kinds: this.#sleep.kinds },
-      name,
-      options,
-    );
+    const { search, kinds } = this.#durable;
+    return makeTeam({ ...this.#parts, self, startHere, agents: this, search, kinds }, name, options);
   }
 
   plan(kind: string, count = 1): readonly Placement[] {
@@ -465,36 +328,20 @@ export class MeshAgents implements Agents {
         count,
       });
     }
-    const wanted: PlacementRequest[] = [];
-    for (let number = 1; wanted.length < count; number++) {
-      const id = `${kind}-${number}`;
-      if (!this.#supervised.keeps(id)) wanted.push({ id, kind });
-    }
-    return this.#placer.plan(wanted);
+    return this.#supervised.plan(kind, count);
   }
 
   async rebalance(options?: RebalanceOptions): Promise<Rebalancing> {
-    const { share, dryRun, signal } = checkCall('rebalance', rebalanceArguments, options);
-    const proposed = rebalance(this.#placer.view(), { share });
-    if (!dryRun) {
-      const moves = proposed.moves.map(({ agent, to }) => this.move(agent, { to, ...(signal && { signal }) }));
-      const failed = (await Promise.allSettled(moves)).flatMap((move) =>
-        move.status === 'rejected' ? [move.reason] : [],
-      );
-      // An agent may have ended or moved in the meantime. The other moves still stand.
-      const fatal = failed.find((error) => !isQuorateError(error) || !harmlessMoveErrors.has(error.code));
-      if (fatal !== undefined) throw fatal;
-    }
-    return proposed;
+    return this.#supervised.rebalance(checkCall('rebalance', rebalanceArguments, options));
   }
 
   resume(): readonly string[] {
-    this.#supervisor.giveUpStates();
+    this.#supervised.supervisor.giveUpStates();
     return this.#parts.resumption.force();
   }
 
   list(): readonly AgentStatus[] {
-    const awake = this.#sleep.list();
+    const awake = this.#durable.list();
     const supervised = this.#supervised.list();
     if (awake.length === 0) return supervised;
     return [...new Map([...supervised, ...awake].map((status) => [status.id, status])).values()].sort(byId);
@@ -505,21 +352,23 @@ export class MeshAgents implements Agents {
   }
 
   /** Moves the agents of this node to other nodes that can run them. */
-  async drain(): Promise<void> {
-    this[deploys].stop();
-    await Promise.all([this.#supervisor.drain(false), this.#sleep.drain(false)]);
+  drain(): Promise<void> {
+    return this.#drain(false);
   }
 
-  /** Moves the agents of this node, ends those that cannot move, and stops the supervisor. */
+  async #drain(mustEnd: boolean): Promise<void> {
+    this.#hosted.leave();
+    await Promise.all([this.#supervised.supervisor.drain(mustEnd), this.#durable.drain(mustEnd)]);
+  }
+
+  /** Moves the agents of this node, and ends those that cannot move. */
   async close(): Promise<void> {
     this.#parts.resumption.leave();
-    this[deploys].stop();
     try {
-      await Promise.all([this.#supervisor.drain(true), this.#sleep.drain(true)]);
+      await this.#drain(true);
     } finally {
-      this.#sleep.close();
-      this.#supervisor.stop();
-      await Promise.all([this.#runs.stop(), this.#parts.records.stop(), this.#states.orderedStates.stop()]);
+      this.#hosted.stop();
+      await Promise.all([this.#durable.close(), this.#supervised.close(), this.#parts.records.stop()]);
     }
   }
 
@@ -527,13 +376,4 @@ export class MeshAgents implements Agents {
     const { rng } = this.#parts;
     return `${start}${Array.from({ length: 8 }, () => letters[rng.below(letters.length)]).join('')}`;
   }
-}
-
-/** Returns how many of the calls resolved with true. */
-async function inBatches<T>(all: readonly T[], act: (one: T) => Promise<boolean>): Promise<number> {
-  let count = 0;
-  for (let at = 0; at < all.length; at += batchSize) {
-    count += (await Promise.all(all.slice(at, at + batchSize).map(act))).filter(Boolean).length;
-  }
-  return count;
 }

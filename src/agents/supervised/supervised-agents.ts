@@ -1,3 +1,6 @@
+/** The agents that the mesh keeps running. A request writes a spec, and waits until some supervisor has acted on it. */
+
+import { ignoring } from '../../base/catching.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { decodeValue, encodeLarge } from '../../base/encoding/codec.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
@@ -5,25 +8,35 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { pause } from '../../base/runtime/clock.ts';
+import type { HybridClock } from '../../base/runtime/hlc.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { type Criteria, compileCriteria } from '../../crdt/registry/criteria.ts';
+import type { Membership } from '../../protocols/membership/membership.ts';
 import type { CastOptions } from '../../protocols/messaging/call-options.ts';
 import { type AgentManager, resendMs } from '../../protocols/messaging/managed-agents.ts';
 import { isUndelivered, notBack, notDelivered } from '../../protocols/messaging/outcome.ts';
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
-import type { Registry } from '../../protocols/registry/registry.ts';
+import type { NamedValue } from '../../protocols/replication/feed-journal.ts';
+import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { AgentStatus, Agents, StuckAgents } from '../api/agents.ts';
+import type { Placement, Rebalancing } from '../api/placement.ts';
 import type { StartOptions } from '../api/starting.ts';
-import type { Placer } from './placement/placer.ts';
+import { type PlacementRequest, Placer } from './placement/placer.ts';
+import { rebalance } from './placement/rebalance.ts';
 import { inlineOf } from './saves/inline.ts';
+import { OrderedStates, type OrderedStatesParts } from './saves/ordered-states.ts';
+import { SavedStates, type SavedStatesParts } from './saves/saved-states.ts';
 import type { Spec } from './specs/spec.ts';
-import type { Supervisor, SupervisorParts } from './supervisor/supervisor.ts';
+import { SpecStore } from './specs/spec-store.ts';
+import { Supervisor, type SupervisorParts } from './supervisor/supervisor.ts';
 
-export interface SupervisedAgentsParts extends Pick<SupervisorParts, 'clock' | 'entries' | 'resumption' | 'settled'> {
-  readonly registry: Pick<Registry, 'lookup'>;
-  readonly supervisor: Supervisor;
-  readonly placer: Placer;
+export interface SupervisedAgentsParts
+  extends Omit<SupervisorParts, 'specs' | 'states' | 'placer'>,
+    Pick<OrderedStatesParts, 'client' | 'status'>,
+    Pick<SavedStatesParts, 'store' | 'peers'> {
+  readonly hlc: HybridClock;
+  readonly membership: Membership;
   /** Whether a message to this id wakes its agent. */
   readonly mayWake: (id: AgentId) => boolean;
   readonly isClaimOfWake: (claimedAt: number) => boolean;
@@ -37,14 +50,46 @@ const defaultTimeoutMs = 60_000;
 const momentMs = 1_000;
 
 export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeable'> {
+  readonly supervisor: Supervisor;
   readonly #parts: SupervisedAgentsParts;
-  readonly #supervisor: Supervisor;
+  readonly #specs: SpecStore;
+  readonly #states: SavedStates;
   readonly #placer: Placer;
 
   constructor(parts: SupervisedAgentsParts) {
+    const specs = new SpecStore(parts.entries, parts.clock, parts.hlc, (bytes) => parts.store.putShort(bytes));
+    // Peers may ask for what this disk holds.
+    parts.store.ready().catch((error: unknown) => parts.onError(error, 'opening the saved states of agents'));
     this.#parts = parts;
-    this.#supervisor = parts.supervisor;
-    this.#placer = parts.placer;
+    this.#specs = specs;
+    this.#states = new SavedStates({
+      ...parts,
+      orderedStates: new OrderedStates(parts),
+      storers: () => specs.storers(),
+      authorsOf: (id) => specs.of(id).map(({ author }) => author),
+    });
+    this.#placer = new Placer({ ...parts, specs });
+    this.supervisor = new Supervisor({ ...parts, specs, states: this.#states, placer: this.#placer });
+  }
+
+  close(): Promise<void> {
+    this.supervisor.stop();
+    return this.#states.orderedStates.stop();
+  }
+
+  /** Returns the states and inputs that specs name by reference, for a continuous backup of the feeds. */
+  namedValues(): NamedValue[] {
+    const { isReachable } = this.#states.orderedStates;
+    return [...this.#specs.agents.referring].flatMap(({ id, current }) => {
+      if (current === undefined) return [];
+      const { author, spec, references } = current;
+      const fetch = this.#states.chunksOf({ id, kind: spec.kind });
+      return references.map((value) => {
+        // With a quorum, hosts bring states to the validators. Inputs never go there.
+        const isKept = isReachable && value.hash !== spec.storedInput?.hash;
+        return { value, fetch, isAtRisk: !isKept && (this.#states.store.has(value) || this.#specs.isLive(author)) };
+      });
+    });
   }
 
   async start(kind: string, id: AgentId, options: StartOptions, wanted: StartRequest): Promise<void> {
@@ -57,7 +102,7 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
       // The caller gives up, so an agent that has never run is not wanted any more.
       const spec = this.#spec(id);
       const isUnknown = options.id === undefined || (former === undefined && spec?.host === undefined);
-      if (isUnknown && spec?.kind === kind) this.#supervisor.specs.end(id, 'unwanted');
+      if (isUnknown && spec?.kind === kind) this.#specs.end(id, 'unwanted');
       throw error;
     }
     await this.#parts.settled();
@@ -65,7 +110,7 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
 
   /** Whether the agent runs under a spec, or has ended with a state that only its spec has. */
   needsSpec(id: AgentId): boolean {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
+    const spec = this.#specs.newest(id)?.spec;
     return spec !== undefined && (spec.ending === undefined || spec.archivedAt !== spec.savedAt);
   }
 
@@ -86,7 +131,7 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
 
   async stop(id: AgentId, options: WaitOptions): Promise<boolean> {
     if (this.#isBehind) await this.#until(id, () => !this.#isBehind, options);
-    if (!this.#supervisor.specs.end(id, 'stopped')) return false;
+    if (!this.#specs.end(id, 'stopped')) return false;
     await this.#until(id, () => this.#parts.registry.lookup(id) === undefined, options);
     await this.#parts.settled();
     return true;
@@ -113,7 +158,7 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
     const isMeant = (node: NodeId): boolean => (to ?? node) === node && node !== host;
     const { node: next, text } = this.#placer.planOne({ id, kind, zone }, isMeant);
     if (next === undefined) {
-      const hasHost = this.#supervisor.specs.hosts.of(kind).some(({ node }) => isMeant(node));
+      const hasHost = this.#parts.hosts.of(kind).some(({ node }) => isMeant(node));
       const none =
         to === undefined
           ? `No other live node hosts the kind '${kind}'.`
@@ -121,7 +166,7 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
       const why = hasHost ? text : none;
       throw new QuorateError('NO_MATCH', `Agent '${id}' cannot move. ${why}`, { id, kind, to });
     }
-    this.#supervisor.specs.write(id, spec, { next });
+    this.#specs.write(id, spec, { next });
     const isThere = (): boolean => {
       const now = this.#spec(id);
       const at = this.#parts.registry.lookup(id)?.node;
@@ -135,13 +180,38 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
           throw new QuorateError('CONFLICT', `Agent '${id}' was moved to another node at the same moment.`, { id });
         }
         // The host saved a state before it received the request, and so overwrote it.
-        this.#supervisor.specs.write(id, now, { next });
+        this.#specs.write(id, now, { next });
       }
       if (at === undefined || (at === host && !isBack) || now.host !== at) return false;
       const text = `Agent '${id}' could not be moved there: one of the two nodes was lost meanwhile. It runs on another one.`;
       throw new QuorateError('NO_MATCH', text, { id, kind, node: at });
     };
     await this.#until(id, isThere, options);
+  }
+
+  plan(kind: string, count: number): readonly Placement[] {
+    const wanted: PlacementRequest[] = [];
+    for (let number = 1; wanted.length < count; number++) {
+      const id = `${kind}-${number}`;
+      if (!this.keeps(id)) wanted.push({ id, kind });
+    }
+    return this.#placer.plan(wanted);
+  }
+
+  async rebalance({
+    share,
+    dryRun,
+    signal,
+  }: { share: number; dryRun: boolean } & OrderingOptions): Promise<Rebalancing> {
+    const proposed = rebalance(this.#placer.view(), { share });
+    if (dryRun) return proposed;
+    const moves = proposed.moves.map(async ({ agent, to }) => {
+      this.#parts.rules.require(agent);
+      // An agent may have ended or moved in the meantime. The other moves still stand.
+      await this.move(agent, { to, ...(signal && { signal }) }).catch(ignoring('NOT_FOUND', 'CONFLICT', 'NO_MATCH'));
+    });
+    for (const move of await Promise.allSettled(moves)) if (move.status === 'rejected') throw move.reason;
+    return proposed;
   }
 
   /** Sends a message to the agent of a key. Starts the agent again whenever it finishes before the message arrives. */
@@ -170,7 +240,7 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
       try {
         return await (waits ? send(copy, rest()) : send(message, options));
       } catch (error) {
-        const ending = this.#supervisor.specs.newest(id)?.spec.ending;
+        const ending = this.#specs.newest(id)?.spec.ending;
         // Another caller may have started it again already.
         if (!isMissed(error) || (ending !== 'done' && ending !== undefined)) throw error;
         // A factory that calls `done` would do so each time.
@@ -201,18 +271,17 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
 
   /** Returns whether the last run may still save a state. A new start must wait for that state. */
   #isEnding(id: AgentId): boolean {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
+    const spec = this.#specs.newest(id)?.spec;
     return spec?.ending !== undefined && this.#parts.registry.lookup(id)?.kind === spec.kind;
   }
 
   list(): readonly AgentStatus[] {
-    const { specs } = this.#supervisor;
     const { obstacle } = this.#parts.resumption;
-    return specs
+    return this.#specs
       .ids()
       .toSorted()
       .flatMap((id) => {
-        const spec = specs.newest(id)?.spec;
+        const spec = this.#specs.newest(id)?.spec;
         if (spec === undefined) return [];
         const status = this.#statusOf(id, spec);
         const isHeld = obstacle !== undefined && spec.ending === undefined && status.state !== 'running';
@@ -222,26 +291,26 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
 
   /** Returns the agents that have been unable to start for a while, and why one of them is. */
   stuck(): StuckAgents | undefined {
-    const ids = this.#supervisor.stuck();
+    const ids = this.supervisor.stuck();
     const [id] = ids;
     return id === undefined ? undefined : { count: ids.length, id, why: this.#whyLate(id, this.#spec(id)) };
   }
 
   #spec(id: AgentId): Spec | undefined {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
+    const spec = this.#specs.newest(id)?.spec;
     return spec?.ending === undefined ? spec : undefined;
   }
 
   #statusOf(id: AgentId, { kind, host, ending, error, isWaiting }: Spec): AgentStatus {
-    const isHosted = host !== undefined && this.#supervisor.specs.hosts.has(host, kind);
+    const isHosted = host !== undefined && this.#parts.hosts.has(host, kind);
     const alive = this.#isAt(id, host) ? 'running' : isHosted && !isWaiting ? 'starting' : 'waiting';
     const state = ending === undefined ? alive : ending === 'failed' ? 'failed' : 'ended';
-    return { id, kind, state, node: host, error: this.#supervisor.problemOf(id) ?? error };
+    return { id, kind, state, node: host, error: this.supervisor.problemOf(id) ?? error };
   }
 
   /** Writes a spec for the agent, unless it is running. Returns the previous spec. Throws `ALREADY_REGISTERED`. */
   #want(kind: string, id: AgentId, wanted: StartRequest): Spec | undefined {
-    const former = this.#supervisor.specs.newest(id)?.spec;
+    const former = this.#specs.newest(id)?.spec;
     const record = this.#parts.registry.lookup(id);
     // One that has woken gives way to a spec.
     const hasWoken = record?.kind === kind && this.#parts.isClaimOfWake(record.claimedAt);
@@ -251,9 +320,14 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
       const input = inlineOf(encodeLarge(`The input of agent '${id}'`, wanted.input));
       // Only this node has its own round-trip times.
       const host = this.#placer.isNearest(kind) ? this.#placer.place([{ id, kind }])[0] : undefined;
-      this.#supervisor.specs.create(id, former, { kind, host, ...wanted, input });
+      this.#specs.create(id, former, { kind, host, ...wanted, input });
     }
     return former;
+  }
+
+  /** Whether the agent has a spec, even one that has ended. */
+  knows(id: AgentId): boolean {
+    return this.#specs.newest(id) !== undefined;
   }
 
   keeps(id: AgentId): boolean {
@@ -261,28 +335,27 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
   }
 
   awaited(criteria: Criteria, exclude: readonly AgentId[]): AgentId | undefined {
-    const { specs } = this.#supervisor;
     const tests = compileCriteria(criteria);
     const isAwaited = (id: AgentId): boolean => {
       const kind = this.#parts.registry.lookup(id) === undefined ? this.#spec(id)?.kind : undefined;
-      const host = kind === undefined ? undefined : specs.hosts.of(kind)[0];
+      const host = kind === undefined ? undefined : this.#parts.hosts.of(kind)[0];
       if (kind === undefined || host === undefined) return false;
       const { capabilities } = host;
       return !exclude.includes(id) && tests.every((test) => test.holds({ id, kind, capabilities }));
     };
     // An agent that is not registered is unsettled.
-    return [...specs.agents.unsettled].find(({ id }) => isAwaited(id))?.id;
+    return [...this.#specs.agents.unsettled].find(({ id }) => isAwaited(id))?.id;
   }
 
   replicasOf(kind: string): AgentId[] {
-    const { declared } = this.#supervisor.specs.agents;
+    const { declared } = this.#specs.agents;
     return [...declared].flatMap(({ id, current }) => (current?.spec.kind === kind ? [id] : []));
   }
 
   whenBack(id: AgentId, wait: WaitOptions): Promise<void> {
     const isBack = (): boolean => {
       if (this.#parts.registry.lookup(id) !== undefined) return true;
-      const spec = this.#supervisor.specs.newest(id)?.spec;
+      const spec = this.#specs.newest(id)?.spec;
       if (spec?.ending === 'failed' || (spec?.ending === 'done' && !spec.hasWorked)) throw notRunning(id, spec);
       return this.#spec(id) === undefined;
     };
@@ -290,13 +363,13 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
   }
 
   wake(id: AgentId): void {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
+    const spec = this.#specs.newest(id)?.spec;
     if (spec?.ending !== 'done' || !spec.hasWorked || spec.isDeclared || spec.parent !== undefined) return;
     if (id.startsWith(`${spec.kind}/`)) this.#want(spec.kind, id, {});
   }
 
   #isRunning(id: AgentId, kind: string): boolean {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
+    const spec = this.#specs.newest(id)?.spec;
     if (spec === undefined) return false;
     // Two nodes started the same id at the same moment, with different kinds. Either may win until one runs.
     if (spec.kind !== kind && (spec.ending !== undefined || this.#isAt(id, spec.host))) throw otherAgent(id, kind);
@@ -316,30 +389,29 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
 
   /** Resolves when `test` returns true, and rejects if it throws. Calls it after each change of the agent. */
   #until(id: AgentId, test: () => boolean, { signal, timeoutMs = defaultTimeoutMs }: WaitOptions): Promise<void> {
-    return this.#supervisor.waiters.until(id, test, { signal, timeoutMs, late: () => this.#late(id, timeoutMs) });
+    return this.supervisor.waiters.until(id, test, { signal, timeoutMs, late: () => this.#late(id, timeoutMs) });
   }
 
   #late(id: AgentId, timeoutMs: number): QuorateError {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
+    const spec = this.#specs.newest(id)?.spec;
     const text = `Agent '${id}' was not ready within ${duration(timeoutMs)}: ${this.#whyLate(id, spec)}`;
-    const hosts = this.#supervisor.specs.hosts.of(spec?.kind ?? '').length;
+    const hosts = this.#parts.hosts.of(spec?.kind ?? '').length;
     return new QuorateError('TIMED_OUT', text, { id, kind: spec?.kind, hosts, error: spec?.error });
   }
 
   #whyLate(id: AgentId, spec: Spec | undefined): string {
     const { kind = '', host, zone } = spec ?? {};
-    const error = this.#supervisor.problemOf(id) ?? spec?.error;
+    const error = this.supervisor.problemOf(id) ?? spec?.error;
     const { obstacle } = this.#parts.resumption;
     if (obstacle !== undefined) return obstacle.replace(/^T/, 't');
     if (this.#isEnding(id)) return 'its last run has not ended yet.';
     const more = 'See agents.list() for its state.';
-    if (this.#supervisor.specs.hosts.of(kind).length === 0) {
-      const meant = didYouMean(kind, [...this.#supervisor.specs.hosts.kinds()]);
+    if (this.#parts.hosts.of(kind).length === 0) {
+      const meant = didYouMean(kind, [...this.#parts.hosts.kinds()]);
       return `no live node hosts the kind '${kind}'.${meant} Call agents.define('${kind}', …) in a process of this mesh.`;
     }
     if (error !== undefined) return `${withoutStop(error)}. ${more}`;
-    if (host !== undefined && this.#supervisor.specs.hosts.has(host, kind))
-      return `its node has not started it yet. ${more}`;
+    if (host !== undefined && this.#parts.hosts.has(host, kind)) return `its node has not started it yet. ${more}`;
     return `${this.#placer.planOne({ id, kind, zone }, () => true).text.replaceAll('\n', ' ')} ${more}`;
   }
 }

@@ -55,7 +55,7 @@ export function infrastructureOver<Custom>(
     rng,
     liars: options.membership.liars,
     registry,
-    sleeping: (id) => (messaging.sendQueues.waker?.mayWake(id) ? knownAsleep(id, parts.kinds()) : undefined),
+    sleeping: (id) => (messaging.sendQueues.waker?.known.mayWake(id) ? knownAsleep(id, parts.kinds()) : undefined),
     resultOf: (run, signal) => context.run(() => parts.workflows().get(run).result({ signal }), undefined),
     messaging,
     onError,

@@ -41,7 +41,7 @@ export function sleepersOver<Custom>(
       .of(kindKey(kind))
       .values()
       .some((entry) => 'clients' in Object(entry));
-  const has: Sleepers['has'] = (agent) => messaging.sendQueues.waker?.mayWake(agent) === true;
+  const has: Sleepers['has'] = (agent) => messaging.sendQueues.waker?.known.mayWake(agent) === true;
   return (home) => ({
     has,
     learn: (agent) => messaging.unheard?.learn(agent),

@@ -395,7 +395,10 @@ export class LocalMessaging implements Messaging {
   }
 
   #needsLookup(target: AgentId | Criteria): boolean {
-    return this.seek !== undefined || (typeof target === 'string' && this.unheard?.learnInRun(target) !== undefined);
+    if (this.seek !== undefined) return true;
+    return (
+      typeof target === 'string' && !this.sendQueues.takes(target) && this.unheard?.learnInRun(target) !== undefined
+    );
   }
 
   #seek(target: AgentId | Criteria): Promise<void> | undefined {

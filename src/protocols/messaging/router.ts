@@ -210,7 +210,7 @@ export class Router {
   timeoutFor(agent: AgentId, options: CastOptions | undefined): number {
     if (options?.timeoutMs !== undefined) return options.timeoutMs;
     const record = this.stopped ? undefined : this.#registry.lookup(agent);
-    const stated = record === undefined ? this.sendQueues.waker?.timeoutOf(agent) : record.timeoutMs;
+    const stated = record === undefined ? this.sendQueues.waker?.known.timeoutOf(agent) : record.timeoutMs;
     return stated ?? this.#host.limits.defaultTimeoutMs;
   }
 

@@ -41,11 +41,10 @@ export interface WakeAttempt {
   onCutOff?(error: QuorateError): void;
 }
 
-export interface Waker {
+/** What this node knows of agents that may sleep. A message to one that is awake needs no more than this. */
+export interface KnownSleepers {
   /** Whether a message to this id wakes an agent. It is asked for every message. */
   mayWake(agent: AgentId): boolean;
-  /** Asks other nodes for the answer to `mayWake`, if this one has a partial registry and needs to. Never rejects. */
-  learn?(agent: AgentId): Promise<void> | undefined;
   /** The default timeout of an agent that is asleep. */
   timeoutOf(agent: AgentId): number | undefined;
   addressOf(agent: AgentId): AgentAddress | undefined;
@@ -55,6 +54,12 @@ export interface Waker {
   waitsForHome(agent: AgentId, method: string): boolean;
   /** Whether a call of this method may be sent again although it may have run. */
   isRepeatable(agent: AgentId, method: string): boolean;
+}
+
+export interface Waker {
+  readonly known: KnownSleepers;
+  /** Asks other nodes for the answer to `mayWake`, if this one has a partial registry and needs to. Never rejects. */
+  learn?(agent: AgentId): Promise<void> | undefined;
   /** Returns an error if too many searches are waiting already for that of a new call to be in time. */
   refusalOf?(outgoing: Outgoing): QuorateError | undefined;
   /** Wakes the agent if necessary. Resolves with undefined once it is not wanted. Rejects with `AGENT_FAILED`. */
@@ -124,24 +129,24 @@ export class SendQueues {
 
   /** Whether messages to the agent go through `send`. */
   takes(agent: AgentId): boolean {
-    return this.waker?.mayWake(agent) === true || (this.#queues.size > 0 && this.#queues.has(agent));
+    return this.waker?.known.mayWake(agent) === true || (this.#queues.size > 0 && this.#queues.has(agent));
   }
 
   isRepeatable(agent: AgentId, method: string): boolean {
-    return this.waker?.isRepeatable(agent, method) === true;
+    return this.waker?.known.isRepeatable(agent, method) === true;
   }
 
   send(queued: QueuedMessage): void {
     const { outgoing } = queued;
     const { agent } = outgoing;
     const caller = currentCall();
-    if (caller?.agent === agent && this.waker?.waitsForHome(agent, outgoing.method)) caller.needsOwnAgent = true;
+    if (caller?.agent === agent && this.waker?.known.waitsForHome(agent, outgoing.method)) caller.needsOwnAgent = true;
     const mayBeRefused = outgoing.seq === 0 && queued.kind !== 'cast' && isNewWork(outgoing);
     outgoing.seq ||= ++this.#lastSeq;
     const queue = this.#queues.get(agent);
     // An agent of this process that has ended hands a message back at once, so its old address must not be used again.
     const needsLookup = queue === undefined || queue.address?.node === this.#host.self;
-    const address = queue?.isFinding ? undefined : needsLookup ? this.waker?.addressOf(agent) : queue.address;
+    const address = queue?.isFinding ? undefined : needsLookup ? this.waker?.known.addressOf(agent) : queue.address;
     const needsSearch = address === undefined && queue === undefined;
     const refusal = needsSearch && mayBeRefused ? this.waker?.refusalOf?.(outgoing) : undefined;
     if (refusal !== undefined) queued.reject(refusal);
@@ -165,7 +170,7 @@ export class SendQueues {
       } catch (error) {
         if (!isQuorateError(error) || !isUndelivered(error) || clock.now() + resendMs >= lastAt) throw error;
       }
-      this.waker?.forget(outgoing.agent);
+      this.waker?.known.forget(outgoing.agent);
       await pause(clock, resendMs); // The registry is behind.
     }
   }
@@ -318,9 +323,10 @@ export class SendQueues {
     const search: WakeAttempt = Object.assign(queue, {
       refused,
       isWanted: () => queue.waiting.size > 0,
-      onCutOff: (error: QuorateError) => this.#failAll(queue, error, ({ method }) => waker.waitsForHome(agent, method)),
+      onCutOff: (error: QuorateError) =>
+        this.#failAll(queue, error, ({ method }) => waker.known.waitsForHome(agent, method)),
     });
-    if (refused !== undefined) waker.forget(agent);
+    if (refused !== undefined) waker.known.forget(agent);
     let address: AgentAddress | undefined;
     try {
       while (address === undefined && search.isWanted()) address = await waker.find(agent, search);

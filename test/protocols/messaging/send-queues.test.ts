@@ -17,13 +17,15 @@ it('a refusal by an earlier host does not make messages wait for the calls to a 
     deliver: (node, queued) => void sent.set(`${queued.outgoing.message} to ${node}`, queued),
   });
   queues.waker = {
-    mayWake: () => true,
-    isRepeatable: () => false,
-    timeoutOf: () => undefined,
-    addressOf: () => ({ node: first!, claim: 1 }),
+    known: {
+      mayWake: () => true,
+      isRepeatable: () => false,
+      timeoutOf: () => undefined,
+      addressOf: () => ({ node: first!, claim: 1 }),
+      forget() {},
+      waitsForHome: () => expect.unreachable(),
+    },
     find: async () => ({ node: later.shift()!, claim: 1 }),
-    forget() {},
-    waitsForHome: () => expect.unreachable(),
     obstacle: () => expect.unreachable(),
   };
   const send = (text: string) => {

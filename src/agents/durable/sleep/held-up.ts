@@ -7,7 +7,7 @@ import { type Clock, every } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { SendQueues } from '../../../protocols/messaging/send-queues.ts';
 import { heldUp } from '../../../work/workflows/handles/delays.ts';
-import { inRun, type PlaceInRun } from '../../../work/workflows/run/tenure.ts';
+import type { PlaceInRun } from '../../../work/workflows/run/tenure.ts';
 
 const lookMs = 1_000;
 
@@ -24,13 +24,7 @@ export class HeldUp implements Disposable {
   /** Aborts if the step is no longer wanted on this node while the call waits. */
   readonly signal: AbortSignal = this.#over.signal;
 
-  /** Returns undefined outside of a step. */
-  static inStep(clock: Clock, queues: SendQueues, agent: AgentId): HeldUp | undefined {
-    const step = inRun.getStore()?.step;
-    return step && new HeldUp(clock, queues, agent, step);
-  }
-
-  private constructor(clock: Clock, queues: SendQueues, agent: AgentId, step: NonNullable<PlaceInRun['step']>) {
+  constructor(clock: Clock, queues: SendQueues, agent: AgentId, step: NonNullable<PlaceInRun['step']>) {
     this.#clock = clock;
     let looks = 0;
     this.#stop = every(clock, lookMs, () => {

@@ -141,6 +141,13 @@ export class Host {
     return this.#activations.get(id)?.instance;
   }
 
+  /** Whether an agent of this node takes a message. With `claim`, the message is only for that registration. */
+  readonly admits = (id: AgentId, claim: number | undefined): boolean => {
+    const instance = this.instanceOf(id);
+    if (instance?.hasOpened === true) return instance.isOpen && (claim ?? instance.claim) === instance.claim;
+    return claim === undefined || this.#parts.registry.lookup(id)?.claimedAt === claim;
+  };
+
   async wake(request: HomeRequest): Promise<WakeAnswer> {
     const { id } = request;
     for (let hasBegun = false; ; ) {

@@ -14,14 +14,14 @@ import { hasQuorum } from '../../../protocols/store/status.ts';
 import { type Homes, servedBy } from '../../../work/homes/homes.ts';
 import { rootName, zoneIn } from '../../../work/homes/names.ts';
 import { reportKey } from '../../shared/hosts/entries.ts';
-import type { SleepingKinds } from './kinds.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 
 export interface ReachParts {
   readonly clock: Clock;
   readonly homes: Homes;
   readonly entries: Pick<SharedEntries, 'of'>;
   readonly membership: Membership;
-  readonly kinds: SleepingKinds;
+  readonly hosts: KindHosts;
 }
 
 /** A node that has just started has not heard of the others yet. Milliseconds. */
@@ -52,6 +52,11 @@ export class Reach {
   homeOf(id: AgentId): string | undefined {
     const { homes } = this.#parts;
     return homes.known(id)?.name ?? (homes.ruleOf(kindOfId(id)) === 'zone' ? zoneIn(id) || undefined : undefined);
+  }
+
+  /** Like `homeOf`, but answers with the root if only the root can tell. */
+  homeOrRoot(id: AgentId): string {
+    return this.homeOf(id) ?? rootName;
   }
 
   /** Whether the agents of a home may run on this node. */
@@ -85,15 +90,15 @@ export class Reach {
 
   /** Whether no host that this node reaches can wake an agent of that home, and none is about to return. */
   isCutOff(kind: string, home: string): boolean {
-    const { clock, kinds, homes, membership } = this.#parts;
+    const { clock, hosts, homes, membership } = this.#parts;
     if (clock.now() < this.#heardAt) return false;
     if (home === rootName) {
       if (!this.isCutOffFromRoot) return false;
       const isOnThisSide = (node: NodeId): boolean =>
         this.isEdge(node) || membership.get(node)?.home === homes.own?.name;
-      return kinds.hosts.of(kind).every(({ node }) => isOnThisSide(node));
+      return hosts.of(kind).every(({ node }) => isOnThisSide(node));
     }
-    if (this.serves(home) || kinds.hosts.serving(kind, home).length > 0) return false;
+    if (this.serves(home) || hosts.serving(kind, home).length > 0) return false;
     const isRestarting = ({ id, state, since }: Member): boolean =>
       state !== 'removed' && isGone(membership, id) && clock.wallNow() < since + restartMs;
     return !membership.members().some((member) => member.home === home && (isLive(member) || isRestarting(member)));

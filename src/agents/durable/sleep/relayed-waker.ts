@@ -10,7 +10,13 @@ import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
 import { holdsAll, type Membership } from '../../../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
-import type { AgentAddress, Obstacle, WakeAttempt, Waker } from '../../../protocols/messaging/send-queues.ts';
+import type {
+  AgentAddress,
+  KnownSleepers,
+  Obstacle,
+  WakeAttempt,
+  Waker,
+} from '../../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
 import type { KnownRules } from '../../shared/ownership/known-rules.ts';
@@ -30,6 +36,7 @@ const askMs = 5_000;
 const againMs = 250;
 
 export class RelayedWaker implements Waker {
+  readonly known: KnownSleepers = this;
   readonly #parts: RelayedWakerParts;
   /** The kinds that are known to have `idleMs`. */
   readonly #kinds = new Map<string, KindFacts>();

@@ -1,52 +1,34 @@
-/**
- * Agents that sleep: the kinds with `idleMs`. An agent is a record with the validators, and is in the registry only while
- * it is awake. While its kind cannot sleep (`kinds.ts`), it runs under the supervisor. That run ends once it is idle and
- * the kind can sleep, and both keep their state in the record.
- */
+/** Wakes agents and lets them sleep on this node: it answers the requests of senders, and looks after the hosted kinds. */
 
 import * as v from 'valibot';
-import { ignoring, reportUnless } from '../../../base/catching.ts';
-import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { reportUnless } from '../../../base/catching.ts';
+import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { duration } from '../../../base/reporting/duration.ts';
 import { every, pause } from '../../../base/runtime/clock.ts';
-import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
+import { within } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
-import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { MailboxProgress } from '../../../protocols/messaging/agent-queues.ts';
 import { senderOf } from '../../../protocols/messaging/caller.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { CallContext } from '../../../protocols/messaging/messaging.ts';
-import { type AgentAddress, notReady, type WakeAttempt } from '../../../protocols/messaging/send-queues.ts';
-import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
-import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
-import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import { type Home, type Homes, servedBy } from '../../../work/homes/homes.ts';
+import { type Home, servedBy } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
-import { inRun } from '../../../work/workflows/run/tenure.ts';
-import type { AgentStatus } from '../../api/agents.ts';
-import type { KindHost, KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { PlainContext } from '../../shared/kinds/context.ts';
 import type { HostedKind, KindConfig } from '../../shared/kinds/kind-options.ts';
-import type { KnownRules } from '../../shared/ownership/known-rules.ts';
-import { refusalInWords } from '../../shared/placement/explain.ts';
 import type { HomeRecords } from '../../shared/states/home-records.ts';
-import type { DurableHost } from '../calls/durable-host.ts';
 import { Indexer } from '../search/indexer.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
-import { formerKinds, type KindFacts, SleepingKinds } from './kinds.ts';
+import { SleepingKinds, type SleepingKindsParts } from './kinds.ts';
 import { LastErrors } from './last-errors.ts';
 import { Orphans } from './orphans.ts';
 import { Reach, type ReachParts } from './reach.ts';
 import {
-  awakeAnswer,
   awakeRequest,
   findRequest,
   hostId,
   kindRequest,
-  type SleepOptions,
   sleepRequest,
   type WakeAnswer,
   type WakeRequest,
@@ -55,32 +37,18 @@ import {
 import { Spreading } from './spreading.ts';
 import { StoredIds } from './stored-ids.ts';
 import { WakeFailures } from './wake-failures.ts';
-import { isCrowded, WakePlacer } from './wake-placer.ts';
-import { MeshWaker, type WakeOptions, type WakerParts } from './waker.ts';
+import { WakePlacer } from './wake-placer.ts';
+import { MeshWaker, type WakerParts } from './waker.ts';
 
 export interface SleepParts
-  extends Pick<HostParts, 'clock' | 'suspects' | 'startChild' | 'onFailed' | 'onError' | 'onThrown'>,
+  extends Omit<HostParts, 'self' | 'placer' | 'hosted' | 'obstacle' | 'homes' | 'registry'>,
+    Omit<SleepingKindsParts, 'reach' | 'admits' | 'onChange'>,
     Pick<WakerParts, 'supervised'>,
     Pick<ReachParts, 'membership'> {
-  readonly former: () => readonly FormerFeed[];
-  readonly homes: Homes;
   readonly records: HomeRecords;
-  readonly entries: SharedEntries;
-  readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
-  readonly hosts: KindHosts;
-  readonly rules: KnownRules;
-  readonly resumption: { obstacleOf(kind: string): string | undefined };
-  readonly durable: DurableHost;
 }
 
-interface Awake {
-  readonly id: AgentId;
-  readonly node: NodeId;
-}
-
-const defaultTimeoutMs = 60_000;
-const countMs = 1_000;
 /** The interval at which a host looks for awake agents that the supervisor wants to run. Milliseconds. */
 const checkMs = 500;
 const shortestLingerMs = 20;
@@ -93,15 +61,15 @@ const maxRequests = 65_536;
 export class Sleep {
   readonly kinds: SleepingKinds;
   readonly lastErrors: LastErrors;
+  readonly reach: Reach;
+  readonly placer: WakePlacer;
+  readonly host: Host;
+  readonly waker: MeshWaker;
   readonly #parts: SleepParts;
   readonly #self: NodeId;
   readonly #hosted = new Map<string, SleepingKind>();
   /** For each hosted kind that is not leaving this node: what wakes its orphans and keeps its index, in each home. */
   readonly #keepers = new Map<string, Map<Home, readonly (Orphans | Indexer)[]>>();
-  readonly #reach: Reach;
-  readonly #placer: WakePlacer;
-  readonly #host: Host;
-  readonly #waker: MeshWaker;
   readonly #spreading: Spreading;
   readonly #failures: WakeFailures;
   readonly #storedIds: StoredIds;
@@ -114,12 +82,10 @@ export class Sleep {
     const { self } = parts.entries;
     this.#self = self;
     const hosted = this.#hosted;
-    const kinds = new SleepingKinds(parts, { onChange: () => this.#check(), onNew: () => parts.registry.review() });
-    const reach = new Reach({ ...parts, kinds });
-    this.#reach = reach;
+    const reach = new Reach(parts);
+    this.reach = reach;
     const placer = new WakePlacer({ ...parts, self, reach, ownRules: (kind) => hosted.get(kind)?.config.rules });
-    this.kinds = kinds;
-    this.#placer = placer;
+    this.placer = placer;
     const failures = new WakeFailures(parts);
     this.#failures = failures;
     this.lastErrors = new LastErrors({ ...parts, failures });
@@ -128,9 +94,11 @@ export class Sleep {
       this.lastErrors.note(failed.agent, '', failed.error);
       parts.onFailed(failed);
     };
-    this.#host = new Host({ ...parts, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
-    this.#waker = new MeshWaker({ ...parts, kinds, reach, placer, failures, admits: this.admits });
-    parts.messaging.sendQueues.waker = this.#waker;
+    this.host = new Host({ ...parts, onFailed, self, placer, hosted, obstacle: (id) => this.#obstacle(id) });
+    const kinds = new SleepingKinds({ ...parts, reach, admits: this.host.admits, onChange: () => this.#check() });
+    this.kinds = kinds;
+    this.waker = new MeshWaker({ ...parts, kinds, reach, placer, failures });
+    parts.messaging.sendQueues.waker = this.waker;
     // If a move fails, the agent's next message or its open calls wake it.
     const report = reportUnless(
       parts.onError,
@@ -144,27 +112,22 @@ export class Sleep {
       ...parts,
       self,
       placer,
-      host: this.#host,
-      workingHomeOf: (id) => (reach.lacksQuorum(this.#homeOf(id)) ? undefined : reach.homeOf(id)),
-      wakeAt: (id, node) => this.wake(id, { node }, {}),
+      host: this.host,
+      workingHomeOf: (id) => (reach.lacksQuorum(reach.homeOrRoot(id)) ? undefined : reach.homeOf(id)),
+      wakeAt: (id, node) => this.waker.wake(id, { node }, {}),
       onMoveFailed: report,
     });
-    parts.durable.onCallEnding = (id) => this.#spreading.consider(id);
     this.#storedIds = new StoredIds({
       ...parts,
       sleeps: (id) => kinds.mayWake(id),
       isHost: (node, kind) => parts.hosts.has(node, kind),
-      hasQuorum: (id) => !reach.lacksQuorum(this.#homeOf(id)),
+      hasQuorum: (id) => !reach.lacksQuorum(reach.homeOrRoot(id)),
     });
     parts.registry.gates.push(this.#storedIds);
     if ([...kinds.names()].length > 0) parts.registry.review();
     this.#serve();
     this.#stopFollowingHomes = parts.homes.onChange(() => {
       for (const kind of this.#keepers.keys()) this.#keep(kind);
-    });
-    parts.homes.whenUsed(() => {
-      for (const [kind, facts] of formerKinds(parts.former()))
-        if (this.mayCrossHomes(kind, facts)) kinds.assume(kind, facts);
     });
   }
 
@@ -176,7 +139,7 @@ export class Sleep {
         const wanted = v.parse(wakeRequest, request);
         // Any member may wake an agent, but its input is part of what it stores.
         if (wanted.input !== undefined) rules.require(wanted.id, senderOf(callerNode));
-        const home = this.#reach.homeOf(wanted.id);
+        const home = this.reach.homeOf(wanted.id);
         if (home !== undefined) return this.#wakeIn(home, wanted);
         return homes.settle(wanted.id).then(({ name }) => this.#wakeIn(name, wanted));
       },
@@ -186,7 +149,7 @@ export class Sleep {
         rules.require(id, senderOf(callerNode));
         if (isDeleted) messaging.dispatcher.refuseWaiting(id, 'agent-deleted');
         const dropping = isDeleted ? this.#parts.durable.runnerOf(id)?.drop() : undefined;
-        const ending = this.#host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
+        const ending = this.host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
         return (await Promise.all([ending, dropping]))[0];
       },
       kind: (request: unknown) => {
@@ -202,7 +165,7 @@ export class Sleep {
           }
         );
       },
-      find: (request: unknown) => this.#waker.findForOther(v.parse(findRequest, request)),
+      find: (request: unknown) => this.waker.findForOther(v.parse(findRequest, request)),
       awake: (request: unknown) => {
         const { kind, prefix, withIds } = v.parse(awakeRequest, request);
         const isMeant = ({ id }: { id: AgentId }): boolean =>
@@ -218,26 +181,12 @@ export class Sleep {
 
   /** A sender that has not heard of the kind's home asks any host of the kind. */
   #wakeIn(home: string, request: WakeRequest): Promise<WakeAnswer> | WakeAnswer {
-    if (this.#reach.serves(home)) return this.#host.wake({ ...request, home });
-    const node = this.#placer.choose(request.id, kindOfId(request.id), home, []);
+    if (this.reach.serves(home)) return this.host.wake({ ...request, home });
+    const node = this.placer.choose(request.id, kindOfId(request.id), home, []);
     return typeof node === 'string'
       ? { is: 'elsewhere', node }
       : { is: 'refused', why: `it lives in the home '${home}', where ${node.why}` };
   }
-
-  /** The root stands in for a home that only the root can tell. */
-  #homeOf(id: AgentId): string {
-    return this.#reach.homeOf(id) ?? rootName;
-  }
-
-  /** Whether an agent of this node takes a message that is meant for the registration with that claim, if for any. */
-  readonly admits = (id: AgentId, claim: number | undefined): boolean => {
-    const instance = this.#host.instanceOf(id);
-    if (instance?.hasOpened === true) return instance.isOpen && (claim ?? instance.claim) === instance.claim;
-    return claim === undefined || this.#parts.registry.lookup(id)?.claimedAt === claim;
-  };
-
-  // Hosting.
 
   /** Returns a kind whose instances, under the supervisor or not, end when they are idle. */
   kindOf(config: KindConfig, idleMs: number, make: HostedKind['factory']): SleepingKind {
@@ -249,7 +198,7 @@ export class Sleep {
       // A child or a member of a team lives as long as what it belongs to.
       if (kindOfId(id) !== config.name) return make(context);
       const sleep = (): void => {
-        if (this.#host.instanceOf(id) !== undefined || this.kinds.sleeps(config.name)) context.done();
+        if (this.host.instanceOf(id) !== undefined || this.kinds.sleeps(config.name)) context.done();
       };
       const activity: Activity = new Activity(parts, id, idleMs, sleep);
       const handler = await make({
@@ -284,7 +233,7 @@ export class Sleep {
   define(kind: SleepingKind): void {
     const { name } = kind.config;
     this.#hosted.set(name, kind);
-    this.#host.forgetFailures(name);
+    this.host.forgetFailures(name);
     if (!this.#isDraining) {
       this.#keepers.set(name, new Map());
       this.#keep(name);
@@ -303,7 +252,7 @@ export class Sleep {
         keepers.delete(home);
       } else if (!keepers.has(home)) {
         const parts = { ...this.#parts, home: home.name, client: home.store.client, records: records.at(home) };
-        const orphans = new Orphans({ ...parts, self: this.#self, kinds: this.kinds, waker: this.#waker }, kind);
+        const orphans = new Orphans({ ...parts, self: this.#self, kinds: this.kinds, waker: this.waker }, kind);
         keepers.set(home, [orphans, new Indexer(parts, (this.#hosted.get(kind) as SleepingKind).config)]);
       }
     }
@@ -344,203 +293,52 @@ export class Sleep {
     for (const keeper of [...(this.#keepers.get(kind)?.values() ?? [])].flat()) keeper.stop();
     this.#keepers.delete(kind);
     const hasOther = (id: AgentId): boolean =>
-      hosts.staying(kind, this.#homeOf(id)).some((node) => node !== this.#self);
+      hosts.staying(kind, this.reach.homeOrRoot(id)).some((node) => node !== this.#self);
     const { startTimeoutMs, stopTimeoutMs, answerMs } = (this.#hosted.get(kind) as SleepingKind).config;
     const leave = async (id: AgentId): Promise<void> => {
-      await this.#host.end(id, { why: 'leaving' });
+      await this.host.end(id, { why: 'leaving' });
       // The casts that were left in the agent's mailbox must reach its next host.
       if (hasOther(id)) await messaging.sendQueues.handedOver(id);
     };
-    const ids = this.#host.ids().filter((id) => kindOfId(id) === kind && (mustEnd || hasOther(id)));
+    const ids = this.host.ids().filter((id) => kindOfId(id) === kind && (mustEnd || hasOther(id)));
     const left = Promise.all(ids.map(leave));
     const lastAt = clock.now() + Math.max(startTimeoutMs, answerMs) + 3 * stopTimeoutMs;
     // Without a quorum, nothing can be released or handed over.
     const isWaitedFor = (id: AgentId): boolean =>
-      registry.lookup(id)?.node === this.#self || !this.#reach.lacksQuorum(this.#homeOf(id));
+      registry.lookup(id)?.node === this.#self || !this.reach.lacksQuorum(this.reach.homeOrRoot(id));
     while ((await within(clock, checkMs, left)) === undefined && clock.now() < lastAt) {
       if (!ids.some(isWaitedFor)) return;
     }
   }
 
   #obstacle(id: AgentId): string | undefined {
-    const { resumption, rules, homes } = this.#parts;
+    const { supervised, rules, homes } = this.#parts;
     if (!this.#keepers.has(kindOfId(id))) return 'it is shutting down';
     // Only an agent of the root can have had a spec.
-    const behind = this.#homeOf(id) === rootName ? resumption.obstacleOf(kindOfId(id)) : undefined;
+    const behind = this.reach.homeOrRoot(id) === rootName ? supervised.obstacleOf(kindOfId(id)) : undefined;
     if (behind !== undefined) return behind;
-    const ofKind = rules.obstacle(kindOfId(id)) ?? homes.obstacle(kindOfId(id), this.#homeOf(id));
+    const ofKind = rules.obstacle(kindOfId(id)) ?? homes.obstacle(kindOfId(id), this.reach.homeOrRoot(id));
     return ofKind ?? (this.#needsSpec(id) ? 'it leaves the agent to the supervisor' : undefined);
   }
 
   #needsSpec(id: AgentId): boolean {
-    return this.#homeOf(id) === rootName && (!this.kinds.sleeps(kindOfId(id)) || this.#parts.supervised.has(id));
+    return (
+      this.reach.homeOrRoot(id) === rootName && (!this.kinds.sleeps(kindOfId(id)) || this.#parts.supervised.has(id))
+    );
   }
 
   #check(): void {
     if (this.#hosted.size === 0) return;
     const awake = new Set([...this.#hosted.keys()].filter((kind) => !this.kinds.sleeps(kind)));
     this.#spreading.noteHosts(this.#hosted.keys());
-    for (const id of this.#host.ids()) {
+    for (const id of this.host.ids()) {
       if (!this.#parts.rules.allows(this.#self, kindOfId(id)) || this.#parts.homes.dissolutionOf(id) !== undefined)
-        void this.#host.end(id, { why: 'lost' });
-      else if (this.#parts.homes.strandingOf(id) !== undefined) void this.#host.end(id, { why: 'leaving' });
+        void this.host.end(id, { why: 'lost' });
+      else if (this.#parts.homes.strandingOf(id) !== undefined) void this.host.end(id, { why: 'leaving' });
       else if ((awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) && this.#needsSpec(id))
-        void this.#host.end(id, { why: 'leaving' });
+        void this.host.end(id, { why: 'leaving' });
       else this.#spreading.consider(id);
     }
-  }
-
-  // Requests of the application.
-
-  /** Whether the id is that of an agent which is asleep, or awake without a spec. */
-  has(id: AgentId): boolean {
-    return this.kinds.mayWake(id) && !this.#parts.supervised.runs(id);
-  }
-
-  /** Whether a message to an agent of the kind may have to reach another home. */
-  mayCrossHomes(kind: string, facts = this.kinds.factsOf(kind)): boolean {
-    return (this.#parts.homes.ruleOf(kind) ?? facts?.home) !== undefined || this.#reach.isOutsideRoot;
-  }
-
-  /** Lets messages to a kind without a live host wait for one, or fail as across a cut. */
-  expect(kind: string, defined: KindFacts | undefined): void {
-    // A name alone may be a mistake. It counts only while this node cannot have heard of the kind.
-    const mayBeCutOff = this.mayCrossHomes(kind, defined) && (defined || this.#reach.lacksQuorum(rootName));
-    const isAwaitedByRun = defined !== undefined && inRun.getStore() !== undefined;
-    if (mayBeCutOff || isAwaitedByRun) this.kinds.assume(kind, defined);
-  }
-
-  /** Rejects with `AGENT_FAILED`, `TIMED_OUT`, and `NOT_DELIVERED` across a cut. */
-  async wake(
-    id: AgentId,
-    options: WakeOptions,
-    { signal, timeoutMs = defaultTimeoutMs }: OrderingOptions,
-  ): Promise<AgentAddress> {
-    const tooLate = (): QuorateError => notReady(id, this.#waker.obstacle(id, search), timeoutMs);
-    using late = new Deadline(this.#parts.clock, timeoutMs, tooLate);
-    const cut = new AbortController();
-    const over = firstOf(late.signal, cut.signal, signal);
-    const isWanted = (): boolean => !over.aborted;
-    const search: WakeAttempt = { refused: undefined, why: undefined, isWanted, onCutOff: (error) => cut.abort(error) };
-    // The caller wants the agent awake now, and what this node was told may be over.
-    this.#waker.forget(id);
-    const spot = await untilAborted(this.#waker.find(id, search, options), over);
-    over.throwIfAborted();
-    return spot as AgentAddress;
-  }
-
-  /** Puts an agent to sleep. Resolves with false if it was not awake. */
-  async stop(id: AgentId, options: OrderingOptions, how?: SleepOptions): Promise<boolean> {
-    const node = await this.#holderOf(id, options);
-    return node !== undefined && this.#stopAt(node, id, options, how);
-  }
-
-  /** Like `stop`, for an agent that `awake` has named. */
-  async stopAwake({ id, node }: Awake, options: OrderingOptions, how?: SleepOptions): Promise<boolean> {
-    return this.has(id) && this.#stopAt(this.#parts.registry.lookup(id)?.node ?? node, id, options, how);
-  }
-
-  /** Resolves with the awake agents of a kind whose ids have the prefix. It asks the live hosts for the unlisted ones. */
-  async awake(kind: string, prefix: string, options: OrderingOptions): Promise<Awake[]> {
-    const answers = await this.#askForUnlisted({ kind, prefix, withIds: true }, options);
-    const unlisted = answers.flatMap(({ node, ids }) => ids.map((id) => ({ id, node })));
-    return [...this.#parts.registry.query({ kind }), ...unlisted].filter(({ id }) => id.startsWith(prefix));
-  }
-
-  /** A host that is slow to answer is left out. */
-  async countAwake(kind: string, { signal }: OrderingOptions): Promise<number> {
-    const answers = await this.#askForUnlisted({ kind, prefix: '', withIds: false }, { signal, timeoutMs: countMs });
-    return answers.reduce((sum, { count }) => sum + count, this.#parts.registry.count({ kind }));
-  }
-
-  /** Returns the hosts that may have unlisted agents of a home. */
-  #unlisting(kind: string, home: string): readonly KindHost[] {
-    const { homes, hosts } = this.#parts;
-    return homes.ruleOf(kind) === undefined ? [] : hosts.serving(kind, home);
-  }
-
-  async #askForUnlisted(request: v.InferOutput<typeof awakeRequest>, options: OrderingOptions) {
-    const { messaging } = this.#parts;
-    const { signal, timeoutMs = defaultTimeoutMs } = options;
-    const asked = { method: 'awake', timeoutMs, ...(signal && { signal }) };
-    const others = this.#unlisting(request.kind, rootName).filter(({ node }) => node !== this.#self);
-    const answers = await Promise.all(
-      others.map(async ({ node }) => {
-        const answer = await messaging.callAt(node, hostId, request, asked).catch(ignoring(isQuorateError));
-        return v.is(awakeAnswer, answer) ? [{ node, ...answer }] : [];
-      }),
-    );
-    signal?.throwIfAborted();
-    return answers.flat();
-  }
-
-  /** Deletes an agent that was stopped. Resolves with false if it had no record. */
-  async delete(id: AgentId, options: OrderingOptions): Promise<boolean> {
-    const { records, registry } = this.#parts;
-    const hadRecord = await records.delete(id, options);
-    // The agent may have woken in between, with the state that is deleted now. Only its host knows an unlisted one.
-    const unlisting = this.#unlisting(kindOfId(id), this.#homeOf(id));
-    const nodes = new Set([registry.lookup(id) ?? [], unlisting].flat().map(({ node }) => node));
-    await Promise.all([...nodes].map((node) => this.stopAwake({ id, node }, options)));
-    return hadRecord;
-  }
-
-  async #stopAt(node: NodeId, id: AgentId, options: OrderingOptions, how?: SleepOptions): Promise<boolean> {
-    const { signal, timeoutMs = defaultTimeoutMs } = options;
-    const asked = { method: 'sleep', timeoutMs, ...(signal && { signal }) };
-    try {
-      return (await this.#parts.messaging.callAt(node, hostId, { id, ...how }, asked)) === true;
-    } catch (error) {
-      signal?.throwIfAborted();
-      if (!isQuorateError(error) || error.code === 'STOPPED') throw error;
-      if (error.data['reason'] !== 'deadline') return false; // Its node is gone, or hosts no agents that sleep.
-      const text = `Agent '${id}' has not fallen asleep within ${duration(timeoutMs)}. It may still do so.`;
-      throw new QuorateError('TIMED_OUT', text, { id }, { cause: error });
-    }
-  }
-
-  async move(id: AgentId, to: NodeId | undefined, options: OrderingOptions): Promise<void> {
-    const kind = kindOfId(id);
-    const from = await this.#holderOf(id, options);
-    if (from === undefined) {
-      throw new QuorateError('NOT_FOUND', `Agent '${id}' cannot move: it is not awake. See agents.list().`, { id });
-    }
-    if (to === from) return;
-    const home = (await this.#parts.homes.find(id, options)).name;
-    if (
-      to !== undefined &&
-      this.kinds.wakesAt(to, kind) &&
-      !this.kinds.hosts.serving(kind, home).some(({ node }) => node === to)
-    ) {
-      const text = `Agent '${id}' cannot move there: it runs only on the nodes of its home '${home}'.`;
-      throw new QuorateError('NO_MATCH', text, { id, kind, to, home });
-    }
-    const next = to ?? this.#placer.choose(id, kind, home, [from]);
-    const refusal = typeof next === 'string' ? this.#placer.refusalAt(next, id, kind) : undefined;
-    if (typeof next !== 'string' || next === from || (refusal !== undefined && !isCrowded(refusal))) {
-      const why = refusal ? `That node was refused: ${refusalInWords(refusal, kind)}.` : 'No other node can take it.';
-      throw new QuorateError('NO_MATCH', `Agent '${id}' cannot move. ${why}`, { id, kind, to });
-    }
-    await this.#stopAt(from, id, options, { next });
-    const { node } = await this.wake(id, { node: next }, options);
-    if (node === next || (to === undefined && node !== from)) return;
-    throw new QuorateError('CONFLICT', `Agent '${id}' was woken on another node at the same moment.`, { id, node });
-  }
-
-  /** Returns the agents that are awake without a spec, except for the unlisted ones of other nodes. */
-  list(): AgentStatus[] {
-    return [...this.kinds.names()].flatMap((kind) =>
-      this.#parts.registry
-        .query({ kind })
-        .filter(({ id }) => this.has(id))
-        .map(({ id, node }) => ({ id, kind, state: 'running' as const, node, error: undefined })),
-    );
-  }
-
-  async #holderOf(id: AgentId, options: OrderingOptions): Promise<NodeId | undefined> {
-    const { registry, records } = this.#parts;
-    // The registry may not show a wake yet.
-    return registry.lookup(id)?.node ?? (await records.get(id, options))?.node;
   }
 }
 

@@ -19,7 +19,7 @@ interface SpreadingParts {
   readonly host: Host;
   readonly hosts: KindHosts;
   readonly placer: WakePlacer;
-  readonly durable: Pick<DurableHost, 'runnerOf'>;
+  readonly durable: Pick<DurableHost, 'runnerOf' | 'onCallEnding'>;
   readonly messaging: Pick<LocalMessaging, 'dispatcher'>;
   /** Returns undefined if the agent's home has no quorum, which a move needs. */
   readonly workingHomeOf: (id: AgentId) => string | undefined;
@@ -46,8 +46,10 @@ export class Spreading {
     this.#parts = parts;
   }
 
+  /** Begins a round, in which the caller has each awake agent considered. */
   noteHosts(kinds: Iterable<string>): void {
-    const { self, clock, hosts } = this.#parts;
+    const { self, clock, hosts, durable } = this.#parts;
+    durable.onCallEnding = undefined;
     const known = this.#arrivals;
     this.#arrivals = new Map();
     for (const kind of kinds) {
@@ -58,14 +60,17 @@ export class Spreading {
 
   /** Moves the agent if it would now wake on a host that has arrived since it woke. */
   consider(id: AgentId): void {
-    const { clock, host, placer, workingHomeOf } = this.#parts;
+    const { clock, host, placer, durable, workingHomeOf } = this.#parts;
     const instance = host.instanceOf(id);
     if (instance === undefined || instance.isStopping || !instance.kind.config.isDefined) return;
     const { name } = instance.kind.config;
     const arrivals = this.#arrivals.get(name) ?? new Map<NodeId, number>();
     const wokeAt = clock.now() - instance.ranMs;
     const newest = Math.max(...arrivals.values().filter((at) => clock.now() >= at + settleMs));
-    if (newest <= (this.#considered.get(instance) ?? wokeAt) || !this.#mayMove(instance, newest + settleMs)) return;
+    if (newest <= (this.#considered.get(instance) ?? wokeAt)) return;
+    // No round may find a busy agent between two calls, so the ends of calls are watched until the next round.
+    durable.onCallEnding ??= (ending) => this.consider(ending);
+    if (!this.#mayMove(instance, newest + settleMs)) return;
     const home = workingHomeOf(id);
     if (home === undefined) return;
     this.#considered.set(instance, newest);

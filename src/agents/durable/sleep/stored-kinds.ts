@@ -13,12 +13,13 @@ import { resendForever } from '../../../work/workflows/flow/claims.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import { backlogSchema } from '../../shared/states/commands.ts';
 import type { SleepingKinds } from './kinds.ts';
+import type { Supervised } from './waker.ts';
 
 interface StoredKindsParts {
   readonly client: CommandClient;
   readonly kinds: SleepingKinds;
   readonly registry: Pick<LocalRegistry, 'lookup'>;
-  readonly hasSpec: (id: AgentId) => boolean;
+  readonly supervised: Supervised;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -31,9 +32,10 @@ export class StoredKinds implements UnheardKinds {
   }
 
   learn(id: AgentId): Promise<void> | undefined {
-    const { registry, hasSpec, onError } = this.#parts;
+    const { registry, supervised, onError } = this.#parts;
     const kind = kindOfId(id);
-    if (kind === '' || this.#isHeard(kind) || registry.lookup(id) !== undefined || hasSpec(id)) return undefined;
+    if (kind === '' || this.#isHeard(kind) || registry.lookup(id) !== undefined || supervised.runs(id))
+      return undefined;
     const asking =
       this.#asking.get(kind) ??
       this.#parts.client

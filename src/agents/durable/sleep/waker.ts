@@ -11,22 +11,23 @@ import { duration } from '../../../base/reporting/duration.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import { Deadline, firstOf, untilAborted } from '../../../base/runtime/waiting.ts';
 import { reviveThrown, thrownIn } from '../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
-import type { AgentRecord } from '../../../crdt/registry/record.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { Outgoing } from '../../../protocols/messaging/outgoing.ts';
 import type { AgentAddress, Obstacle, WakeAttempt, Waker } from '../../../protocols/messaging/send-queues.ts';
+import { notReady } from '../../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { encodeEntry } from '../../../protocols/registry/unlisted.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
 import { recordLeaseMs } from '../../../work/holds.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
-import type { KnownRules } from '../../shared/ownership/known-rules.ts';
-import { mayBeDurableMethod, type SleepingKinds } from './kinds.ts';
+import type { SleepingKinds } from './kinds.ts';
 import { cutOff, homeInWords, type Reach } from './reach.ts';
 import {
   type FindAnswer,
@@ -40,7 +41,10 @@ import {
 import type { WakeFailures } from './wake-failures.ts';
 import type { WakePlacer } from './wake-placer.ts';
 
-/** The agents that run under the supervisor, although their kind has `idleMs`. */
+/**
+ * All that durable agents know of supervised ones. A deploy can add or remove a kind's `idleMs`. While its hosts
+ * disagree, its agents run under specs, and afterwards a spec may still have the latest state of one.
+ */
 export interface Supervised {
   /** Whether a spec runs the agent. */
   runs(id: AgentId): boolean;
@@ -48,6 +52,8 @@ export interface Supervised {
   has(id: AgentId): boolean;
   /** Gives the agent a spec. Resolves when it runs or has ended, or with what delays it. Rejects with `AGENT_FAILED`. */
   start(id: AgentId, input: Value): Promise<string | undefined>;
+  /** Returns why this node, which has just started, cannot tell yet which agents of the kind have specs. */
+  obstacleOf(kind: string): string | undefined;
 }
 
 export interface WakerParts {
@@ -58,12 +64,9 @@ export interface WakerParts {
   readonly homes: Homes;
   readonly reach: Reach;
   readonly kinds: SleepingKinds;
-  readonly rules: Pick<KnownRules, 'isBehind'>;
   readonly placer: WakePlacer;
   readonly supervised: Supervised;
   readonly failures: WakeFailures;
-  /** Whether an agent of this node takes messages. */
-  readonly admits: (id: AgentId, claim: number) => boolean;
 }
 
 export interface WakeOptions extends Omit<WakeRequest, 'id'> {
@@ -71,6 +74,8 @@ export interface WakeOptions extends Omit<WakeRequest, 'id'> {
   readonly node?: NodeId | undefined;
 }
 
+/** How long a request to wake, stop or move an agent may take. Milliseconds. */
+export const defaultTimeoutMs = 60_000;
 const firstPauseMs = 20;
 const longestPauseMs = 500;
 /** A host that has not answered by then is asked again, or another one is. The wake itself goes on. Milliseconds. */
@@ -92,37 +97,12 @@ type Found = AgentAddress | 'absent' | undefined;
 const isSame = (a: AgentAddress, b: AgentAddress | undefined): boolean => a.node === b?.node && a.claim === b.claim;
 
 export class MeshWaker implements Waker {
+  readonly known: SleepingKinds;
   readonly #parts: WakerParts;
 
   constructor(parts: WakerParts) {
     this.#parts = parts;
-  }
-
-  mayWake(id: AgentId): boolean {
-    return this.#parts.kinds.mayWake(id);
-  }
-
-  timeoutOf(id: AgentId): number | undefined {
-    return this.#parts.kinds.timeoutOf(id);
-  }
-
-  addressOf(id: AgentId): AgentAddress | undefined {
-    const { registry, kinds, entries, admits, homes } = this.#parts;
-    if (homes.strandingOf(id) !== undefined) return undefined;
-    const record = registry.lookup(id) ?? this.#told(id);
-    // Until this node has read the rules, a registration may be that of a node which may not host the agent.
-    if (record === undefined || this.#lacksRules(kindOfId(id))) return undefined;
-    const { node, claimedAt: claim } = record;
-    if (node === entries.self) return admits(id, claim) ? { node, claim } : undefined;
-    return { node, claim: kinds.wakesAt(node, kindOfId(id)) ? claim : undefined };
-  }
-
-  /** A host that leaves may close its connection at any time, and a call that this cuts has an unknown outcome. */
-  #told(id: AgentId): AgentRecord | undefined {
-    const { registry, kinds, reach } = this.#parts;
-    const record = registry.unlisted?.told.get(id);
-    if (record !== undefined && reach.mayBeGivenUp(id, record.node)) return undefined;
-    return record && kinds.hosts.stays(record.node, kindOfId(id)) ? record : undefined;
+    this.known = parts.kinds;
   }
 
   /** Returns the host that may still be finishing the work of an unlisted agent. Any other would need a commit to say so. */
@@ -130,18 +110,6 @@ export class MeshWaker implements Waker {
     const { registry, kinds } = this.#parts;
     const node = registry.unlisted?.told.get(id)?.node;
     return node === undefined || kinds.hosts.stays(node, kindOfId(id)) ? undefined : node;
-  }
-
-  forget(id: AgentId): void {
-    this.#parts.registry.unlisted?.told.delete(id);
-  }
-
-  waitsForHome(id: AgentId, method: string): boolean {
-    return mayBeDurableMethod(this.#parts.kinds.factsOf(kindOfId(id)) ?? {}, method);
-  }
-
-  isRepeatable(id: AgentId, method: string): boolean {
-    return this.#parts.kinds.hosts.definitionOf(kindOfId(id))?.retryQueries.includes(method) === true;
   }
 
   refusalOf({ agent, subject, deadlineAt }: Outgoing): QuorateError | undefined {
@@ -155,6 +123,25 @@ export class MeshWaker implements Waker {
   /** A kind without hosts, or a home that is down, does not delay the others. */
   #lineOf(id: AgentId): string {
     return `${kindOfId(id)}/${this.#parts.reach.homeOf(id) ?? ''}`;
+  }
+
+  /** Wakes an agent without a message. Rejects with `AGENT_FAILED`, `TIMED_OUT`, and `NOT_DELIVERED` across a cut. */
+  async wake(
+    id: AgentId,
+    options: WakeOptions,
+    { signal, timeoutMs = defaultTimeoutMs }: OrderingOptions,
+  ): Promise<AgentAddress> {
+    const tooLate = (): QuorateError => notReady(id, this.obstacle(id, search), timeoutMs);
+    using late = new Deadline(this.#parts.clock, timeoutMs, tooLate);
+    const cut = new AbortController();
+    const over = firstOf(late.signal, cut.signal, signal);
+    const isWanted = (): boolean => !over.aborted;
+    const search: WakeAttempt = { refused: undefined, why: undefined, isWanted, onCutOff: (error) => cut.abort(error) };
+    // The caller wants the agent awake now, and it may have fallen asleep since this node was told its address.
+    this.known.forget(id);
+    const spot = await untilAborted(this.find(id, search, options), over);
+    over.throwIfAborted();
+    return spot as AgentAddress;
   }
 
   /** Also resolves with undefined if the agent is no longer an orphan. The default options are those of a message. */
@@ -188,7 +175,7 @@ export class MeshWaker implements Waker {
       const stranding = homes.strandingOf(id);
       if (stranding !== undefined) throw conflict(id, stranding);
       // The registry may still show an orphan on the lost node.
-      const known = options.isOrphan ? undefined : this.addressOf(id);
+      const known = options.isOrphan ? undefined : this.known.addressOf(id);
       if (known !== undefined && !isSame(known, refused)) return known;
       if (retries % triesPerHome === 0) search.home = undefined;
       const isUnlisted = homes.ruleOf(kindOfId(id)) !== undefined;
@@ -228,7 +215,7 @@ export class MeshWaker implements Waker {
     const home = known ?? search.home;
     if (home === undefined) return undefined;
     if (reach.isCutOff(kind, home)) return this.#cutOff(id, home, search);
-    if (this.#lacksRules(kind)) {
+    if (kinds.lacksRules(kind)) {
       search.why = 'this node has not yet read which nodes may host it';
       return undefined;
     }
@@ -240,11 +227,6 @@ export class MeshWaker implements Waker {
       failures.note(id, cause, this.#whyLate(kind, home, search.why));
     }
     return found;
-  }
-
-  /** A kind with a home has no list of hosts, so a site need not read the root's. */
-  #lacksRules(kind: string): boolean {
-    return this.#parts.rules.isBehind && this.#parts.homes.ruleOf(kind) === undefined;
   }
 
   /** Resolves with undefined if the validators that know the home do not answer now. */
@@ -330,7 +312,7 @@ export class MeshWaker implements Waker {
 
   async #supervise({ id, input }: WakeRequest, search: WakeAttempt): Promise<AgentAddress | undefined> {
     search.why = await this.#parts.supervised.start(id, input as Value);
-    return this.addressOf(id);
+    return this.known.addressOf(id);
   }
 
   async #ask(node: NodeId, request: WakeRequest): Promise<WakeAnswer> {
@@ -355,7 +337,7 @@ export class MeshWaker implements Waker {
   /** Looks for an agent on behalf of a node that does not know its hosts. */
   async findForOther({ id, refused, keepsEntry }: FindRequest): Promise<FindAnswer> {
     const { clock, registry } = this.#parts;
-    if (!this.mayWake(id)) return { spot: this.addressOf(id), why: 'its kind no longer has idleMs' };
+    if (!this.known.mayWake(id)) return { spot: this.known.addressOf(id), why: 'its kind no longer has idleMs' };
     const lastAt = clock.now() + findMs;
     let home: string | undefined;
     const search: WakeAttempt = {
@@ -366,7 +348,7 @@ export class MeshWaker implements Waker {
         home = data['home'] as string;
       },
     };
-    if (refused !== undefined || !keepsEntry) this.forget(id);
+    if (refused !== undefined || !keepsEntry) this.known.forget(id);
     const spot = await this.find(id, search, { keepsEntry: keepsEntry === true });
     if (spot === undefined) return { why: this.obstacle(id, search).why, ...(home !== undefined && { cutOff: home }) };
     const isUnlisted = registry.unlisted?.has(id) || registry.lookup(id) === undefined;

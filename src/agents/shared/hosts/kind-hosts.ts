@@ -9,7 +9,7 @@ import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts
 import { type HomeRule, rootName } from '../../../work/homes/names.ts';
 import type { PlacementRules } from '../../api/placement.ts';
 import { placementRules } from '../placement/rules.ts';
-import { isKindKey, isPlaceholder, kindKey, kindOfKey, parseOnce, reportKey } from './entries.ts';
+import { isKindKey, isPlaceholder, kindKey, kindOfKey, parseOnce } from './entries.ts';
 
 /** A live node that can run agents of a kind. */
 export interface KindHost {
@@ -120,12 +120,6 @@ export class KindHosts {
   /** Yields the kinds that live nodes host. */
   *kinds(): Iterable<string> {
     for (const key of this.#keys) if (!isPlaceholder(key)) yield kindOfKey(key);
-  }
-
-  /** Returns the other live nodes that keep values which specs name by reference. */
-  storers(): NodeId[] {
-    const entries = this.#entries;
-    return [...entries.of(reportKey).keys()].filter((node) => node !== entries.self);
   }
 
   of(kind: string): readonly KindHost[] {

@@ -30,7 +30,8 @@ export interface InstanceParts {
   readonly clock: Clock;
   readonly registry: Pick<LocalRegistry, 'host'>;
   readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher' | 'sendQueues'>;
-  readonly durable: { attach(config: KindConfig, handler: AgentHandler, memory: Memory): CallRunner | undefined };
+  /** Returns undefined if the agent has no durable calls. Throws if it has durable methods, but cannot run them. */
+  readonly attachRunner: (config: KindConfig, handler: AgentHandler, memory: Memory) => CallRunner | undefined;
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onError: (error: unknown, where: string) => void;
   readonly onThrown?: OnThrown | undefined;
@@ -232,7 +233,7 @@ export class AgentInstance {
       // After an abort, nobody waits for this handler any more.
       if (signal.aborted) await this.#dispose(handler);
       else this.#handler = handler;
-      if (!this.#isStopping) this.#runner = this.#parts.durable.attach(config, handler, memory);
+      if (!this.#isStopping) this.#runner = this.#parts.attachRunner(config, handler, memory);
       memory.onMade();
       memory.onMetadata = () => this.#updateRecord();
       this.#memory = memory;

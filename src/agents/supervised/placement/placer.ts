@@ -12,6 +12,7 @@ import type {
   PlacementView,
   SupervisedAgent,
 } from '../../api/placement.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { HostedKind } from '../../shared/kinds/kind-options.ts';
 import type { Tallies } from '../../shared/placement/tallies.ts';
 import { beganMs } from '../specs/known-agents.ts';
@@ -30,23 +31,20 @@ export interface PlacementRequest extends Pick<Spec, 'kind'> {
   readonly avoid?: readonly NodeId[];
 }
 
-export class Placer {
-  readonly #specs: SpecStore;
-  readonly #membership: Pick<Membership, 'get'>;
-  readonly #clock: Pick<Clock, 'wallNow'>;
-  readonly #kinds: ReadonlyMap<string, HostedKind>;
+interface PlacerParts {
+  readonly clock: Pick<Clock, 'wallNow'>;
+  readonly membership: Pick<Membership, 'get'>;
+  readonly specs: SpecStore;
+  readonly hosts: KindHosts;
+  /** The kinds that this node hosts. Only their rules can have a function as strategy. */
+  readonly kinds: ReadonlyMap<string, HostedKind>;
+}
 
-  /** `kinds` are those that this node hosts. Only their rules can have a function as strategy. */
-  constructor(
-    specs: SpecStore,
-    membership: Pick<Membership, 'get'>,
-    clock: Pick<Clock, 'wallNow'>,
-    kinds: ReadonlyMap<string, HostedKind>,
-  ) {
-    this.#kinds = kinds;
-    this.#clock = clock;
-    this.#specs = specs;
-    this.#membership = membership;
+export class Placer {
+  readonly #parts: PlacerParts;
+
+  constructor(parts: PlacerParts) {
+    this.#parts = parts;
   }
 
   isNearest(kind: string): boolean {
@@ -61,30 +59,30 @@ export class Placer {
   /** Plans one agent on the nodes that `isMeant` accepts. */
   planOne(wanted: PlacementRequest, isMeant: (node: NodeId) => boolean): Placement {
     const nodes = this.#nodes().filter(({ id }) => isMeant(id));
-    return this.#plan([wanted], nodes, this.#specs.agents.placed)[0] as Placement;
+    return this.#plan([wanted], nodes, this.#parts.specs.agents.placed)[0] as Placement;
   }
 
   /** Returns whether this node may run the agent beside those that already run here. */
   hasRoom(wanted: PlacementRequest): boolean {
-    const { self, agents } = this.#specs;
-    const own = this.#nodes(this.#kinds.keys(), self);
+    const { self, agents } = this.#parts.specs;
+    const own = this.#nodes(this.#parts.kinds.keys(), self);
     return this.#plan([wanted], own, agents.running)[0]?.node !== undefined;
   }
 
   plan(wanted: readonly PlacementRequest[]): readonly Placement[] {
-    return wanted.length === 0 ? [] : this.#plan(wanted, this.#nodes(), this.#specs.agents.placed);
+    return wanted.length === 0 ? [] : this.#plan(wanted, this.#nodes(), this.#parts.specs.agents.placed);
   }
 
   /** Returns a view that lists every agent. */
   view(): PlacementView {
     const nodes = this.#nodes();
-    const tallies = this.#specs.agents.placed;
+    const tallies = this.#parts.specs.agents.placed;
     const ids = [...tallies.nodes()].flatMap((node) => [...tallies.of(node).values()].flatMap(({ ids }) => [...ids]));
     return { nodes, agents: ids.map((id) => this.#describe(id)) };
   }
 
   #plan(wanted: readonly PlacementRequest[], nodes: readonly HostNode[], tallies: Tallies): readonly Placement[] {
-    const since = this.#clock.wallNow() - recentMs;
+    const since = this.#parts.clock.wallNow() - recentMs;
     const describe = (id: AgentId): SupervisedAgent => this.#describe(id);
     const groups = nodes.flatMap(({ id: node }) =>
       Array.from(tallies.of(node), ([kind, tally]): AgentGroup => {
@@ -98,13 +96,13 @@ export class Placer {
   }
 
   /** Returns the nodes that host these kinds, or `only` that one. */
-  #nodes(kinds = this.#specs.hosts.kinds(), only?: NodeId): readonly HostNode[] {
+  #nodes(kinds = this.#parts.hosts.kinds(), only?: NodeId): readonly HostNode[] {
     const nodes = new Map<NodeId, HostNode & { readonly kinds: string[]; draining: boolean }>();
     for (const kind of kinds) {
-      for (const { node, isLeaving, isMeasured } of this.#specs.hosts.of(kind)) {
+      for (const { node, isLeaving, isMeasured } of this.#parts.hosts.of(kind)) {
         if ((only ?? node) !== node) continue;
         const known = nodes.get(node);
-        const member = this.#membership.get(node);
+        const member = this.#parts.membership.get(node);
         if (known !== undefined) {
           // One kind can leave a node on which others stay.
           known.draining &&= isLeaving;
@@ -116,7 +114,7 @@ export class Placer {
             draining: isLeaving,
             measured: isMeasured,
             recent: this.#isRecent(member.since),
-            ...(member.id === this.#specs.self && { rttMs: 0 }),
+            ...(member.id === this.#parts.specs.self && { rttMs: 0 }),
           });
       }
     }
@@ -125,13 +123,13 @@ export class Placer {
 
   /** Call it only for an agent of a tally. */
   #describe(id: AgentId): SupervisedAgent {
-    const spec = this.#specs.agents.get(id)?.current?.spec as Spec;
+    const spec = this.#parts.specs.agents.get(id)?.current?.spec as Spec;
     const { kind, zone, host } = spec;
     return { ...this.#request({ id, kind, zone }), node: host, starting: this.#isRecent(beganMs(spec)) };
   }
 
   #isRecent(at: number): boolean {
-    return this.#clock.wallNow() - at < recentMs;
+    return this.#parts.clock.wallNow() - at < recentMs;
   }
 
   #request({ id, kind, zone, avoid }: PlacementRequest): SupervisedAgent {
@@ -139,6 +137,6 @@ export class Placer {
   }
 
   #rulesOf(kind: string): PlacementRules {
-    return this.#kinds.get(kind)?.config.rules ?? this.#specs.hosts.of(kind)[0]?.rules ?? {};
+    return this.#parts.kinds.get(kind)?.config.rules ?? this.#parts.hosts.of(kind)[0]?.rules ?? {};
   }
 }

@@ -20,7 +20,7 @@ import {
 } from '../../shared/instance/instance.ts';
 import type { HostedKind } from '../../shared/kinds/kind-options.ts';
 import { includes } from '../../shared/states/version-vector.ts';
-import type { PlacementRequest } from '../placement/placer.ts';
+import type { Placer } from '../placement/placer.ts';
 import { maxFailureBytes } from '../specs/entries.ts';
 import type { KnownAgent, KnownAgents, Run } from '../specs/known-agents.ts';
 import { claimStamp, isFirstRunThere, nextRun, over, type Spec } from '../specs/spec.ts';
@@ -30,10 +30,7 @@ import { pauseAfter, RunStates, type RunStatesParts } from './run-states.ts';
 export interface RunsParts extends InstanceParts, Omit<RunStatesParts, 'runOf'> {
   readonly registry: InstanceParts['registry'] & Pick<Registry, 'lookup'>;
   readonly self: NodeId;
-  /** Chooses a node for each agent, in order. */
-  readonly place: (wanted: readonly PlacementRequest[]) => readonly (NodeId | undefined)[];
-  /** Whether this node may run the agent beside those that run here. */
-  readonly hasRoom: (wanted: PlacementRequest) => boolean;
+  readonly placer: Placer;
   /** Whether at least half of the members are unreachable. */
   readonly isSmallerSide: () => boolean;
   readonly onFailed: (failed: FailedAgent) => void;
@@ -95,7 +92,7 @@ export class Runs {
       running.filter((run) => !this.#isPinned(run)),
     ];
     for (const { id } of pinned) this.#specs.end(id, 'unwanted');
-    const hosts = this.#parts.place(
+    const hosts = this.#parts.placer.place(
       movable.map(({ id, kind }) => ({ id, kind, zone: this.#specs.newest(id)?.spec.zone })),
     );
     const moving = movable.map(async (run, index) => {
@@ -152,7 +149,7 @@ export class Runs {
       this.#specs.write(id, spec, { ...over, ending: 'failed', error });
       return;
     }
-    if (isFirstRunThere(spec) && !this.#parts.hasRoom({ id, kind: spec.kind, zone: spec.zone })) {
+    if (isFirstRunThere(spec) && !this.#parts.placer.hasRoom({ id, kind: spec.kind, zone: spec.zone })) {
       // Another scheduler placed a conflicting agent on this node at the same moment.
       this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined });
       return;
@@ -297,7 +294,7 @@ export class Runs {
     else {
       // A second failure may be the fault of this node.
       const avoid = [...new Set([...spec.avoid, this.#self])].slice(-mostAvoided);
-      const [host] = this.#parts.place([{ id, kind: spec.kind, zone: spec.zone, avoid }]);
+      const [host] = this.#parts.placer.place([{ id, kind: spec.kind, zone: spec.zone, avoid }]);
       this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), failures, error, avoid, host });
     }
   }

@@ -223,7 +223,7 @@ export class StateReplicator {
     if (stored === undefined || stored.bytes <= maxStateBytes) return false;
     const spread = this.#specs.agents.get(id)?.spread;
     if (spread?.hash === stored.hash && spread.epoch === this.#specs.epoch) return false;
-    return this.#parts.states.store.has(stored) && this.#specs.hosts.storers().length > 0;
+    return this.#parts.states.store.has(stored) && this.#specs.storers().length > 0;
   }
 
   /**
@@ -329,7 +329,7 @@ export class StateReplicator {
         const ids = [...this.#lacking.values().take(batchSize)];
         for (const id of ids) this.#lacking.delete(id);
         for (const [author, named] of Map.groupBy(ids, (id) => specs.newest(id)?.author as NodeId)) {
-          const others = specs.hosts.storers();
+          const others = specs.storers();
           const peers = [...others.filter((node) => node === author), ...others.slice(0, maxAsked)];
           await states.pull(
             named.flatMap((id) => this.#lackingOf(id)),

@@ -12,6 +12,7 @@ import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
 import type { FetchChunks } from '../../../protocols/store/store.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { OrderedSave } from '../../shared/states/commands.ts';
 import { maxStateBytes, type Saved, type SaveName } from '../../shared/states/version-vector.ts';
 import { inlineOf } from './inline.ts';
@@ -24,11 +25,8 @@ export interface SavedStatesParts {
   readonly orderedStates: OrderedStates;
   /** Undefined in a mesh of one process. */
   readonly peers: StatePeers | undefined;
-  /** As in `KindHosts`. */
-  readonly hosts: {
-    staying(kind: string): NodeId[];
-    storers(): NodeId[];
-  };
+  readonly hosts: Pick<KindHosts, 'staying'>;
+  readonly storers: () => NodeId[];
   /** Returns the nodes that have written a spec of the agent. */
   readonly authorsOf: (id: AgentId) => readonly NodeId[];
   readonly onError: (error: unknown, where: string) => void;
@@ -159,8 +157,8 @@ export class SavedStates {
 
   /** Returns some live peers, in an order on which all nodes agree. Those that can run the agent come first. */
   #likelyHolders({ id, kind }: AgentName): NodeId[] {
-    const { hosts } = this.#parts;
-    const others = hosts.storers();
+    const { hosts, storers } = this.#parts;
+    const others = storers();
     const staying = new Set(hosts.staying(kind));
     const inTurn = (nodes: readonly NodeId[]): NodeId[] =>
       nodes.slice(0, maxAsked).map((_, turn) => ownerOf(id, nodes, turn) as NodeId);

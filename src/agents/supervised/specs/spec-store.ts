@@ -7,8 +7,7 @@ import { type HybridClock, msToStamp } from '../../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
-import { agentOfKey, parseOnce, specKey } from '../../shared/hosts/entries.ts';
-import { KindHosts } from '../../shared/hosts/kind-hosts.ts';
+import { agentOfKey, parseOnce, reportKey, specKey } from '../../shared/hosts/entries.ts';
 import {
   descend,
   includes,
@@ -42,7 +41,6 @@ import {
 const furthestAheadMs = 24 * 60 * 60_000;
 
 export class SpecStore {
-  readonly hosts: KindHosts;
   readonly agents = new KnownAgents();
   readonly #entries: SharedEntries;
   readonly #hlc: HybridClock;
@@ -60,7 +58,6 @@ export class SpecStore {
     this.#hlc = hlc;
     this.#clock = clock;
     this.#entries = entries;
-    this.hosts = new KindHosts(entries, clock);
     // The limit rises, so a later timestamp always exists. It is decades ahead, so a wrong clock hides no saved state.
     const latest = (): number => (msToStamp(clock.wallNow()) + Number.MAX_SAFE_INTEGER) / 2;
     this.#readSpec = parseOnce(
@@ -83,6 +80,12 @@ export class SpecStore {
   /** Rises with each change of the live nodes. */
   get epoch(): number {
     return this.#epoch;
+  }
+
+  /** Returns the other live nodes that keep values which specs name by reference. */
+  storers(): NodeId[] {
+    const entries = this.#entries;
+    return [...entries.of(reportKey).keys()].filter((node) => node !== entries.self);
   }
 
   now(): number {

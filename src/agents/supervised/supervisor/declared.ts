@@ -5,8 +5,9 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
-import type { PlacementRequest } from '../placement/placer.ts';
+import type { Placer } from '../placement/placer.ts';
 import type { Spec } from '../specs/spec.ts';
 import type { SpecStore } from '../specs/spec-store.ts';
 
@@ -39,8 +40,8 @@ export interface DeclarationsParts {
   readonly specs: SpecStore;
   /** How long the hosts of a kind must be unchanged before its declared agents start. Milliseconds. */
   readonly settleMs: number;
-  /** Chooses a node for each agent, in order. */
-  readonly place: (wanted: readonly PlacementRequest[]) => readonly (NodeId | undefined)[];
+  readonly hosts: KindHosts;
+  readonly placer: Placer;
   readonly checkAgain: () => void;
 }
 
@@ -55,15 +56,15 @@ export class Declarations {
 
   /** Reconciles the kinds that this node hosts. Only one host of a kind acts, so its agents are placed together. */
   reconcile(kinds: readonly KindConfig[]): void {
-    const { specs, entries, settleMs } = this.#parts;
-    for (const kind of this.#hostsSince.keys()) if (specs.hosts.of(kind).length === 0) this.#hostsSince.delete(kind);
+    const { hosts, entries, settleMs } = this.#parts;
+    for (const kind of this.#hostsSince.keys()) if (hosts.of(kind).length === 0) this.#hostsSince.delete(kind);
     const wanted = new Map<string, ReadonlySet<AgentId>>();
     for (const config of kinds) {
-      const hosts = specs.hosts.staying(config.name);
+      const staying = hosts.staying(config.name);
       // Wait, so that nodes that start together all get a share, and a new node first receives the existing specs.
       const hasSettled = this.#unchangedMs(config.name) >= settleMs;
-      if (!hasSettled || ownerOf(config.name, hosts) !== entries.self) continue;
-      const declared = declaredAgents(config, hosts, entries);
+      if (!hasSettled || ownerOf(config.name, staying) !== entries.self) continue;
+      const declared = declaredAgents(config, staying, entries);
       wanted.set(config.name, new Set(declared.map(({ id }) => id)));
       this.#createMissing(config.name, declared);
     }
@@ -71,13 +72,13 @@ export class Declarations {
   }
 
   #createMissing(kind: string, declared: readonly Declared[]): void {
-    const { specs, place } = this.#parts;
+    const { specs, placer } = this.#parts;
     const missing = declared.flatMap((agent) => {
       const former = specs.newest(agent.id)?.spec;
       const isWanted = former === undefined || (former.isDeclared && former.ending === 'unwanted');
       return isWanted ? [{ ...agent, kind, former }] : [];
     });
-    const hosts = place(missing.filter(({ host }) => host === undefined)).values();
+    const hosts = placer.place(missing.filter(({ host }) => host === undefined)).values();
     for (const { id, former, ...facts } of missing)
       specs.create(id, former, { ...facts, host: facts.host ?? hosts.next().value });
   }
@@ -95,7 +96,7 @@ export class Declarations {
 
   /** Returns whether the hosts of the kind have had time to see each other. */
   isSettled(kind: string): boolean {
-    if (this.#parts.specs.hosts.of(kind).length === 0) return true;
+    if (this.#parts.hosts.of(kind).length === 0) return true;
     return (
       this.#parts.entries.nodes().length === 1 || this.#unchangedMs(kind) >= Math.min(meetMs, this.#parts.settleMs)
     );
@@ -103,8 +104,8 @@ export class Declarations {
 
   /** Returns how long the hosts of a kind have been unchanged. */
   #unchangedMs(kind: string): number {
-    const { clock, specs, settleMs, checkAgain } = this.#parts;
-    const key = specs.hosts.staying(kind).join();
+    const { clock, hosts, settleMs, checkAgain } = this.#parts;
+    const key = hosts.staying(kind).join();
     let known = this.#hostsSince.get(kind);
     if (known?.key !== key) {
       known = { key, at: clock.now() };

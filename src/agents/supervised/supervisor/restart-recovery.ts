@@ -4,6 +4,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { Resumption } from '../resumption/resumption.ts';
 import type { KnownAgent } from '../specs/known-agents.ts';
 import { isPlaced, type WrittenSpec } from '../specs/spec.ts';
@@ -13,6 +14,7 @@ import type { Retention } from './retention.ts';
 export interface RestartRecoveryParts {
   readonly clock: Clock;
   readonly specs: SpecStore;
+  readonly hosts: KindHosts;
   readonly retention: Retention;
   readonly resumption: Resumption;
   /** Returns the feeds that this node had on disk when it started. */
@@ -85,9 +87,9 @@ export class RestartRecovery {
    * A node that has merely joined may not have published its saved states yet.
    */
   #awaitNoMore(isHostedOnly: boolean): void {
-    const { hosts, agents } = this.#specs;
+    const { hosts, specs } = this.#parts;
     for (const id of this.#restored) {
-      const agent = agents.get(id);
+      const agent = specs.agents.get(id);
       if (agent?.awaited === undefined) continue;
       if (!isHostedOnly || hosts.has(agent.awaited, agent.current?.spec.kind ?? '')) agent.awaited = undefined;
     }

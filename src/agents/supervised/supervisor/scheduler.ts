@@ -4,6 +4,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
+import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
 import type { Resumption } from '../resumption/resumption.ts';
 import type { Runs, RunsParts } from '../runs/runs.ts';
 import type { KnownAgent } from '../specs/known-agents.ts';
@@ -12,9 +13,10 @@ import { schedulerOf } from './decide.ts';
 import type { Declarations } from './declared.ts';
 import type { Retention } from './retention.ts';
 
-export interface SchedulerParts extends Pick<RunsParts, 'specs' | 'place' | 'isSmallerSide'> {
+export interface SchedulerParts extends Pick<RunsParts, 'specs' | 'placer' | 'isSmallerSide'> {
   readonly clock: Clock;
   readonly entries: SharedEntries;
+  readonly hosts: KindHosts;
   readonly resumption: Resumption;
   readonly declarations: Declarations;
   readonly retention: Retention;
@@ -56,10 +58,10 @@ export class Scheduler {
   }
 
   isOwnTurn(agent: KnownAgent, spec: Spec): boolean {
-    const { clock, entries, specs } = this.#parts;
+    const { clock, entries } = this.#parts;
     agent.unassigned ??= { since: clock.now() };
     const turn = Math.floor((clock.now() - Math.max(agent.unassigned.since, this.#turnsSince)) / turnMs);
-    const hosts = specs.hosts.of(spec.kind).map(({ node }) => node);
+    const hosts = this.#parts.hosts.of(spec.kind).map(({ node }) => node);
     const holder = this.#holderOf(agent.id, spec);
     return schedulerOf(agent.id, { hosts, live: entries.nodes(), lost: spec.host, holder, turn }) === entries.self;
   }
@@ -79,14 +81,14 @@ export class Scheduler {
 
   /** Places the agents together, so that they account for each other. Throws the first failure, after trying all. */
   place(agents: readonly KnownAgent[]): void {
-    const { specs, place, isSmallerSide } = this.#parts;
+    const { specs, placer, isSmallerSide } = this.#parts;
     const wanted = agents.flatMap((agent) => {
       const newest = specs.newest(agent.id);
       if (newest === undefined || !this.#mayPlace(agent, newest.spec)) return [];
       const { kind, zone, avoid } = newest.spec;
       return [{ id: agent.id, kind, zone, avoid, agent, newest }];
     });
-    const hosts = place(wanted);
+    const hosts = placer.place(wanted);
     const isAside = isSmallerSide();
     let failure: unknown;
     for (const [index, { agent, newest }] of wanted.entries()) {

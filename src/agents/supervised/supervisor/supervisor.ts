@@ -8,14 +8,10 @@
  * since its next step may depend on the time. Only a change of the kinds' hosts or of the store affects all agents.
  */
 
-import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { every } from '../../../base/runtime/clock.ts';
-import type { HybridClock } from '../../../base/runtime/hlc.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
-import type { Homes } from '../../../work/homes/homes.ts';
-import { rootName } from '../../../work/homes/names.ts';
 import { agentOfKey, isKindKey } from '../../shared/hosts/entries.ts';
 import type { HostedKind } from '../../shared/kinds/kind-options.ts';
 import type { KnownRules } from '../../shared/ownership/known-rules.ts';
@@ -25,7 +21,7 @@ import type { Current, KnownAgent } from '../specs/known-agents.ts';
 import { nextRun, type Spec, type WrittenSpec } from '../specs/spec.ts';
 import type { SpecStore } from '../specs/spec-store.ts';
 import { decide, type Step } from './decide.ts';
-import { Declarations } from './declared.ts';
+import { Declarations, type DeclarationsParts } from './declared.ts';
 import { Pacer } from './pacer.ts';
 import { RestartRecovery, type RestartRecoveryParts } from './restart-recovery.ts';
 import { Retention } from './retention.ts';
@@ -33,19 +29,12 @@ import { Scheduler, type SchedulerParts } from './scheduler.ts';
 import { Waiters } from './waiters.ts';
 
 export interface SupervisorParts
-  extends Omit<RunsParts, 'self' | 'kinds' | 'check' | 'spawn' | 'replicator'>,
-    Pick<SchedulerParts, 'entries' | 'resumption' | 'isUnclear'>,
+  extends Omit<RunsParts, 'self' | 'check' | 'spawn' | 'replicator'>,
+    Pick<SchedulerParts, 'entries' | 'hosts' | 'resumption' | 'isUnclear'>,
+    Pick<DeclarationsParts, 'settleMs'>,
     Pick<RestartRecoveryParts, 'former'> {
-  readonly hlc: HybridClock;
-  readonly rules: Pick<KnownRules, 'allows' | 'onChange'>;
+  readonly rules: Pick<KnownRules, 'allows' | 'require' | 'onChange'>;
   readonly registry: RunsParts['registry'] & Pick<LocalRegistry, 'follow'>;
-  /** The kinds that this node hosts, by name. The supervisor fills the map. */
-  readonly kinds: Map<string, HostedKind>;
-  /** How long the hosts of a kind must be unchanged before its declared agents start. Milliseconds. */
-  readonly settleMs: number;
-  /** The free resources that this node announces are measured. */
-  readonly isMeasured: boolean;
-  readonly homes: Pick<Homes, 'own'>;
 }
 
 /** Interval between rounds, which catch changes without an event (freed resources). Milliseconds. */
@@ -54,12 +43,11 @@ const roundMs = 5_000;
 const longWaitMs = 10_000;
 
 export class Supervisor {
-  readonly specs: SpecStore;
+  readonly #specs: SpecStore;
   readonly replicator: StateReplicator;
   readonly waiters: Waiters;
   readonly #parts: SupervisorParts;
   readonly #self: NodeId;
-  readonly #kinds: Map<string, HostedKind>;
   readonly #runs: Runs;
   readonly #retention: Retention;
   readonly #scheduler: Scheduler;
@@ -76,10 +64,9 @@ export class Supervisor {
 
   constructor(parts: SupervisorParts) {
     this.#parts = parts;
-    const { entries, specs, clock, kinds, resumption } = parts;
-    this.#kinds = kinds;
+    const { entries, specs, clock, resumption } = parts;
     this.#self = entries.self;
-    this.specs = specs;
+    this.#specs = specs;
     this.#pacer = new Pacer(clock, { round: () => this.#beginRound(), batch: () => this.#checkDirty() });
     const check = (id: AgentId): void => {
       this.#dirty.add(id);
@@ -132,75 +119,40 @@ export class Supervisor {
   /** Returns the agents that have been unable to start for a while. */
   stuck(): readonly AgentId[] {
     const since = this.#parts.clock.now() - longWaitMs;
-    return [...this.specs.agents.unsettled].flatMap(({ id, waitingSince }) =>
+    return [...this.#specs.agents.unsettled].flatMap(({ id, waitingSince }) =>
       waitingSince !== undefined && waitingSince <= since ? [id] : [],
     );
   }
 
   /** Returns why this node could not give the agent a host, if it has tried. */
   problemOf(id: AgentId): string | undefined {
-    return this.specs.agents.get(id)?.problem;
+    return this.#specs.agents.get(id)?.problem;
   }
 
   /** Lets the agents whose states are out of reach go on without them. */
   giveUpStates(): void {
-    for (const { id, current } of [...this.specs.agents.unsettled]) {
+    for (const { id, current } of [...this.#specs.agents.unsettled]) {
       if (current?.spec.isWaiting === true) this.#spawn(id, this.replicator.giveUpState(id));
     }
   }
 
-  // Kinds.
-
-  /** Throws `ALREADY_EXISTS`. */
-  define(kind: HostedKind): void {
-    const { name, replace } = kind.config;
-    if (this.#kinds.has(name) && !replace) {
-      const text = `This node hosts the kind '${name}' already. Pass 'replace: true' to replace its code, or choose another name.`;
-      throw new QuorateError('ALREADY_EXISTS', text, { kind: name });
-    }
-    this.#offer(kind, this.#runs.isLeaving);
-    this.#kinds.set(name, kind);
-    if (replace) this.#runs.refreshAll(name);
+  /** Call it when this node has begun to host a kind, or has replaced its code. */
+  onDefined({ config }: HostedKind): void {
+    if (config.replace) this.#runs.refreshAll(config.name);
     void this.#parts.states.orderedStates.follow();
     this.checkAll();
   }
 
-  /** Moves the agents of the kind to other nodes, and stops hosting it. */
-  async undefine(kind: HostedKind): Promise<void> {
-    const { name } = kind.config;
-    if (this.#kinds.get(name) !== kind) return;
-    this.#offer(kind, true);
-    await this.#runs.clear((run) => run.kind === name, true);
-    if (this.#kinds.get(name) !== kind) return;
-    this.#kinds.delete(name);
-    if (!this.#hasStopped) this.specs.hosts.withdraw(name);
+  /** Moves the agents of the kind to other nodes, and ends those that fit nowhere else. */
+  clear(kind: string): Promise<void> {
+    return this.#runs.clear((run) => run.kind === kind, true);
   }
 
   /** Moves all agents to other nodes, and accepts no new ones. Agents that fit nowhere else end only if `mustEnd`. */
-  async drain(mustEnd: boolean): Promise<void> {
+  drain(mustEnd: boolean): Promise<void> {
     this.#runs.isLeaving = true;
-    for (const kind of this.#kinds.values()) this.#offer(kind, true);
-    await this.#runs.clear(() => true, mustEnd);
+    return this.#runs.clear(() => true, mustEnd);
   }
-
-  #offer({ config: { name, rules, metadata, sleep, publishes } }: HostedKind, isLeaving: boolean): void {
-    const { capabilities } = metadata;
-    const { own } = this.#parts.homes;
-    this.specs.hosts.offer(name, {
-      ...sleep,
-      // A host of 0.3.0 names the keys of steps only if every host says this.
-      ...('mayBeDurable' in sleep && { namedKeys: true }),
-      ...(publishes !== undefined && { publishes }),
-      // The kind keeps its rule when a rollback brings a definition without one.
-      ...(('home' in sleep || (own && 'sleeps' in sleep)) && { servesHome: own?.name ?? rootName }),
-      rules,
-      capabilities,
-      isLeaving,
-      isMeasured: this.#parts.isMeasured,
-    });
-  }
-
-  // Checks.
 
   checkAll(): void {
     this.#isAllDue = true;
@@ -221,9 +173,9 @@ export class Supervisor {
 
   #beginRound(): void {
     this.#guard('of all kinds', () =>
-      this.#declarations.reconcile([...this.#kinds.values()].map(({ config }) => config)),
+      this.#declarations.reconcile([...this.#parts.kinds.values()].map(({ config }) => config)),
     );
-    const { agents } = this.specs;
+    const { agents } = this.#specs;
     // A value outside the feeds may need more copies, as when the quorum is lost.
     const due = this.#isAllDue ? agents.all() : [...agents.unsettled, ...agents.ended, ...agents.referring];
     for (const { id } of due) this.#dirty.add(id);
@@ -244,10 +196,10 @@ export class Supervisor {
 
   #onSpec(id: AgentId): void {
     this.#dirty.add(id);
-    const spec = this.specs.newest(id)?.spec;
+    const spec = this.#specs.newest(id)?.spec;
     if (spec?.ending !== undefined) {
       // Its children end with it.
-      for (const child of this.specs.agents.childrenOf(id)) this.#dirty.add(child);
+      for (const child of this.#specs.agents.childrenOf(id)) this.#dirty.add(child);
       if (spec.archivedAt > 0 && (spec.state !== undefined || spec.stored !== undefined))
         this.#parts.states.orderedStates.note(id);
     }
@@ -255,7 +207,7 @@ export class Supervisor {
   }
 
   #onRegistry(id: AgentId, isDown: boolean): void {
-    if (isDown) this.specs.agents.unsettle(id);
+    if (isDown) this.#specs.agents.unsettle(id);
     this.waiters.wakeSoon(id);
   }
 
@@ -270,8 +222,8 @@ export class Supervisor {
     const unassigned: KnownAgent[] = [];
     for (const id of ids) {
       this.#guard(id, () => {
-        const newest = this.specs.newest(id);
-        const agent = this.specs.agents.get(id);
+        const newest = this.#specs.newest(id);
+        const agent = this.#specs.agents.get(id);
         if (newest && agent && this.#check(agent, newest) === 'place') unassigned.push(agent);
       });
     }
@@ -298,27 +250,27 @@ export class Supervisor {
     const { spec } = newest;
     // A call may write a spec before this node knows of the kind. If the hosts ignore it, the call must wake the agent.
     const isIgnored = newest.author === this.#self && !this.#parts.rules.allows(this.#self, spec.kind);
-    if (isIgnored && this.specs.end(id, 'done')) return 'none';
+    if (isIgnored && this.#specs.end(id, 'done')) return 'none';
     const isHosted = this.#isHosted(id, newest);
-    this.specs.agents.unsettle(id);
+    this.#specs.agents.unsettle(id);
     this.replicator.look(id);
     this.#noteWaiting(agent, spec, isHosted);
     if (this.#recovery.awaits(agent, newest, isHosted)) return 'none';
     // If every node that could take the agent over is shutting down too, do not wait for them.
-    if (agent.leaving && this.specs.hosts.of(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.unregister(id);
-    const isWritten = this.specs.isWritten(id, newest);
+    if (agent.leaving && this.#parts.hosts.of(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.unregister(id);
+    const isWritten = this.#specs.isWritten(id, newest);
     if (isHosted || (spec.ending !== undefined && isWritten)) agent.unassigned = undefined;
-    const isOrphan = spec.parent !== undefined && this.specs.newest(spec.parent)?.spec.ending !== undefined;
+    const isOrphan = spec.parent !== undefined && this.#specs.newest(spec.parent)?.spec.ending !== undefined;
     const step = decide({
       self: this.#self,
       newest,
       isHosted,
       isWritten,
-      isOwnObsolete: this.specs.own(id) !== undefined && !newest.isOwnNeeded,
+      isOwnObsolete: this.#specs.own(id) !== undefined && !newest.isOwnNeeded,
       running: run?.term,
       isOrphan,
       isScheduler: () => this.#scheduler.isOwnTurn(agent, spec),
-      isLeftAlone: () => this.#parts.isSmallerSide() || (spec.isDeclared && this.specs.isAway(spec)),
+      isLeftAlone: () => this.#parts.isSmallerSide() || (spec.isDeclared && this.#specs.isAway(spec)),
     });
     const isHere = spec.host === this.#self && (step === 'run' || step === 'none') && spec.ending === undefined;
     if (!isHere || spec.aside === undefined) agent.largerSince = undefined;
@@ -326,8 +278,8 @@ export class Supervisor {
     if (isHere && this.#prepare(agent, newest)) return step;
     this.#take(step, agent, newest);
     if (step !== 'none' || !isHosted) return step;
-    if (!isHere) this.specs.publishSibling(id, newest);
-    if (!isOrphan && this.#isUndisturbed(agent, newest)) this.specs.agents.unsettled.delete(agent);
+    if (!isHere) this.#specs.publishSibling(id, newest);
+    if (!isOrphan && this.#isUndisturbed(agent, newest)) this.#specs.agents.unsettled.delete(agent);
     return step;
   }
 
@@ -337,13 +289,13 @@ export class Supervisor {
     if (step === 'run') this.#runs.start(agent, spec);
     else if (step === 'yield') this.#spawn(id, this.#runs.yield(agent, spec));
     else if (step === 'move') this.#spawn(id, this.#runs.move(id, spec.next));
-    else if (step === 'end') this.specs.end(id, 'unwanted');
+    else if (step === 'end') this.#specs.end(id, 'unwanted');
     else if (step === 'keep') this.#retention.keep(agent, newest);
-    else if (step === 'forget') this.specs.delete(id);
+    else if (step === 'forget') this.#specs.delete(id);
     else if (step === 'none' && spec.ending !== undefined) this.#retention.look(agent, newest);
     else if (step === 'none' && run?.lostAt !== undefined && this.#parts.clock.now() - run.lostAt >= roundMs) {
       // The run lost its id to another run, which has since disappeared.
-      this.specs.write(id, spec, { term: nextRun(spec.term) });
+      this.#specs.write(id, spec, { term: nextRun(spec.term) });
     }
   }
 
@@ -365,9 +317,9 @@ export class Supervisor {
     const saves = siblings.map((sibling) => sibling.spec);
     if (spec.hasBegun && agent.run === undefined) {
       // That run is over, as after a restart of this node. The new term shows other nodes that this is a new one.
-      this.specs.write(id, spec, { term: nextRun(spec.term) });
+      this.#specs.write(id, spec, { term: nextRun(spec.term) });
     } else if (this.#isSuccessor(agent, spec)) {
-      this.specs.write(id, spec, { term: this.specs.termAbove(id, spec), aside: undefined });
+      this.#specs.write(id, spec, { term: this.#specs.termAbove(id, spec), aside: undefined });
     } else return this.#runs.states.reconcile(id, spec, saves);
     return true;
   }
@@ -385,10 +337,10 @@ export class Supervisor {
 
   #isHosted(id: AgentId, newest: WrittenSpec): boolean {
     const { host, kind } = newest.spec;
-    if (host === undefined || !this.specs.hosts.has(host, kind)) return false;
+    if (host === undefined || !this.#parts.hosts.has(host, kind)) return false;
     // A host that restarted may have lost the spec, and may since have written one that names another host.
     return (
-      newest.author !== host || this.specs.of(id).some(({ author, spec }) => author === host && spec.host === host)
+      newest.author !== host || this.#specs.of(id).some(({ author, spec }) => author === host && spec.host === host)
     );
   }
 }

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { specKey } from '../../../../src/agents/shared/hosts/entries.ts';
+import { KindHosts } from '../../../../src/agents/shared/hosts/kind-hosts.ts';
 import { shortReference } from '../../../../src/agents/supervised/saves/own-store.ts';
 import { SpecStore } from '../../../../src/agents/supervised/specs/spec-store.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
@@ -44,5 +45,5 @@ it('takes the placeholders of release 40d65591 for no agent and no kind', () => 
       { author, key: `agent ${name}`, value: { kind: name, at: 1 } },
     ]);
   }
-  expect([specs.ids(), [...specs.hosts.kinds()]]).toEqual([['k'], ['k']]);
+  expect([specs.ids(), [...new KindHosts(entries, { wallNow: () => 1 }).kinds()]]).toEqual([['k'], ['k']]);
 });

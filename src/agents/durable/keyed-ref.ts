@@ -5,41 +5,46 @@
  */
 
 import * as v from 'valibot';
-import { generatedKey, generatedOffer, runIdOf, startSuffix } from '../base/access/owned-ids.ts';
-import { neverUnhandled, whenSettled } from '../base/catching.ts';
-import { checkCall, checked, text } from '../base/checks/arguments.ts';
-import { copyPayload } from '../base/encoding/payload-copy.ts';
-import { isQuorateError } from '../base/errors.ts';
-import { extraArgument, hasExtraArgument } from '../base/extra-argument.ts';
-import { heldCopyOf } from '../base/run-scope.ts';
-import { pause } from '../base/runtime/clock.ts';
-import { openedLater } from '../base/runtime/closable.ts';
-import { firstOf, untilAborted, within } from '../base/runtime/waiting.ts';
-import type { AgentId } from '../base/value.ts';
-import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';
-import type { AnsweredBy } from '../protocols/messaging/call-policy.ts';
-import { maxKeyBytes } from '../protocols/messaging/limits.ts';
-import type { LocalMessaging } from '../protocols/messaging/local.ts';
-import { isHostLost } from '../protocols/messaging/outcome.ts';
-import { copyOptions } from '../protocols/messaging/outgoing.ts';
-import { type AgentRef, createRef, type RefTarget, type SendCheck } from '../protocols/messaging/ref.ts';
-import { newId, orderingArguments, orderingOptions } from '../protocols/store/store.ts';
-import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
-import type { WorkflowRun } from '../work/workflows/workflows.ts';
-import type { KeyedMessaging } from './api/agents.ts';
-import type { DurableCalls, StartCallOptions } from './api/durable.ts';
-import type { StartedAgent } from './api/starting.ts';
-import { HeldUp } from './durable/sleep/held-up.ts';
-import { type KindFacts, mayBeDurableMethod, type SleepingKinds } from './durable/sleep/kinds.ts';
-import type { Sleep } from './durable/sleep/sleep.ts';
-import type { SupervisedAgents } from './supervised/supervised-agents.ts';
+import { generatedKey, generatedOffer, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
+import { neverUnhandled, whenSettled } from '../../base/catching.ts';
+import { checkCall, checked, text } from '../../base/checks/arguments.ts';
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import { extraArgument, hasExtraArgument } from '../../base/extra-argument.ts';
+import { heldCopyOf } from '../../base/run-scope.ts';
+import { pause } from '../../base/runtime/clock.ts';
+import { openedLater } from '../../base/runtime/closable.ts';
+import { firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { CallOptions, CastOptions, StreamOptions } from '../../protocols/messaging/call-options.ts';
+import type { AnsweredBy } from '../../protocols/messaging/call-policy.ts';
+import { maxKeyBytes } from '../../protocols/messaging/limits.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import { isHostLost } from '../../protocols/messaging/outcome.ts';
+import { copyOptions } from '../../protocols/messaging/outgoing.ts';
+import { type AgentRef, createRef, type RefTarget, type SendCheck } from '../../protocols/messaging/ref.ts';
+import { newId, orderingArguments, orderingOptions } from '../../protocols/store/store.ts';
+import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
+import { inRun } from '../../work/workflows/run/tenure.ts';
+import type { WorkflowRun } from '../../work/workflows/workflows.ts';
+import type { KeyedMessaging } from '../api/agents.ts';
+import type { DurableCalls, StartCallOptions } from '../api/durable.ts';
+import type { StartedAgent } from '../api/starting.ts';
+import { HeldUp } from './sleep/held-up.ts';
+import { type KindFacts, mayBeDurableMethod, type SleepingKinds } from './sleep/kinds.ts';
 
 export interface RefParts {
   readonly messaging: LocalMessaging;
   readonly workflows: HomeWorkflows;
-  readonly supervised: SupervisedAgents;
   readonly kinds: SleepingKinds;
-  readonly sleep: Pick<Sleep, 'expect' | 'mayCrossHomes'>;
+  /** Starts an agent that no message wakes, because its kind has no `idleMs`, and then calls `send`. */
+  readonly startAndSend: <Options extends CastOptions, Result>(
+    kind: string,
+    id: AgentId,
+    message: unknown,
+    options: Options | undefined,
+    send: (message: unknown, options: Options | undefined) => Promise<Result>,
+  ) => Promise<Result>;
 }
 
 /** The agent behind a reference. `send` makes one attempt to call it. */
@@ -63,8 +68,8 @@ export function keyedTarget(
   id: AgentId,
   defined?: KindFacts,
 ): RefTarget & KeyedMessaging {
-  const { messaging, supervised, kinds } = parts;
-  const expect = (): void => parts.sleep.expect(kind, defined);
+  const { messaging, kinds } = parts;
+  const expect = (): void => kinds.expect(kind, defined);
   const send = <Options extends CastOptions, Result>(
     message: unknown,
     options: Options | undefined,
@@ -73,7 +78,7 @@ export function keyedTarget(
     expect();
     return messaging.sendQueues.takes(id)
       ? deliver(message, options)
-      : supervised.startAndSend(kind, id, message, options, deliver);
+      : parts.startAndSend(kind, id, message, options, deliver);
   };
   const checkSend: SendCheck = (target, options, hasExtra) => {
     if (hasExtra && defined) throw extraArgument(options?.method ?? '');
@@ -177,14 +182,15 @@ async function resent(callee: Callee, given: unknown, asked: CallOptions, first:
   const message = copyPayload(given);
   const beganAt = store.clock.now();
   callee.expect();
-  const learning = parts.messaging.unheard?.learnInRun(id);
+  const learning = parts.kinds.has(kind) ? undefined : parts.messaging.unheard?.learnInRun(id);
   // The attempt reports a cancellation.
   if (learning !== undefined)
     await whenSettled(untilAborted(within(store.clock, asked.timeoutMs ?? store.timeoutMs, learning), asked.signal));
-  const crosses = parts.sleep.mayCrossHomes(kind);
-  const isPlain = crosses && !mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '');
+  const isPlain =
+    !mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '') && parts.kinds.mayCrossHomes(kind);
   const isPatient = parts.kinds.has(kind) && !isPlain && asked.timeoutMs === undefined;
-  using held = isPatient ? HeldUp.inStep(store.clock, parts.messaging.sendQueues, id) : undefined;
+  const step = isPatient ? inRun.getStore()?.step : undefined;
+  using held = step && new HeldUp(store.clock, parts.messaging.sendQueues, id, step);
   const options = held ? { ...asked, signal: firstOf(held.signal, asked.signal) } : asked;
   const leftMs = (): number =>
     (held?.lastAt ?? beganAt) +
