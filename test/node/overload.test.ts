@@ -2,7 +2,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { pacedModel } from '../../bench/chat/paced-model.ts';
 import { DurableHost } from '../../src/agents/durable/calls/durable-host.ts';
-import { Pacing } from '../../src/agents/durable/calls/pacing.ts';
 import { Host } from '../../src/agents/durable/sleep/host.ts';
 import { MeshWaker } from '../../src/agents/durable/sleep/waker.ts';
 import { chatAgent } from '../../src/ai-sdk.ts';
@@ -220,29 +219,16 @@ it('refuses calls that come faster than they are stored, but not those of others
   expect(load.overload).toBeUndefined();
 });
 
-it('paces a backlog of awaited calls, but neither a few nor starts', async () => {
+it('works off a backlog of starts and awaited calls in order', async () => {
   await using mesh = await createMesh();
   const one = mesh.agents.host(list).get('one');
-  using pause = vi.spyOn(Pacing.prototype, 'pause');
-  using stored = vi.spyOn(Pacing.prototype, 'onStored');
-  using begun = vi.spyOn(Pacing.prototype, 'onBegun');
-  using over = vi.spyOn(Pacing.prototype, 'onOver');
   const numbers = Array.from({ length: 620 }, (_, n) => n);
-  await Promise.all(numbers.slice(0, 300).map((n) => one.add.start(n)));
-  await Promise.all(numbers.slice(300, 320).map((n) => one.add(n)));
-  expect(pause).not.toHaveBeenCalled();
   const starts = holdCommands('journal.start');
-  const calls = numbers.slice(320).map((n) => one.add(n));
-  await eventually(() => expect(Reflect.get(mesh.agents, surroundings).load.unstored.waiting).toBe(300));
+  const calls = numbers.map((n) => (n < 300 ? one.add.start(n) : one.add(n)));
+  await eventually(() => expect(Reflect.get(mesh.agents, surroundings).load.unstored.waiting).toBe(620));
   starts.release();
   await Promise.all(calls);
-  // Pauses end below a backlog of 256, which still counts the call that has just been stored.
-  expect(pause).toHaveBeenCalledTimes(300 - 255);
   expect(await one.items()).toEqual(numbers);
-  const runs = stored.mock.calls.map(([id]) => id);
-  expect(runs).toHaveLength(numbers.length);
-  expect(begun.mock.calls.flat()).toEqual(runs);
-  await eventually(() => expect(over.mock.calls.flat().sort()).toEqual(runs.toSorted()));
 });
 
 it('bounds the calls that are stored and not yet answered, and says so', async () => {

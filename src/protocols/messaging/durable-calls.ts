@@ -42,8 +42,8 @@ export interface DurableCall {
 
 /** Stores durable calls, and awaits their results. Each method rejects with the error that the caller gets. */
 export interface DurableRuns {
-  /** Stores the call, and resolves with the id of its run. */
-  accept(call: DurableCall): Promise<string>;
+  /** Stores the call, and resolves with the id of its run. An awaited call may have been stored with its result. */
+  accept(call: DurableCall): Promise<string | { readonly result: unknown }>;
   result(agent: AgentId, method: string, run: string, signal: AbortSignal): Promise<unknown>;
   /** Whether the run is known to wait behind another call of its agent. */
   isQueued(agent: AgentId, run: string): Promise<boolean>;
@@ -102,6 +102,7 @@ export async function answerDurably(
     waiting?.onStoring(invocation, storing);
     const run = await storing;
     invocation.dropMessage();
+    if (typeof run !== 'string') return invocation.reply(run.result);
     if (!isAwaited) return invocation.reply(run);
     const { signal } = invocation;
     const result = (): Promise<unknown> => runs.result(agent, method, run, signal);

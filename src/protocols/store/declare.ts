@@ -68,3 +68,4 @@ export {
 } from './machine/shapes.ts';
 export { nextThing, shareOf, someSharers } from './machine/shares.ts';
 export { since } from './machine/since.ts';
+export { mayOpenWork } from './machine/subjects-reducer.ts';

@@ -65,7 +65,7 @@ it.each([
 });
 
 it.each([
-  [0, 2],
+  [0, 1],
   [1, 2],
   [3, 4],
 ])('an action of %i steps takes %i commits', async (length, commits) => {
@@ -83,6 +83,7 @@ it.each([
   });
   const agent = all.host.agents.host(counter).get('a');
   await agent.add();
+  await agent.read();
   await all.mesh.advance(300);
   for (const call of [agent.add, agent.read]) {
     const counted = await count(() => call());

@@ -2,12 +2,14 @@
 
 import type { Value } from '../../../base/value.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
-import type { Draft, Memory } from '../../shared/instance/memory.ts';
+import type { Commit, Draft, Memory } from '../../shared/instance/memory.ts';
+import { copyOfChanges } from '../../shared/lists/list-changes.ts';
 
 /** The execution runs in the context of its draft, so it is made afterwards. */
-export const newDraft = (memory: Memory, execution: () => Execution | undefined): Draft => ({
+export const newDraft = (memory: Memory, execution: () => Execution | undefined, after?: Commit): Draft => ({
   memory,
-  lists: new Map(),
+  after,
+  lists: after === undefined ? new Map() : copyOfChanges(after.changes),
   uses: 0,
   step: () => execution()?.currentStep,
   isRunning: () => execution()?.isOver === false,

@@ -156,6 +156,8 @@ const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>>
     ofRun(id, sender) ??
     ofName(agent?.[0], sender) ??
     (parent && (ofRun(parent[0], sender) ?? ofAdoption(parent[0], id, sender))),
+  // `guard` checks the start of each of its calls.
+  'journal.record': open,
   'journal.append': byRun,
   'journal.hold': byRun,
   'journal.tell': byRun,
@@ -240,10 +242,20 @@ export function guard(command: { readonly kind: string }, sender: GuardContext):
   // A dissolved group must still follow upgrades, so that its data stays readable.
   if (home !== undefined && !/^(storage\.|homes\.|machines\.declare$)/.test(command.kind))
     return refused('NO_VALIDATORS', { reason: 'home-dissolved', home });
+  for (const { start } of recordedIn(command as Guarded)) {
+    const refusal = guard(start, sender);
+    if (refusal !== undefined) return refusal;
+  }
   const check = checks[command.kind as Guarded['kind']] as Check<typeof command> | undefined;
   if (check === undefined || check === open) return undefined;
   const refusal = sender.rows.first(hostRules, []) === undefined ? undefined : check(command, sender);
   return refusal ?? ofHome(command, sender) ?? refusalOfEnded(command, sender);
+}
+
+/** Returns the calls that a command stores together with their ends. */
+function recordedIn(command: Guarded): readonly { readonly start: JournalCommand }[] {
+  const inner = command.kind === 'states.write' ? command.ends : command;
+  return inner?.kind === 'journal.record' ? inner.calls : [];
 }
 
 const ownId = ({ id }: { readonly id: string }): string[] => [id];

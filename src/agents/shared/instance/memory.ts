@@ -23,6 +23,7 @@ import type { KindConfig } from '../kinds/kind-options.ts';
 import { copyOfChanges, forgetStored, type ListChanges } from '../lists/list-changes.ts';
 import { ListHandle, type ListParts } from '../lists/list-handle.ts';
 import { StoredLists } from '../lists/stored-lists.ts';
+import type { ListEdit } from '../states/commands.ts';
 import { missingIn, type OpenedState, openState, storedState } from '../states/defaults.ts';
 import { FencedStore, type Made } from '../states/fenced-store.ts';
 import { encodeState, type StateStore } from '../states/state-store.ts';
@@ -35,6 +36,8 @@ export interface Draft {
   /** Identifies the attempt of the step in which the calling code runs, if any. */
   readonly step: () => object | undefined;
   readonly isRunning: () => boolean;
+  /** The changes of the calls before this one, if those are not stored yet. The draft includes them. */
+  readonly after?: Commit | undefined;
   readonly lists: ListChanges;
   /** How often code outside of steps has asked for the state. */
   uses: number;
@@ -50,6 +53,11 @@ export interface Draft {
 }
 
 export interface Commit {
+  /** The frozen state after the call, and its stored form. */
+  readonly state: object;
+  readonly bytes: Uint8Array;
+  readonly metadata: string;
+  readonly changes: ListChanges;
   /** Whether an upload may have to come first. */
   readonly isLarge: boolean;
   /** Stores a draft together with the command that ends its run, or neither. */
@@ -217,25 +225,37 @@ export class Memory {
     if (draft.isReadOnly) return undefined;
     draft.hasReturned = true;
     draft.copies?.forEach(freezeOne);
-    const before = this.#sealed as Uint8Array;
-    const state = draft.state === undefined ? before : this.#encode(draft.state);
-    const isSame = Buffer.compare(state, before) === 0;
+    const { after } = draft;
+    const before = after?.bytes ?? (this.#sealed as Uint8Array);
+    const bytes = draft.state === undefined ? before : this.#encode(draft.state);
+    const isSame = Buffer.compare(bytes, before) === 0;
     const changes = copyOfChanges(draft.lists);
-    const lists = this.#listParts?.stored.editsFor(changes) ?? [];
-    if (isSame && lists.length === 0) return undefined;
-    const metadata = isSame ? this.#metadata : this.#metadataOf(draft.state);
-    const onStored = (): void => {
-      draft.isOver = true;
-      this.#sealed = state;
-      this.#changes.clear();
-      this.#listParts?.stored.onStored(changes, lists);
-      if (!isSame) this.#state = freezeAll(readVersioned(decodeStored(state)).state as object, this.isStrict);
+    const editsNow = (): ListEdit[] => this.#listParts?.stored.editsFor(changes) ?? [];
+    const edits = editsNow();
+    if (isSame && edits.length === 0 && after === undefined) return undefined;
+    const metadata = isSame ? (after?.metadata ?? this.#metadata) : this.#metadataOf(draft.state);
+    const state = isSame
+      ? this.#baseOf(draft)
+      : freezeAll(readVersioned(decodeStored(bytes)).state as object, this.isStrict);
+    const send = (ends: Sent): Promise<Answer> => {
+      // The calls before this one may have been stored on their own meanwhile.
+      const lists = after === undefined ? edits : editsNow();
+      const onStored = (): void => {
+        draft.isOver = true;
+        this.#state = state;
+        this.#sealed = bytes;
+        this.#changes.clear();
+        this.#listParts?.stored.onStored(changes, lists);
+      };
+      return (this.record as FencedStore).write(() => ({ ...this.#writeOf(bytes, metadata, onStored), lists, ends }));
     };
-    return {
-      isLarge: lists.reduce((bytes, [, , , items]) => bytes + items.length, state.length) > maxValueBytes,
-      send: (ends) =>
-        (this.record as FencedStore).write(() => ({ ...this.#writeOf(state, metadata, onStored), lists, ends })),
-    };
+    const isLarge = edits.reduce((sum, [, , , items]) => sum + items.length, bytes.length) > maxValueBytes;
+    return { state, bytes, metadata, changes, isLarge, send };
+  }
+
+  /** Returns the state from which a draft begins. */
+  #baseOf({ after, isRunning }: Draft): object {
+    return after !== undefined && isRunning() ? after.state : (this.#state as object);
   }
 
   #writeOf(state: Uint8Array, metadata: string, onStored?: () => void) {
@@ -288,7 +308,7 @@ export class Memory {
 
   #copyFor(draft: Draft): object {
     if (draft.hasReturned && this.isStrict) return this.#state as object;
-    draft.state = copyPayload(this.#state) as object;
+    draft.state = copyPayload(this.#baseOf(draft)) as object;
     if (this.isStrict) draft.copies = partsOf(draft.state);
     return draft.state;
   }

@@ -13,6 +13,7 @@ import {
   storedValue,
   whole,
 } from '../../../protocols/store/declare.ts';
+import { recordCommand } from '../../../work/workflows/journal/commands.ts';
 import { filterBytes } from './id-filter.ts';
 import { decodeMetadata, defaultZone, maxMetadataBytes, maxTermLength, maxTerms, termsOf } from './terms.ts';
 import { isFenced, type SaveName, versionVectorSchema } from './version-vector.ts';
@@ -120,7 +121,10 @@ const ofRecords = v.variant('kind', [
     /** The subject of the plain call that saves. That of a durable call is in its run. */
     subject: since(8, v.optional(name)),
     /** The end of the durable call that has made these changes. The write answers with this command's answer. */
-    ends: since(7, v.optional(v.looseObject({ kind: v.literal('journal.append') }))),
+    ends: since(
+      7,
+      v.optional(v.variant('kind', [v.looseObject({ kind: v.literal('journal.append') }), recordCommand])),
+    ),
   }),
   v.strictObject({
     kind: v.literal('states.release'),

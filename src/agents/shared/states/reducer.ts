@@ -107,6 +107,7 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
 
   quotaClassOf(command: Command | IndexCommand): QuotaClass {
     if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';
+    if (command.kind === 'states.write' && command.ends?.kind === 'journal.record') return 'new';
     if (['states.keep', 'states.describe', 'states.relist'].includes(command.kind)) return 'open';
     return 'save' in command && command.save.state !== undefined ? command.need : 'end';
   }
@@ -229,7 +230,7 @@ function write(command: CommandOf<'write'>, context: RowCommandContext): Answer 
   const before = savesOf(rows, id);
   // This command is a duplicate, or a later save has overtaken it.
   if (before.some((other) => other.kind === kind && fencedAt(other) >= save.savedAt)) return done();
-  const writer = typeof ends?.['id'] === 'string' ? findRun(rows, ends['id'])?.subject : subject;
+  const writer = writerOf(command, rows);
   // In an agent that users share, one save may have the changes of several.
   if (subject !== undefined && isNamedAfter(id, subject)) context.limitTo(subject);
   const payer = { node: client, name: kind, share: shareOf(writer, 'agent', id) };
@@ -241,6 +242,12 @@ function write(command: CommandOf<'write'>, context: RowCommandContext): Answer 
     addToFilter([kindMark(kind), ...(isKeyed ? keyedMarks(kind) : [id])], { node: client, name: kind }, context);
   }
   return ends === undefined ? done() : context.forward(ends, client);
+}
+
+/** Returns the subject whose call has made the changes. */
+function writerOf({ ends, subject }: CommandOf<'write'>, rows: RowReader): string | undefined {
+  if (ends?.kind === 'journal.record') return ends.calls[0]?.start.subject;
+  return typeof ends?.['id'] === 'string' ? findRun(rows, ends['id'])?.subject : subject;
 }
 
 function noteTrial({ id, token, has }: CommandOf<'trial'>, context: RowCommandContext): Answer {

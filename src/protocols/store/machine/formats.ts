@@ -92,6 +92,8 @@ export const featureFormats = {
   backlogs: 9,
   /** A map that stays empty leaves no row. */
   dropsEmptyMaps: 9,
+  /** The end of a durable call brings the next one, and a call without a step can be stored with its end. */
+  briefCalls: 9,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -50,6 +50,10 @@ export function beyondLimits(rows: RowReader, subject: string, before: Use, afte
   return check(1, 'openWork', openWork) ?? check(after[2] > before[2] ? 2 : 0, 'storedBytes', storedBytes);
 }
 
+/** Returns whether a subject is below its limit of open work. */
+export const mayOpenWork = (rows: RowReader, subject: string): boolean =>
+  useOf(rows, subject)[1] < (rows.get(limits, [subject])?.[2] ?? Number.POSITIVE_INFINITY);
+
 export class SubjectsReducer implements RowReducer<Command, Query> {
   readonly name = 'subjects';
   readonly commands = since(8, commands);

@@ -135,7 +135,9 @@ export function flowOver(
     get now() {
       return execution.now;
     },
-    token: execution.token,
+    get token() {
+      return execution.token;
+    },
     get signal() {
       return execution.signal;
     },

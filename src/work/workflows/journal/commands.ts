@@ -139,50 +139,70 @@ const appendCommand = v.strictObject({
   entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
   /** The append comes with a save of the run's agent, so it is refused if the run is being undone. */
   commits: since(7, flag),
+  /** If this ends a durable call, the answer brings the agent's next one in the place of an event. */
+  claim: since(9, flag),
 });
 
 const addsInvitee = since(9, v.literal('invitees.add'));
 
+const startCommand = v.strictObject({
+  kind: v.literal('journal.start'),
+  id: name,
+  workflow: name,
+  input: bytes(maxValueBytes),
+  /** For a child run: the id of the parent run, and the token of the parent's owner. */
+  parent: v.optional(v.strictTuple([name, whole(1)])),
+  trace: v.optional(trace),
+  subject: since(7, v.optional(name)),
+  /** A run of the subject sends this, so its limits do not refuse it. */
+  hasBegun: since(8, flag),
+  /** That run, unless it sends this from an undo. */
+  cause: since(9, v.optional(name)),
+  /** How long ago a subject's call has reached its agent's host. */
+  waitedMs: since(9, v.optional(whole())),
+  /** A revocation that came during that wait refuses the call. */
+  isRevocable: since(9, flag),
+  /** The library made the id up, so it will not be used again. */
+  generated: flag,
+  /** For a durable method: the retention of its kind. */
+  keepMs: since(9, v.optional(whole(1))),
+  /** The parent may undo this child after it has ended. */
+  undoable: flag,
+  /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */
+  claim: flag,
+  /** For a durable method: its agent, the token with which the sender holds that, and the version of its code. */
+  agent: since(7, v.optional(v.strictTuple([name, whole(1), whole(1)]))),
+  /** For a durable method: the keys of its steps come from their names. */
+  namedKeys: since(8, flag),
+  /** For a durable method with a subject: it may overtake the calls of other subjects (`turns.ts`). */
+  takesTurns: since(8, flag),
+  /** For a durable method whose code has begun already: the date that the code was told. */
+  at: since(9, v.optional(whole(1))),
+  /** For an invitation: the command that checks it, and has the run cancelled once nobody needs its answer. */
+  attends: since(
+    8,
+    v.optional(v.looseObject({ kind: v.union([v.picklist(['proposals.attend', 'auction.attend']), addsInvitee]) })),
+  ),
+});
+
+/** The most calls in one `journal.record`. */
+export const maxRecorded = 32;
+
+/** Stores durable calls that have ended without a step, all or none. The answer is the agreed date. */
+export const recordCommand = v.strictObject({
+  kind: since(9, v.literal('journal.record')),
+  calls: v.pipe(
+    v.array(v.strictObject({ start: startCommand, state: v.picklist(['done', 'failed']), value })),
+    v.minLength(1),
+    v.maxLength(maxRecorded),
+  ),
+});
+
 /** The most frequent commands come first, because the variants are tried in order. */
 export const journalCommands = v.variant('kind', [
   appendCommand,
-  v.strictObject({
-    kind: v.literal('journal.start'),
-    id: name,
-    workflow: name,
-    input: bytes(maxValueBytes),
-    /** For a child run: the id of the parent run, and the token of the parent's owner. */
-    parent: v.optional(v.strictTuple([name, whole(1)])),
-    trace: v.optional(trace),
-    subject: since(7, v.optional(name)),
-    /** A run of the subject sends this, so its limits do not refuse it. */
-    hasBegun: since(8, flag),
-    /** That run, unless it sends this from an undo. */
-    cause: since(9, v.optional(name)),
-    /** How long ago a subject's call has reached its agent's host. */
-    waitedMs: since(9, v.optional(whole())),
-    /** A revocation that came during that wait refuses the call. */
-    isRevocable: since(9, flag),
-    /** The library made the id up, so it will not be used again. */
-    generated: flag,
-    /** For a durable method: the retention of its kind. */
-    keepMs: since(9, v.optional(whole(1))),
-    /** The parent may undo this child after it has ended. */
-    undoable: flag,
-    /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */
-    claim: flag,
-    /** For a durable method: its agent, the token with which the sender holds that, and the version of its code. */
-    agent: since(7, v.optional(v.strictTuple([name, whole(1), whole(1)]))),
-    /** For a durable method: the keys of its steps come from their names. */
-    namedKeys: since(8, flag),
-    /** For a durable method with a subject: it may overtake the calls of other subjects (`turns.ts`). */
-    takesTurns: since(8, flag),
-    /** For an invitation: the command that checks it, and has the run cancelled once nobody needs its answer. */
-    attends: since(
-      8,
-      v.optional(v.looseObject({ kind: v.union([v.picklist(['proposals.attend', 'auction.attend']), addsInvitee]) })),
-    ),
-  }),
+  startCommand,
+  recordCommand,
   /** Begins a wait that takes something with this command. The answer is the length of the journal. */
   v.strictObject({
     kind: since(8, v.literal('journal.hold')),
@@ -464,27 +484,24 @@ const heldAgent = v.pipe(
   v.tuple([v.string(), integer]),
   v.transform(([id, token]) => ({ id, token })),
 );
-export const ownedSchema = v.strictObject({
-  /**
-   * [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject,
-   * whether keys are named].
-   */
-  runs: v.array(
-    v.tuple([
-      v.string(),
-      v.string(),
-      integer,
-      integer,
-      integer,
-      v.optional(v.array(entryRow.schema)),
-      v.optional(integer),
-      v.optional(heldAgent),
-      v.optional(v.string()),
-      flag,
-    ]),
-  ),
-  next: v.optional(integer),
-});
+/**
+ * [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject,
+ * whether keys are named].
+ */
+const ownedRow = v.tuple([
+  v.string(),
+  v.string(),
+  integer,
+  integer,
+  integer,
+  v.optional(v.array(entryRow.schema)),
+  v.optional(integer),
+  v.optional(heldAgent),
+  v.optional(v.string()),
+  flag,
+]);
+export type OwnedRow = v.InferOutput<typeof ownedRow>;
+export const ownedSchema = v.strictObject({ runs: v.array(ownedRow), next: v.optional(integer) });
 export type OwnedPage = v.InferOutput<typeof ownedSchema>;
 /**
  * [version, token, the node's token before it, agreed time, mark, whether keys are named], if the sender of a `claim` has
@@ -493,8 +510,11 @@ export type OwnedPage = v.InferOutput<typeof ownedSchema>;
 export const claimedSchema = v.optional(
   v.strictTuple([integer, integer, integer, v.number(), v.optional(integer), flag]),
 );
-/** [index of the first appended entry, new length of the journal, agreed time]. */
-export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
+/** The call that an agent's holder has claimed, or `none` if the agent has no open call. */
+export type NextCall = OwnedRow | 'none';
+const nextCall = v.optional(v.union([v.literal('none'), ownedRow]));
+/** [index of the first appended entry, new length of the journal, agreed time, the answer to `claim`]. */
+export const appendedSchema = v.strictTuple([integer, integer, v.number(), nextCall]);
 
 /** Returns the name under which a node owns the runs of its agents. They do not depend on its lease as a worker. */
 export const asHost = (node: string): string => `${node}/agents`;

@@ -234,26 +234,30 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
   let room = maxPageBytes;
   for (const [[, token], number] of rows.range(owned, [owner], { after: [owner, Math.max(after, floor)] })) {
     const run = readRun(rows, number) as Run;
-    const { id, workflow, version, length, isMarked } = run;
-    const listed: Value[] = [id, workflow, version, token, length];
-    room -= Buffer.byteLength(id) + Buffer.byteLength(workflow + (run.agent ?? '') + (run.subject ?? ''));
-    // It is started and taken.
-    if (token > known && length === 2) {
-      const first = [0, 1]
-        .map((index) => entryAt(rows, run, index))
-        .map(({ kind, at, node: writer, name, value }) => [kind, at, writer, name, undefined, value, undefined]);
-      listed.push(first);
-      room -= encodeValue(first).length;
-    }
-    // Only nodes that take large runs own such a run.
-    if (isMarked) listed.splice(5, 1, listed[5], number);
-    if (run.agent !== undefined) listed.push([run.agent, run.hold]);
-    if (run.subject !== undefined) listed.splice(5, 3, listed[5], listed[6], listed[7], run.subject);
-    if (run.hasNamedKeys) listed.splice(5, 4, listed[5], listed[6], listed[7], listed[8], true);
-    runs.push(listed);
+    const first = token > known ? firstEntriesOf(rows, run) : undefined;
+    room -= Buffer.byteLength(run.id) + Buffer.byteLength(run.workflow + (run.agent ?? '') + (run.subject ?? ''));
+    if (first !== undefined) room -= encodeValue(first).length;
+    runs.push(ownedRowOf(run, first));
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
   }
   return { runs, next: undefined };
+}
+
+/** Returns the entries of a run that is only started and taken, unless its input has more than `maxBytes`. */
+export function firstEntriesOf(rows: RowReader, run: Run, maxBytes = Number.POSITIVE_INFINITY): Value {
+  if (run.length !== 2) return undefined;
+  const first = [entryAt(rows, run, 0), entryAt(rows, run, 1)];
+  if (first.some(({ value }) => (value?.length ?? 0) > maxBytes)) return undefined;
+  return first.map(({ kind, at, node, name, value }) => [kind, at, node, name, undefined, value, undefined]);
+}
+
+/** Returns an `OwnedRow`, which ends with its last field that is set. */
+export function ownedRowOf(run: Run, first: Value): Value {
+  const { id, workflow, version, token, length, subject } = run;
+  const mark = run.isMarked ? run.number : undefined;
+  const held = run.agent === undefined ? undefined : [run.agent, run.hold];
+  const row = [id, workflow, version, token, length, first, mark, held, subject, run.hasNamedKeys || undefined];
+  return row.slice(0, row.findLastIndex((field) => field !== undefined) + 1);
 }
 
 function definedNames(rows: RowReader): readonly string[] {

@@ -50,6 +50,7 @@ import {
   advance,
   assign,
   end,
+  firstOpenOf,
   handOver,
   hasLostRecord,
   isDropped,
@@ -61,7 +62,7 @@ import {
   tellOwner,
   unpark,
 } from './owners.ts';
-import { answerTo } from './queries.ts';
+import { answerTo, firstEntriesOf, ownedRowOf } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
 import { Change, maxRunsAtOnce } from './rows/change.ts';
@@ -72,7 +73,7 @@ import { findRun, payerOf, type Run, readRun } from './rows/run.ts';
 import { spent } from './rows/tables.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
-import { continueAsNew, invalidateSources, rerun, start, startCall } from './starts.ts';
+import { continueAsNew, invalidateSources, recordCalls, rerun, start, startCall } from './starts.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
 
@@ -83,6 +84,8 @@ type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` }
 const maxSignals = 1_000; // The limit is for each node, so that a few cannot exhaust it for the others.
 /** A repeated cancel or resume takes a run from its owner if nothing was written for this long. Equals the lease. */
 const silentMs = 10_000;
+/** The validators keep each answer until it is acknowledged, so a claimed call brings no larger input than this. */
+const maxClaimedBytes = 4_096;
 /** Entries that notify the watchers of a run. Steps do not, because there are too many. */
 const news: ReadonlySet<string> = new Set(['waits', 'failing', 'refused', 'continued', 'ended']);
 
@@ -96,6 +99,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
     switch (command.kind) {
       case 'journal.start':
         return command.parent === undefined ? 'new' : 'open';
+      case 'journal.record':
       case 'journal.rerun':
         return 'new';
       case 'journal.append':
@@ -195,11 +199,13 @@ export function changing<T>(context: RowContext, act: (change: Change) => T): T 
 
 function subjectBehind(command: JournalCommand, rows: RowReader): string | undefined {
   if (command.kind === 'journal.rerun') return findRun(rows, command.id)?.subject;
+  if (command.kind === 'journal.record') return command.calls.find(({ start }) => !start.hasBegun)?.start.subject;
   return 'subject' in command && !command.hasBegun ? command.subject : undefined;
 }
 
 function valuesIn(command: JournalCommand): readonly (Uint8Array | undefined)[] {
   if (command.kind === 'journal.start') return [command.input];
+  if (command.kind === 'journal.record') return command.calls.flatMap(({ start, value }) => [start.input, value]);
   if (command.kind === 'journal.tell') return [command.value];
   return command.kind === 'journal.append' ? command.entries.map(({ value }) => value) : [];
 }
@@ -208,6 +214,8 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
   switch (command.kind) {
     case 'journal.start':
       return command.agent ? startCall(change, node, command, command.agent) : start(change, node, command);
+    case 'journal.record':
+      return recordCalls(change, node, command);
     case 'journal.attend':
       return attend(change, node, command);
     case 'journal.share':
@@ -258,7 +266,8 @@ function notOwnedBy(
   return isOwner ? undefined : refused('STALE_TOKEN', { id: run.id, token, highest: run.token });
 }
 
-function append(change: Change, node: NodeId, run: Run, { id, token, entries, commits }: Command<'append'>): Answer {
+function append(change: Change, node: NodeId, run: Run, command: Command<'append'>): Answer {
+  const { id, token, entries, commits, claim } = command;
   const { rows, context, date } = change;
   const refusal = notOwnedBy(change, node, run, { token });
   if (commits && (refusal !== undefined || run.undoing !== undefined)) return refused('CONFLICT', { id });
@@ -272,7 +281,22 @@ function append(change: Change, node: NodeId, run: Run, { id, token, entries, co
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
   doDeferredWork(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
-  return done([from, run.length, date]);
+  if (!claim || run.agent === undefined || run.ended === undefined) return done([from, run.length, date]);
+  return done([from, run.length, date, claimNext(change, run.agent)]);
+}
+
+/** Gives an agent's next call to its holder without an event. Returns a `NextCall`, or undefined if none can begin. */
+function claimNext(change: Change, agent: string): Value {
+  const { rows, runs, context } = change;
+  runs.save();
+  const number = firstOpenOf(rows, agent);
+  if (number === undefined) return 'none';
+  const next = runs.get(number) as Run;
+  if (next.owner !== undefined) return undefined;
+  advance(change, agent, next);
+  if (next.owner === undefined) return undefined;
+  context.emit(runTopic(next.id), true);
+  return ownedRowOf(next, firstEntriesOf(rows, next, maxClaimedBytes));
 }
 
 function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void {

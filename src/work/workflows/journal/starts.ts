@@ -2,20 +2,22 @@
 
 import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { type Answer, done } from '../../../protocols/store/declare.ts';
-import { holderToken } from '../../holds.ts';
+import { type Answer, done, mayOpenWork } from '../../../protocols/store/declare.ts';
+import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
-import { advance, assign, end, isDropped, release, tellOwner } from './owners.ts';
+import { advance, assign, end, firstOpenOf, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
-import { forget, isAwaited, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
+import { forget, isAwaited, keep, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
 import { agentOf, newRun, payerOf, type Run } from './rows/run.ts';
 import { children, part, spent } from './rows/tables.ts';
 import { takeTurn } from './rows/turns.ts';
 import { passMail, putBack } from './signals.ts';
+
+type Start = JournalCommand & { kind: 'journal.start' };
 
 /** An undo is reported to this many originals: that of the rerun, that of the original, and so on. */
 const maxSources = 4;
@@ -25,9 +27,10 @@ const digestOf = (input: Uint8Array): string => Buffer.from(digestOfStored(input
 function create(
   { runs, rows, context, date }: Change,
   given: Pick<Run, 'id' | 'workflow' | 'starter' | 'parent' | 'isGenerated'>,
+  startedAt = date,
 ): Run {
   const { id, workflow, starter, parent } = given;
-  const run = newRun({ number: context.nextToken(), id, workflow, starter, parent, startedAt: date });
+  const run = newRun({ number: context.nextToken(), id, workflow, starter, parent, startedAt });
   run.isGenerated = given.isGenerated;
   run.isReused = !given.isGenerated && mayHaveBeenUsed(rows, id);
   runs.add(run);
@@ -42,7 +45,7 @@ function findKept(change: Change, id: string): Run | undefined {
   return undefined;
 }
 
-export function start(change: Change, node: NodeId, command: JournalCommand & { kind: 'journal.start' }): Answer {
+export function start(change: Change, node: NodeId, command: Start): Answer {
   const { rows, date } = change;
   const { id, workflow, input, trace, generated, undoable } = command;
   const claimant = command.claim && node;
@@ -95,10 +98,10 @@ function claimed(
 export function startCall(
   change: Change,
   node: NodeId,
-  command: JournalCommand & { kind: 'journal.start' },
-  [agent, token, version]: readonly [string, number, number],
+  command: Start,
+  [agent, token]: readonly [string, number, number],
 ): Answer {
-  const { id, workflow, input, trace, subject, namedKeys, attends, takesTurns } = command;
+  const { id, workflow, input, subject, attends, takesTurns } = command;
   const { rows, date } = change;
   const known = findKept(change, id);
   if (known !== undefined) {
@@ -111,24 +114,65 @@ export function startCall(
   }
   if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
-  const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true });
+  const run = createCall(change, node, command, mayHaveLed(change, agent, command) ? command.at : date);
+  takeTurn(rows, run, takesTurns && subject);
+  advance(change, agent, run);
+  const attended =
+    attends && change.context.forward(Object.assign({}, attends, { agent }), node, { call: [run.number, -1], run: id });
+  if (attended?.ok === false) return attended;
+  return run.owner === node ? claimed(run, run.token, run.startedAt) : done();
+}
+
+/** Returns whether code that began before its call was stored has had the right state, and about the right date. */
+const mayHaveLed = ({ rows, date }: Change, agent: string, { at }: Start): boolean =>
+  at !== undefined && Math.abs(date - at) <= recordLeaseMs && firstOpenOf(rows, agent) === undefined;
+
+function createCall(change: Change, node: NodeId, command: Start, at: number | undefined): Run {
+  const { id, workflow, input, trace, subject, keepMs } = command;
+  const [agent, , version = 0] = command.agent ?? [];
+  const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true }, at);
   giveTo(run, {
     agent,
     version,
     forAgent: undefined,
     subject,
-    hasNamedKeys: namedKeys === true,
-    isBeside: attends !== undefined,
-    keepMs: command.keepMs,
+    hasNamedKeys: command.namedKeys === true,
+    isBeside: command.attends !== undefined,
+    keepMs,
     isKeyless: change.context.features.keysLast && command.generated === true,
   });
-  takeTurn(rows, run, takesTurns && subject);
-  add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
-  advance(change, agent, run);
-  const attended =
-    attends && change.context.forward(Object.assign({}, attends, { agent }), node, { call: [run.number, -1], run: id });
-  if (attended?.ok === false) return attended;
-  return run.owner === node ? claimed(run, run.token, date) : done();
+  add(change.rows, run, { kind: 'started', at: run.startedAt, node, name: trace, value: input });
+  return run;
+}
+
+/**
+ * Stores calls that have already ended, with the entries that a start and an end would have left. They are never open,
+ * so they need no owner, no place in a queue and no event. After a refusal, the holder starts them in the usual way.
+ */
+export function recordCalls(
+  change: Change,
+  node: NodeId,
+  { calls }: JournalCommand & { kind: 'journal.record' },
+): Answer {
+  const { rows, runs, context, date } = change;
+  for (const { start, state, value } of calls) {
+    const { id, subject, hasBegun } = start;
+    if (start.agent === undefined || subject !== calls[0]?.start.subject) return refused('INVALID_ARGUMENT', { id });
+    const [agent, hold] = start.agent;
+    const isNew = findKept(change, id) === undefined && !rows.has(spent, [id]);
+    const isDue = holderToken(rows, agent) === hold && mayHaveLed(change, agent, start);
+    const isAllowed = subject === undefined || hasBegun || mayOpenWork(rows, subject);
+    if (!isNew || !isDue || !isAllowed) return refused('CONFLICT', { id });
+    const run = createCall(change, node, start, start.at);
+    const at = Math.max(date, run.startedAt);
+    run.token = context.nextToken();
+    add(rows, run, { kind: 'taken', at: run.startedAt, node });
+    if (state === 'failed') add(rows, run, { kind: 'failing', at, node, value });
+    add(rows, run, { kind: 'ended', at, node, name: state, value });
+    keep(change, run);
+    runs.saveOne(run);
+  }
+  return done(date);
 }
 
 /** Gives a run its subject and agent. The keys of a durable call have its number, so its id need not be remembered. */

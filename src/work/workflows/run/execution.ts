@@ -6,7 +6,7 @@
  * it has had any effect (`replay.ts`).
  */
 
-import { whenSettled } from '../../../base/catching.ts';
+import { ignorePromise, whenSettled } from '../../../base/catching.ts';
 import { encodeLarge, encodeValue } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { HostLost, type RecalledCall, type RunControl } from '../../../base/forwarding.ts';
@@ -56,7 +56,7 @@ export interface ExecutionParts
     RunParts,
     KeyScheme,
     Pick<DeliveryParts, 'stall'>,
-    Pick<OwnJournalParts, 'sendEnd'> {
+    Pick<OwnJournalParts, 'sendEnd' | 'onNext'> {
   readonly code: (execution: Execution, input: Value) => unknown;
   readonly optimistic: boolean;
   readonly patches: PatchList;
@@ -67,6 +67,8 @@ export interface ExecutionParts
   /** Called when the journal has ended, or continues as new. */
   readonly onEnded: () => void;
   readonly onEntry?: ((entry: Entry) => void) | undefined;
+  /** Called when the code first rests. It gets the `ended` or `failing` entry if the code has ended and used nothing. */
+  readonly onFirstRest?: ((end: Written | undefined) => void) | undefined;
   /** Called when the code has returned or continues as new. If it throws, the run fails. */
   readonly beforeEnd?: ((end: Written) => Promise<void> | undefined) | undefined;
 }
@@ -99,12 +101,20 @@ export class Execution implements RunControl {
   readonly #beganAt: number;
   /** The vacant number that the next call takes. */
   #vacant: number | undefined;
+  /** Set while the code runs before its start is stored. */
+  #tentative: PromiseWithResolvers<void> | undefined;
+  #hasRested = false;
+  #hasReadClaim = false;
 
   constructor(parts: ExecutionParts) {
     this.id = parts.id;
     this.#parts = parts;
     const { calls } = this;
-    const keys = new StepKeys(parts, (call, name) => calls.predecessorsOf(call, name));
+    const keys = new StepKeys(
+      parts,
+      () => this.#claim.mark,
+      (call, name) => calls.predecessorsOf(call, name),
+    );
     const replay = new Replay(parts.onVerdict !== undefined, parts.patches);
     [this.keys, this.#replay] = [keys, replay];
     this.#clock = new RunClock(parts.store, parts.agreedNow, parts.onVerdict === undefined);
@@ -121,12 +131,13 @@ export class Execution implements RunControl {
     const journal = new OwnJournal({
       store: parts.store,
       id: parts.id,
-      token: parts.token,
+      token: () => parts.token,
       over,
       onEntry: (entry, index) => this.#onEntry(entry, index),
       clock: this.#clock,
       onNews: () => void this.#delivery.deliver(),
       sendEnd: parts.sendEnd,
+      onNext: parts.onNext,
       lookahead,
       isUndoing: () => this.#ending.aborted,
       onNoRoom: (entry, error) => {
@@ -185,7 +196,16 @@ export class Execution implements RunControl {
   }
 
   get token(): number {
-    return this.#parts.token;
+    return this.#claim.token;
+  }
+
+  /** Only the validators can choose these numbers. Code that needs them sooner is stopped, and runs again when stored. */
+  get #claim(): Pick<ExecutionParts, 'token' | 'mark'> {
+    this.#hasReadClaim = true;
+    if (this.#tentative === undefined) return this.#parts;
+    const reason = notOwner();
+    this.stop(reason);
+    throw reason;
   }
 
   get signal(): AbortSignal {
@@ -276,6 +296,35 @@ export class Execution implements RunControl {
     void this.#delivery.deliver();
   }
 
+  /** Runs the code of a run that is not stored yet. It has no effect until `confirm`, `finish` or `stop` is called. */
+  lead(started: Entry): void {
+    this.#tentative = Promise.withResolvers();
+    ignorePromise(this.#tentative.promise);
+    this.#replay.prolong();
+    this.tenure.lookahead?.waitFor(this.#tentative.promise);
+    void this.start([started, { kind: 'taken', at: started.at, node: started.node }]);
+  }
+
+  /** Lets a run that was led go on, now that the validators have assigned it. */
+  confirm({ token, mark }: Pick<ExecutionParts, 'token' | 'mark'>): void {
+    Object.assign(this.#parts, { token, mark });
+    this.#endLead();
+    this.#replay.release();
+    void this.#delivery.deliver();
+  }
+
+  /** Ends a run that was led, and has been stored whole with these last entries. */
+  finish(last: readonly Entry[]): void {
+    this.#endLead();
+    this.#journal.learn(this.#journal.entries.length, last, true);
+  }
+
+  #endLead(): void {
+    this.#tentative?.resolve();
+    this.#tentative = undefined;
+    this.tenure.lookahead?.waitFor(undefined);
+  }
+
   /** Reads new entries until the local journal has `length` entries. */
   readUpTo(length: number): Promise<void> {
     return this.#journal.read(length);
@@ -316,6 +365,8 @@ export class Execution implements RunControl {
   /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
   stop(reason: unknown): void {
     this.tenure.over.abort(reason);
+    this.#tentative?.reject(reason);
+    if (this.#tentative !== undefined) this.#replay.fail();
     this.#journal.close();
     this.#attempts.stop(reason);
     this.#endSteps(reason);
@@ -375,7 +426,9 @@ export class Execution implements RunControl {
     if (written !== undefined) void this.#delivery.deliver();
     else if (!this.#ending.aborted) this.#noteFirst(number, name, call);
     const mayHaveBegun = call.isChild || this.#attempts.isEager(number);
-    if (written?.phase !== 'settled' && (!this.#ending.aborted || mayHaveBegun)) call.begin(number);
+    // The id of a child has the run's mark.
+    if (call.isChild && this.#tentative !== undefined) void this.#replay.hold(async () => call.begin(number));
+    else if (written?.phase !== 'settled' && (!this.#ending.aborted || mayHaveBegun)) call.begin(number);
   }
 
   get nextRecorded(): RunControl['nextRecorded'] {
@@ -456,7 +509,9 @@ export class Execution implements RunControl {
   /** Resolves when this entry and all earlier ones are in the journal. */
   write(entry: Written): Promise<void> {
     this.tenure.hasSentEnd ||= entry.kind === 'ended';
-    return 'call' in entry ? this.#replay.hold(() => this.#journal.write(entry)) : this.#journal.write(entry);
+    return 'call' in entry || this.#tentative
+      ? this.#replay.hold(() => this.#journal.write(entry))
+      : this.#journal.write(entry);
   }
 
   /** Returns a promise like that of `write`, if entries wait to be written. */
@@ -507,8 +562,10 @@ export class Execution implements RunControl {
 
   #onRest(isAtEnd: boolean): void {
     if (isAtEnd && this.#isolation.isOn) void this.#noteIfWaiting();
-    const { onVerdict } = this.#parts;
-    if (this.#delivery.isFrozen || this.isOver) return;
+    const { onVerdict, onFirstRest } = this.#parts;
+    if (!this.#hasRested) onFirstRest?.(this.#hasUsedNothing ? this.#end : undefined);
+    this.#hasRested = true;
+    if (this.#delivery.isFrozen || this.isOver || this.#tentative !== undefined) return;
     if (this.#end === undefined) {
       if (isAtEnd && this.calls.size > 0 && !this.#isClosed) onVerdict?.({});
     } else if (!isAtEnd) this.#refuseNext();
@@ -517,6 +574,11 @@ export class Execution implements RunControl {
       void this.write(this.#end);
       this.#end = undefined;
     }
+  }
+
+  get #hasUsedNothing(): boolean {
+    const hasUsedRun = this.calls.made > 0 || this.#hasReadClaim || this.#end?.kind === 'continued';
+    return !hasUsedRun && !this.#delivery.isFrozen && this.tenure.lookahead?.isOn === true;
   }
 
   async #noteIfWaiting(): Promise<void> {

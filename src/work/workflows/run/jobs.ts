@@ -84,10 +84,9 @@ export class Jobs {
     const { attempts, keys, replay, refuse } = this.#parts;
     const { optimism, lookahead } = this.#tenure;
     const { name, isChild, frees } = step;
-    const key = step.options.key ?? keys.of(call, name);
     // Only the journal leads a later owner to a child or an undo.
     const isFirm = isChild || this.undos.has(call) || frees !== undefined;
-    const begin = () => this.#try(call, step, key, false, ending);
+    const begin = () => this.#try(call, step, step.options.key ?? keys.of(call, name), false, ending);
     const storing = lookahead?.ready ?? (isFirm ? optimism?.stored : undefined);
     const trying = after(replay.ready, () => after(storing, begin));
     const performing = trying.then(({ kind, value, tries, error, tookMs, note }) => {

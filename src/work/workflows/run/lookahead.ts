@@ -26,10 +26,20 @@ export class Lookahead {
   readonly #isAllowed: () => boolean;
   #isOn = true;
   #ahead: Ahead | undefined;
+  #start: Promise<void> | undefined;
 
   constructor(parts: OptimismParts, isAllowed: () => boolean) {
     this.#parts = parts;
     this.#isAllowed = isAllowed;
+  }
+
+  get isOn(): boolean {
+    return this.#isOn;
+  }
+
+  /** Holds back effects while the start of the run is not stored. */
+  waitFor(start: Promise<void> | undefined): void {
+    this.#start = start;
   }
 
   /** The result that the code has received before the journal. */
@@ -73,7 +83,7 @@ export class Lookahead {
   /** Returns a promise if the effect must wait. It rejects if this node loses the run first. */
   beforeEffect(): Promise<void> | undefined {
     this.disable();
-    if (this.#ahead === undefined) return undefined;
+    if (this.#ahead === undefined) return this.#start;
     this.#ahead.stored ??= Promise.withResolvers();
     ignorePromise(this.#ahead.stored.promise);
     return this.#ahead.stored.promise;

@@ -19,6 +19,7 @@ import {
   isLargeValue,
   isNote,
   maxBatchBytes,
+  type NextCall,
   type Written,
 } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
@@ -30,7 +31,7 @@ export interface OwnJournalParts {
   readonly store: Store;
   readonly id: string;
   /** It is 0 for a reader that does not own the run. */
-  readonly token: number;
+  readonly token: () => number;
   /** Aborts all pending reads and writes. */
   readonly over: WideAbort;
   /** Called for each new entry, in order. */
@@ -40,6 +41,8 @@ export interface OwnJournalParts {
   readonly onNews: () => void;
   /** May send the command that ends the run well, as part of another. Without an answer, it is sent as usual. */
   readonly sendEnd?: ((command: Sent) => Promise<Answer | undefined> | undefined) | undefined;
+  /** If set, the end of the run claims the next call of its agent. The command was sent at `sentAt`, and ran at `date`. */
+  readonly onNext?: ((next: NextCall, date: number, sentAt: number) => void) | undefined;
   readonly lookahead?: Pick<Lookahead, 'outcome' | 'reacted'> | undefined;
   readonly isUndoing: () => boolean;
   /** Called when this entry has found no room for some time. It is dropped, with all that wait behind it. */
@@ -175,7 +178,7 @@ export class OwnJournal {
     within: OrderingOptions,
   ): Promise<{ readonly entries: readonly Entry[]; readonly next?: number | undefined }> {
     const { store, id, token } = this.#parts;
-    const query = { kind, id, after, details: true, ...(token > 0 && { token }) };
+    const query = { kind, id, after, details: true, ...(token() > 0 && { token: token() }) };
     return parseReply(entriesSchema, accepted(await store.client.query(query, within)));
   }
 
@@ -257,8 +260,9 @@ export class OwnJournal {
 
   async #append(entries: readonly Written[]): Promise<void> {
     const { store, id, token, over } = this.#parts;
-    const command = { kind: 'journal.append', id, token, entries };
-    const { sendEnd, clock } = this.#parts;
+    const { sendEnd, onNext, clock } = this.#parts;
+    const claim = onNext !== undefined && entries.some(({ kind }) => kind === 'ended');
+    const command = { kind: 'journal.append', id, token: token(), entries, ...(claim && { claim }) };
     const sentAt = store.clock.now();
     let answer = sendEnd && entries.some(endsWell) ? await sendEnd(command) : undefined;
     try {
@@ -269,7 +273,10 @@ export class OwnJournal {
     }
     answer ??= await store.client.repeat(command, { ...retryForever, signal: over.share() });
     over.throwIfAborted();
-    const [from, length, at] = parseReply(appendedSchema, answer.ok ? answer.value : accepted(answer, refusalsOf(id)));
+    const [from, length, at, next] = parseReply(
+      appendedSchema,
+      answer.ok ? answer.value : accepted(answer, refusalsOf(id)),
+    );
     clock.hear(at, sentAt);
     // Skip the read only if exactly these entries were stored. The validators drop duplicates, may answer a wait
     // immediately, and may answer a refusal by assigning the run anew.
@@ -279,6 +286,7 @@ export class OwnJournal {
       const stored = entries.map((entry) => entryOf(entry, at, store.self));
       this.learn(from, stored, true);
     }
+    if (next !== undefined) onNext?.(next, at, sentAt);
     if (this.entries.length < length) await this.read(length);
   }
 

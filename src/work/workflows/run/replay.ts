@@ -32,7 +32,7 @@ export class Replay {
   /** The index of the last entry that says that an owner was lost. */
   #lastLoss = -1;
 
-  readonly #isDry: boolean;
+  #isDry: boolean;
   readonly #listed: PatchList;
 
   /** The replay of a dry run never ends. */
@@ -40,6 +40,17 @@ export class Replay {
     this.#listed = listed;
     this.#isDry = isDry;
     if (isDry) this.#end = Promise.withResolvers();
+  }
+
+  /** Holds back all effects until `release`, as in a dry run. */
+  prolong(): void {
+    this.#isDry = true;
+    this.#end = Promise.withResolvers();
+  }
+
+  release(): void {
+    this.#isDry = false;
+    this.finish();
   }
 
   /** Call it for the entries that the journal has before the code starts. */

@@ -19,17 +19,28 @@ const spelled = (name: string): string =>
   /^[\w-]{1,24}$/.test(name) ? name : `~${hash('sha256', name, 'hex').slice(0, 16)}`;
 
 export class StepKeys {
-  readonly #prefix: string;
+  readonly #id: string;
+  readonly #markOf: () => number | undefined;
   readonly #predecessorsOf: (call: number, name: string) => number;
   /** With named keys: how many calls have each name, and for each call how many earlier ones had its name. */
   readonly #named: { readonly counts: Map<string, number>; readonly repeats: number[] } | undefined;
   /** The counts that have changed since the last forecast, once there has been one. */
   #changed: Map<string, number> | undefined;
 
-  constructor({ id, mark, hasNamedKeys }: KeyScheme, predecessorsOf: (call: number, name: string) => number) {
-    this.#prefix = mark === undefined ? `${id}/` : `${id}~${mark}/`;
+  constructor(
+    { id, hasNamedKeys }: KeyScheme,
+    markOf: () => number | undefined,
+    predecessorsOf: (call: number, name: string) => number,
+  ) {
+    this.#id = id;
+    this.#markOf = markOf;
     this.#predecessorsOf = predecessorsOf;
     this.#named = hasNamedKeys ? { counts: new Map(), repeats: [] } : undefined;
+  }
+
+  get #prefix(): string {
+    const mark = this.#markOf();
+    return mark === undefined ? `${this.#id}/` : `${this.#id}~${mark}/`;
   }
 
   /** Call it for every call of the code, in order. */

@@ -1,13 +1,22 @@
 /**
  * Keeps the executions of a node in step with the runs that the validators have assigned to it. Each assignment has a
  * higher token than all before it, and the node's runs are listed by token. So an event costs a read of one page, and
- * only a periodic check reads them all. A run that this node starts itself may come with the answer, and needs no read.
+ * only a periodic check reads them all. A run may also come with the answer to its start, or to the end of the call
+ * before it, and then needs no read.
  */
 
 import type { Value } from '../../../base/value.ts';
 import { type Following, parseReply, type Store } from '../../../protocols/store/store.ts';
 import { notOwner } from '../failures.ts';
-import { asHost, claimedSchema, type Entry, nodeTopic, type OwnedPage, ownedSchema } from '../journal/commands.ts';
+import {
+  asHost,
+  claimedSchema,
+  type Entry,
+  nodeTopic,
+  type OwnedPage,
+  type OwnedRow,
+  ownedSchema,
+} from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { Execution } from '../run/execution.ts';
 import type { KeyScheme } from '../run/step-keys.ts';
@@ -32,6 +41,8 @@ export interface OwnedRunsParts {
   readonly ofAgents?: true;
   /** Returns an execution that has not started, or undefined if this node does not want the run. */
   readonly execute: (assignment: Assignment) => Execution | undefined;
+  /** Returns the execution that began before the run was stored, if it may go on with these entries. */
+  readonly leading?: (assignment: Assignment, entries: readonly Entry[] | undefined) => Execution | undefined;
 }
 
 /** The least time between two checks of all runs, in milliseconds. Below the interval at which `follow` polls. */
@@ -75,20 +86,26 @@ export class OwnedRuns {
     this.executions.clear();
   }
 
-  /** Begins a run if it came with the answer to its start, unless a read was faster. */
+  /** Begins a run if it came with the answer to its start. */
   adopt({ id, workflow, agent, input, trace, subject }: Claimed, answer: Value): void {
     const claimed = parseReply(claimedSchema, answer);
     if (claimed === undefined) return;
-    const [version, token, previous, at, mark, hasNamedKeys = false] = claimed;
+    const [version, token, previous, at, mark, named] = claimed;
     const { self: node } = this.#store;
-    if (token <= this.#highest || token <= (this.executions.get(id)?.token ?? 0)) return;
-    if (previous <= this.#highest) this.#highest = token;
-    this.#newer?.set(id, token);
-    const started: Entry = { kind: 'started', at, node, name: trace, value: input };
-    this.begin({ id, workflow, version, token, mark, hasNamedKeys, agent, subject }, [
-      started,
+    const entries: Entry[] = [
+      { kind: 'started', at, node, name: trace, value: input },
       { kind: 'taken', at, node },
-    ]);
+    ];
+    this.take([id, workflow, version, token, entries.length, entries, mark, agent, subject, named]);
+    if (previous <= this.#highest) this.#highest = Math.max(this.#highest, token);
+  }
+
+  /** Begins a run that came with the answer to a command, unless a read was faster. */
+  take(row: OwnedRow): void {
+    const [id, , , token] = row;
+    if (token <= this.#highest || token <= (this.executions.get(id)?.token ?? 0)) return;
+    this.#newer?.set(id, token);
+    this.#beginRow(row);
   }
 
   /** Looks for runs that this node has got without being told. */
@@ -160,25 +177,31 @@ export class OwnedRuns {
       const answer = await client.query(query, { signal });
       signal.throwIfAborted();
       const page: OwnedPage = parseReply(ownedSchema, accepted(answer));
-      for (const [id, workflow, version, token, length, entries, mark, agent, subject, named] of page.runs) {
+      for (const row of page.runs) {
+        const [id, , , token, length] = row;
         this.#highest = Math.max(this.#highest, token);
         const known = this.executions.get(id);
         if (known?.token === token) {
           doubted.delete(known);
           void known.readUpTo(length);
-        } else if (token > (this.#newer?.get(id) ?? 0))
-          this.begin({ id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject }, entries);
+        } else if (token > (this.#newer?.get(id) ?? 0)) this.#beginRow(row);
       }
       after = page.next;
     }
     return pages;
   }
 
+  #beginRow([id, workflow, version, token, , entries, mark, agent, subject, named]: OwnedRow): void {
+    this.begin({ id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject }, entries);
+  }
+
   begin(assignment: Assignment, entries: readonly Entry[] | undefined): void {
     this.executions.get(assignment.id)?.stop(notOwner());
-    const execution = this.#parts.execute(assignment);
+    const led = this.#parts.leading?.(assignment, entries);
+    const execution = led ?? this.#parts.execute(assignment);
     if (execution === undefined) return;
     this.executions.set(assignment.id, execution);
-    void execution.start(entries);
+    if (led === undefined) void execution.start(entries);
+    else led.confirm(assignment);
   }
 }

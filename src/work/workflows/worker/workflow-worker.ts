@@ -42,7 +42,7 @@ export interface WorkerParts {
 
 /** What differs between the runs of workflows and those of durable methods. */
 type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches'> &
-  Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead'> & {
+  Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead' | 'onFirstRest' | 'onNext'> & {
     /** Called when the code has returned or continues as new. If it throws, the run fails. */
     readonly beforeEnd?: () => void;
     /** Returns what a durable call would commit. */
@@ -137,6 +137,10 @@ export class WorkflowWorker {
     return this.#isLeaving;
   }
 
+  get isAudited(): boolean {
+    return (this.#parts.beside ?? this).audit !== undefined;
+  }
+
   /** The definitions whose runs this worker takes. */
   get served(): readonly Definition[] {
     const { beside, guest } = this.#parts;
@@ -205,8 +209,8 @@ export class WorkflowWorker {
   }
 
   /** Follows the runs that are assigned to the agents of this node, until it stops. */
-  followAgents(execute: OwnedRunsParts['execute']): OwnedRuns {
-    this.#ofAgents = new OwnedRuns(this.store, { execute, ofAgents: true });
+  followAgents(parts: OwnedRunsParts): OwnedRuns {
+    this.#ofAgents = new OwnedRuns(this.store, { ...parts, ofAgents: true });
     return this.#ofAgents;
   }
 
@@ -341,11 +345,13 @@ export class WorkflowWorker {
       childrenOf: (run) => this.#find(run)?.children,
       endOf: (run, signal) => this.endOf(run, signal),
       onEnded: () => owned.forget(execution),
-      startChild: (child, signal) => startChild({ ...child, subject }, [id, token], signal),
+      startChild: (child, signal) => startChild({ ...child, subject }, [id, execution.token], signal),
       agreedNow,
       onEntry,
       beforeEnd,
       sendEnd,
+      onFirstRest: hosting.onFirstRest,
+      onNext: hosting.onNext,
     });
     return execution;
   }

@@ -1,0 +1,361 @@
+import { whenSettled } from '../../../base/catching.ts';
+import { isQuorateError } from '../../../base/errors.ts';
+import { OwnContext } from '../../../base/runtime/own-context.ts';
+import { Semaphore } from '../../../base/runtime/semaphore.ts';
+import { within } from '../../../base/runtime/waiting.ts';
+import type { Value } from '../../../base/value.ts';
+import type { DurableCall } from '../../../protocols/messaging/durable-calls.ts';
+import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
+import { durableCodeOf, findMethod } from '../../../protocols/messaging/methods.ts';
+import { rejected, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
+import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
+import { encodeInput, parseReply, type Sent } from '../../../protocols/store/store.ts';
+import type { Homes } from '../../../work/homes/homes.ts';
+import { notOwner, type RunEnd } from '../../../work/workflows/failures.ts';
+import { type Entry, foundSchema, type NextCall, type Written } from '../../../work/workflows/journal/commands.ts';
+import { accepted } from '../../../work/workflows/journal/refusals.ts';
+import type { Execution } from '../../../work/workflows/run/execution.ts';
+import type { Assignment, OwnedRuns } from '../../../work/workflows/worker/owned-runs.ts';
+import type { WorkflowWorker } from '../../../work/workflows/worker/workflow-worker.ts';
+import { type Commit, drafts, type Memory } from '../../shared/instance/memory.ts';
+import type { KindConfig } from '../../shared/kinds/kind-options.ts';
+import { type FencedStore, resentUntil } from '../../shared/states/fenced-store.ts';
+import { type Begun, BriefCalls } from './brief-calls.ts';
+import { withCheckedSteps } from './checked-steps.ts';
+import { changesIn, newDraft } from './drafts.ts';
+import { type Arrival, Intake, startOf } from './intake.ts';
+import { type InvitedInput, invitationFor } from './invited.ts';
+
+interface RunnerParts {
+  readonly homes: Homes;
+  readonly worker: WorkflowWorker;
+  readonly owned: OwnedRuns;
+  readonly context: OwnContext;
+  readonly config: KindConfig;
+  readonly handler: AgentHandler;
+  readonly memory: Memory;
+  readonly record: FencedStore;
+  /** The actions whose last call on this node was brief. All runners share the set. */
+  readonly brief: Set<string>;
+  readonly onCallEnding: () => void;
+}
+
+/** What `durable` and `defineAgent` say of a method. */
+interface Traits {
+  readonly optimistic?: boolean;
+  readonly mayLookAhead?: () => boolean;
+}
+
+/** The most steps of one call that run at once: the default of a workflow. */
+const maxSteps = 100;
+
+export class AgentRunner {
+  /** Set while the end of a call is being stored. Resolves with whether this instance still holds the agent. */
+  committing: Promise<boolean> | undefined;
+  /** Rises whenever a call arrives or makes progress. */
+  events = 0;
+  readonly #parts: RunnerParts;
+  readonly #slots = new Semaphore(maxSteps);
+  /** One stored call or the calls of one round, and any invitations. */
+  readonly #executions = new Set<Execution>();
+  readonly #invitations = new WeakSet<Execution>();
+  /** The executions whose code has returned. */
+  readonly #ending = new WeakSet<Execution>();
+  /** Which runs begin here. The others are stored, and wait for the agent's next instance. */
+  #begins: 'all' | 'invitations' | 'none' = 'all';
+  /** Set while the agent is handed over. Resolves when it takes no more messages. */
+  #closing: PromiseWithResolvers<void> | undefined;
+  readonly #intake = new Intake((calls) => this.#briefCalls.storeSome(calls));
+  readonly #briefCalls: BriefCalls;
+  #end: 'agent-gone' | 'agent-deleted' | undefined;
+  /** Agreed time less local time, as far as the entries of the journal show. */
+  #offsetMs = Number.NEGATIVE_INFINITY;
+
+  constructor(parts: RunnerParts) {
+    this.#parts = parts;
+    this.#briefCalls = new BriefCalls({
+      config: parts.config,
+      record: parts.record,
+      isBrief: (workflow) => this.#isBrief(workflow),
+      mayChange: () => this.committing !== undefined || this.#calls.length > 0,
+      prepare: (arrival, after) => this.#prepareLed(arrival, after),
+      start: (arrival, at) => this.#start(arrival, at).then(arrival.stored.resolve, arrival.stored.reject),
+      commit: (command, changes) => this.#record(command, changes),
+    });
+    parts.record.signal.addEventListener('abort', () => this.#stopExecutions(), { once: true });
+  }
+
+  #stopExecutions(): void {
+    for (const execution of this.#executions) execution.stop(notOwner());
+  }
+
+  get #calls(): Execution[] {
+    return [...this.#executions].filter((execution) => !this.#invitations.has(execution));
+  }
+
+  get isBetweenCalls(): boolean {
+    return this.#executions.values().every((execution) => this.#ending.has(execution));
+  }
+
+  get isBusy(): boolean {
+    return (
+      this.#intake.storing !== undefined ||
+      this.#parts.memory.reads > 0 ||
+      this.#executions.values().some(({ isWorking }) => isWorking)
+    );
+  }
+
+  /** Resolves when the call is stored: with its end, if that was stored with it. */
+  accept(id: string, call: DurableCall, isNew: boolean | undefined): Promise<RunEnd | undefined> {
+    const input = encodeInput('The message of a durable call', call.message);
+    // The result would come when this node may be gone, and only a call with a key can then ask for it again.
+    if (this.#closing !== undefined && call.isAwaited && call.key === undefined)
+      return this.#sendBack(this.#closing.promise);
+    return this.#add({ id, input, call, isNew });
+  }
+
+  #add({ id, input, call, attends, isNew }: Omit<Arrival, 'workflow' | 'stored'>): Promise<RunEnd | undefined> {
+    const { name, order } = this.#parts.config;
+    const workflow = `${name}.${call.method}`;
+    const stored = Promise.withResolvers<RunEnd | undefined>();
+    this.events += 1;
+    this.#intake.add(
+      { id, workflow, input, call, attends, isNew, stored },
+      order === 'turns' ? call.subject : undefined,
+    );
+    return stored.promise;
+  }
+
+  /** Refuses a call and all later ones once the agent has closed, so that their senders repeat them in order. */
+  #sendBack(closed: Promise<void>): Promise<never> {
+    return this.#intake.inTurn(async () => {
+      await closed;
+      this.#end ??= 'agent-gone';
+      throw rejected(this.#parts.record.id, this.#end);
+    });
+  }
+
+  endOf(id: string, signal: AbortSignal): Promise<RunEnd | undefined> | undefined {
+    return this.#parts.worker.endOf(id, signal);
+  }
+
+  async isQueued(id: string): Promise<boolean> {
+    const answer = await this.#parts.worker.store.client.query({ kind: 'journal.get', id });
+    return parseReply(foundSchema, accepted(answer)).head.state === 'waiting';
+  }
+
+  /** Returns undefined unless the call is an invitation. Resolves with the id of its run. */
+  acceptInvitation(call: DurableCall): Promise<string> | undefined {
+    const { homes, handler, memory, record } = this.#parts;
+    const { method, trace, beganAt } = call;
+    return invitationFor(findMethod(handler, method), call, homes, record.store)?.then(async (run) => {
+      await this.committing;
+      const input = encodeInput('An invitation', { ...run.input, state: memory.stored } satisfies InvitedInput);
+      const invitation = { method, trace, beganAt, isKeyless: true };
+      await this.#add({ id: run.id, input, call: invitation, attends: run.attends, isNew: false });
+      return run.id;
+    });
+  }
+
+  async #start(arrival: Arrival, at: number | undefined): Promise<undefined> {
+    const { id, workflow, input } = arrival;
+    const { trace, subject } = arrival.call;
+    const { worker, owned, config, memory, record } = this.#parts;
+    const { id: agent, token: hold, signal } = record;
+    if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
+    if (this.#end !== undefined || !record.isHeld) throw rejected(agent, 'agent-gone');
+    const command = startOf(config, record, arrival, at);
+    let answer: Answer;
+    try {
+      await memory.storeVersion();
+      answer = await worker.store.client.repeat(command, resentUntil(signal));
+    } catch (error) {
+      if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
+      throw signal.aborted ? unknownOutcome(agent, 'agent-gone') : error;
+    }
+    if (!answer.ok && answer.code === 'STALE_TOKEN') throw rejected(agent, 'agent-gone');
+    const claimed = accepted(answer, {
+      NOT_FOUND: () => `Agent '${agent}' was deleted, and with it run '${id}'. A new call needs a new key.`,
+      ALREADY_EXISTS: () => `The idempotency key of run '${id}' was used with another message. Use a new key.`,
+    });
+    owned.adopt({ id, workflow, input, trace, subject, agent: { id: agent, token: hold } }, claimed);
+  }
+
+  /** See `BriefCallsParts.commit`. The ordinary start that follows a refusal tells the caller its reason. */
+  async #record(command: Sent, changes: Commit | undefined): Promise<Answer | undefined> {
+    const { context, record, onCallEnding } = this.#parts;
+    if (this.#end !== undefined || !record.isHeld) return undefined;
+    context.run(onCallEnding, undefined);
+    try {
+      return await (changes
+        ? this.#commit(changes, command)
+        : record.store.client.repeat(command, resentUntil(record.signal)));
+    } catch (error) {
+      if (this.#isDeleted) throw rejected(record.id, 'agent-deleted');
+      if (!record.isHeld) throw unknownOutcome(record.id, 'agent-gone');
+      if (!isQuorateError(error)) throw error;
+      return undefined;
+    }
+  }
+
+  get #isDeleted(): boolean {
+    return this.#end === 'agent-deleted' || this.#parts.record.signal.reason?.data.reason === 'withdrawn';
+  }
+
+  #methodOf(workflow: string): string {
+    return workflow.slice(this.#parts.config.name.length + 1);
+  }
+
+  #isBrief(workflow: string): boolean {
+    const { worker, brief, handler, record } = this.#parts;
+    // An audit replays the journal of each call before its end is sent.
+    if (!brief.has(workflow) || this.#begins !== 'all' || this.#end !== undefined || worker.isAudited) return false;
+    const traits = findMethod(handler, this.#methodOf(workflow)) as Traits | undefined;
+    return traits?.mayLookAhead?.() === true && !record.signal.aborted;
+  }
+
+  /** See `OwnedRunsParts.leading`. */
+  leading({ id }: Assignment, entries: readonly Entry[] | undefined): Execution | undefined {
+    return this.#briefCalls.leading(id, entries);
+  }
+
+  /** Returns undefined if the run is meant for another instance. */
+  execute(assignment: Assignment): Execution | undefined {
+    const { memory, record } = this.#parts;
+    if (this.#end !== undefined || assignment.agent?.token !== record.token || !record.isHeld) return undefined;
+    const isInvitation = this.#methodOf(assignment.workflow).startsWith('$');
+    if (this.#begins === 'none' || (this.#begins === 'invitations' && !isInvitation)) return undefined;
+    const begun = this.#prepare(assignment, undefined, async () => {
+      // A read may bring this run before the answer to the previous one's end is here.
+      await this.#briefCalls.round;
+      await record.saving;
+      await memory.storeVersion();
+    });
+    if (isInvitation) this.#invitations.add(begun.execution);
+    else this.#briefCalls.onAssigned(assignment.workflow, begun);
+    return begun.execution;
+  }
+
+  /** The run's token and mark come with its start. Until then, the execution uses neither. */
+  #prepareLed({ id, workflow, call: { subject } }: Arrival, after: Commit | undefined): Begun {
+    const { config, record: agent } = this.#parts;
+    const version = config.stateVersion;
+    return this.#prepare(
+      { id, workflow, version, token: agent.token, mark: 0, hasNamedKeys: true, subject, agent },
+      after,
+    );
+  }
+
+  #prepare(assignment: Assignment, after: Commit | undefined, untilReady?: () => Promise<void>): Begun {
+    const { worker, owned, context, config, handler, memory, brief } = this.#parts;
+    const { clock, client } = worker.store;
+    const method = this.#methodOf(assignment.workflow);
+    const found = findMethod(handler, method);
+    const traits = found as Traits | undefined;
+    const code = durableCodeOf(found);
+    const draft = newDraft(memory, () => execution, after);
+    const rested = Promise.withResolvers<Written | undefined>();
+    const hasBriefCalls = client.isKnownToSupport('briefCalls');
+    const execution: Execution = worker.executionOf(assignment, owned, {
+      slots: this.#slots,
+      patches: config.patches,
+      optimistic: traits?.optimistic === true,
+      mayLookAhead: traits?.mayLookAhead,
+      context: context.run(() => drafts.run(draft, () => new OwnContext()), undefined),
+      agreedNow: () => clock.now() + this.#offsetMs,
+      onEntry: ({ at }) => {
+        this.events += 1;
+        this.#offsetMs = Math.max(this.#offsetMs, at - clock.now());
+      },
+      code: async (flow, input: Value) => {
+        if (code === undefined) return execution.lacksCode(method);
+        await untilReady?.();
+        return code.call(handler, withCheckedSteps(flow, draft, execution), input);
+      },
+      onFirstRest: (end) => {
+        const isBrief = hasBriefCalls && end !== undefined && (end.value?.length ?? 0) <= maxValueBytes;
+        if (isBrief) brief.add(assignment.workflow);
+        else brief.delete(assignment.workflow);
+        if (isBrief) this.#ending.add(execution);
+        rested.resolve(isBrief ? end : undefined);
+      },
+      beforeEnd: () => {
+        begun.commit = memory.prepare(draft);
+        if (begun.commit?.isLarge) execution.tenure.lookahead?.disable();
+      },
+      changes: () => changesIn(draft),
+      sendEnd: (command) => this.#sendEnd(begun, command),
+      onNext: hasBriefCalls ? this.#onNext : undefined,
+    });
+    const begun: Begun = { execution, draft, rested: rested.promise };
+    this.#executions.add(execution);
+    execution.tenure.over.listen(() => {
+      this.#executions.delete(execution);
+      rested.resolve(undefined);
+    });
+    return begun;
+  }
+
+  readonly #onNext = (next: NextCall, date: number, sentAt: number): void => {
+    const { context, owned } = this.#parts;
+    if (next === 'none') this.#briefCalls.onFree(date, sentAt);
+    else context.run(owned.take, owned, next);
+  };
+
+  async #sendEnd({ execution, commit }: Begun, command: Sent): Promise<Answer | undefined> {
+    this.#ending.add(execution);
+    this.#parts.context.run(this.#parts.onCallEnding, undefined);
+    const answer = commit && (await this.#commit(commit, { ...command, commits: true }));
+    // The run was cancelled or taken away, or a copy of the command has ended it. A plain append finds out which.
+    return answer?.ok && answer.value !== undefined ? answer : undefined;
+  }
+
+  #commit(commit: Commit, command: Sent): Promise<Answer> {
+    const writing = commit.send(command);
+    const committing = whenSettled(writing).then(() => {
+      if (this.committing === committing) this.committing = undefined;
+      return this.#parts.record.isHeld;
+    });
+    this.committing = committing;
+    return writing;
+  }
+
+  /** Gives running steps `withinMs` to end, and begins no more. New calls are still stored. */
+  async finishSteps(withinMs: number): Promise<void> {
+    this.#closing = Promise.withResolvers();
+    const finish = async (): Promise<void> => {
+      // A vote need not wait for the step of a call, which may itself wait for that vote.
+      this.#begins = 'invitations';
+      await Promise.all(this.#calls.map((execution) => execution.drain()));
+      this.#begins = 'none';
+      await Promise.all([...this.#executions].map((execution) => execution.drain()));
+    };
+    await within(this.#parts.worker.store.clock, withinMs, finish());
+    this.#begins = 'none';
+    this.#stopExecutions();
+  }
+
+  /** Gives running steps `withinMs` to end. Unless the run is parked, it goes on with the agent's next instance. */
+  async stop(withinMs: number, mayPark: boolean): Promise<void> {
+    this.#closing?.resolve();
+    const finish = async (): Promise<void> => {
+      while (this.#intake.storing !== undefined) await this.#intake.storing;
+      this.#end ??= 'agent-gone';
+      const parks = mayPark && !this.isBusy;
+      await Promise.all([...this.#executions].map((execution) => (parks ? execution.park() : execution.drain())));
+    };
+    await within(this.#parts.worker.store.clock, withinMs, finish());
+    this.#end ??= 'agent-gone';
+    this.#stopExecutions();
+  }
+
+  /** Deletes the runs, which would otherwise wake the agent before its record is deleted. */
+  async drop(): Promise<void> {
+    const { worker, record } = this.#parts;
+    this.#end = 'agent-deleted';
+    this.#stopExecutions();
+    await this.#intake.inTurn(async () => {
+      accepted(await worker.store.client.submit({ kind: 'journal.drop', agent: record.id }));
+    });
+  }
+}

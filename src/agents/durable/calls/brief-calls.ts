@@ -1,0 +1,244 @@
+/**
+ * Stores a call together with its end, where that is safe. A call is *brief* if its code ends at once, and uses neither
+ * its flow nor the mesh. Only the code can tell, so it is *led*: it runs before its start is stored. In one *round*, the
+ * calls that wait together are led one after the other, each on the changes of the one before, and share a command.
+ *
+ * Invariants:
+ * - A call is led at most once, and only while its agent is known to have no open call. The validators check that.
+ * - Nothing that a led call has done is visible through the mesh until it is stored.
+ * - A led call that is not brief, or is refused, gets an ordinary start. Its execution goes on with the answer.
+ */
+
+import { ignoring } from '../../../base/catching.ts';
+import { isQuorateError } from '../../../base/errors.ts';
+import { within } from '../../../base/runtime/waiting.ts';
+import type { Answer } from '../../../protocols/store/declare.ts';
+import { parseReply, type Sent } from '../../../protocols/store/store.ts';
+import { notOwner } from '../../../work/workflows/failures.ts';
+import { callersSchema, type Entry, maxRecorded, type Written } from '../../../work/workflows/journal/commands.ts';
+import type { Execution } from '../../../work/workflows/run/execution.ts';
+import type { Commit, Draft } from '../../shared/instance/memory.ts';
+import type { KindConfig } from '../../shared/kinds/kind-options.ts';
+import type { FencedStore } from '../../shared/states/fenced-store.ts';
+import { type Arrival, startOf } from './intake.ts';
+
+/** One execution of a call. */
+export interface Begun {
+  readonly execution: Execution;
+  readonly draft: Draft;
+  /** Resolves when the code first rests: with its `ended` or `failing` entry, if the call is brief. */
+  readonly rested: Promise<Written | undefined>;
+  /** What the call has changed, once its code has returned. */
+  commit?: Commit | undefined;
+}
+
+interface Led extends Omit<Begun, 'rested'> {
+  readonly arrival: Arrival;
+  readonly at: number;
+  readonly end: Written | undefined;
+}
+
+export interface BriefCallsParts {
+  readonly config: KindConfig;
+  readonly record: FencedStore;
+  /** Returns whether this action is likely to be brief, and may begin here now. */
+  readonly isBrief: (workflow: string) => boolean;
+  /** Returns whether a call is running here, or its changes are on their way. */
+  readonly mayChange: () => boolean;
+  /** Returns an execution that has not started. */
+  readonly prepare: (arrival: Arrival, after: Commit | undefined) => Begun;
+  /** Sends an ordinary start, and settles the arrival. */
+  readonly start: (arrival: Arrival, at?: number) => Promise<void>;
+  /** Sends a command with the changes. Resolves with undefined if it cannot be stored, and rejects if it may have been. */
+  readonly commit: (command: Sent, changes: Commit | undefined) => Promise<Answer | undefined>;
+}
+
+/** A round leads no further call after this time, or this size of messages and results. Its first caller is waiting. */
+const roundMs = 10;
+const roundBytes = 16 * 1024;
+/**
+ * A call waits for this many commits of other brief calls before it is queued behind them, and at most this long for
+ * each. With fewer than two, the queue of an agent that has many callers would never become empty again.
+ */
+const maxWaits = 2;
+const waitMs = 1_000;
+/** How long the date of an answer serves to estimate the present one. Milliseconds. */
+const trustedMs = 30_000;
+
+export class BriefCalls {
+  /** Set during a round. No other call of the agent may be sent or run meanwhile. */
+  round: Promise<void> | undefined;
+  readonly #parts: BriefCallsParts;
+  /** The last answer, if it has shown that the agent has no open call. The times are on the monotonic clock. */
+  #free: { readonly date: number; readonly sentAt: number; readonly heardAt: number } | undefined;
+  /** The number of ordinary starts on their way. */
+  #starts = 0;
+  /** Set while a stored call runs that seems to be brief. */
+  #ending: Promise<void> | undefined;
+  /** The led call whose ordinary start is on its way. */
+  #starting: Led | undefined;
+
+  constructor(parts: BriefCallsParts) {
+    this.#parts = parts;
+  }
+
+  /** Call it when the answer to a command says that the agent has no open call. */
+  onFree(date: number, sentAt: number): void {
+    this.#free = { date, sentAt, heardAt: this.#parts.record.store.clock.now() };
+  }
+
+  /** Call it when a stored call begins. */
+  onAssigned(workflow: string, { execution, rested }: Begun): void {
+    this.#free = undefined;
+    if (!this.#parts.isBrief(workflow)) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const endWait = (): void => {
+      if (this.#ending === promise) this.#ending = undefined;
+      resolve();
+    };
+    this.#ending = promise;
+    execution.tenure.over.listen(endWait);
+    void rested.then((end) => end ?? endWait());
+  }
+
+  /** Returns the execution of a led call, if the validators have started its run just as its code has seen it. */
+  leading(id: string, entries: readonly Entry[] | undefined): Execution | undefined {
+    const led = this.#starting;
+    if (led?.arrival.id !== id || entries?.[0]?.at !== led.at || led.execution.isOver) return undefined;
+    this.#starting = undefined;
+    return led.execution;
+  }
+
+  /** Stores one or more of these calls of one subject, from the front. Resolves with their number. */
+  async storeSome(calls: readonly Arrival[]): Promise<number> {
+    const first = calls[0] as Arrival;
+    for (let waits = 0; waits < maxWaits && this.#mayLead(first); waits++) {
+      const busy = this.round ?? this.#ending;
+      if (busy !== undefined) await within(this.#parts.record.store.clock, waitMs, busy);
+    }
+    if (first.isNew === undefined && this.#mayLead(first) && this.#dateIfFree() !== undefined)
+      await this.#lookUp(calls);
+    const at = first.isNew && this.#mayLead(first) ? this.#dateIfFree() : undefined;
+    if (at === undefined) {
+      await this.#start(first);
+      return 1;
+    }
+    const over = Promise.withResolvers<void>();
+    this.round = over.promise;
+    try {
+      return await this.#store(await this.#lead(calls, at));
+    } finally {
+      this.round = undefined;
+      over.resolve();
+    }
+  }
+
+  #mayLead({ call, workflow, input, isNew }: Arrival): boolean {
+    return call.isAwaited === true && isNew !== false && input.length <= roundBytes && this.#parts.isBrief(workflow);
+  }
+
+  /** Returns the agreed date if a round may begin. The wall clock says where that is within the last round trip. */
+  #dateIfFree(): number | undefined {
+    if (this.#free === undefined || this.round !== undefined || this.#starts > 0) return undefined;
+    // A read may have brought a later call before that answer arrived.
+    if (this.#parts.mayChange()) return undefined;
+    const { clock } = this.#parts.record.store;
+    const { date, sentAt, heardAt } = this.#free;
+    const now = clock.now();
+    if (now - heardAt > trustedMs) return undefined;
+    const earliest = Math.floor(date + now - heardAt);
+    const latest = Math.ceil(date + now - sentAt);
+    return Math.max(earliest, Math.min(latest, Math.floor(clock.wallNow())));
+  }
+
+  async #start(arrival: Arrival): Promise<void> {
+    this.#starts += 1;
+    if (this.round !== undefined) await this.round;
+    await this.#parts.start(arrival);
+    this.#starts -= 1;
+    this.#free = undefined;
+  }
+
+  /** Asks which keys are known, so that the code of a repeat does not run. If the read fails, none counts as new. */
+  async #lookUp(calls: readonly Arrival[]): Promise<void> {
+    const { store, signal } = this.#parts.record;
+    const asked = calls.slice(0, maxRecorded).filter(({ isNew }) => isNew === undefined);
+    const query = { kind: 'journal.callers', ids: asked.map(({ id }) => id) };
+    const answer = await store.client.query(query, { signal }).catch(ignoring(isQuorateError));
+    const runs = answer?.ok ? parseReply(callersSchema, answer.value) : undefined;
+    for (const [index, arrival] of asked.entries()) arrival.isNew = runs !== undefined && runs[index] === undefined;
+  }
+
+  /** Runs the code of the first calls. All but the last that it returns are brief. */
+  async #lead(calls: readonly Arrival[], at: number): Promise<Led[]> {
+    const { clock, self: node } = this.#parts.record.store;
+    const until = clock.now() + roundMs;
+    const led: Led[] = [];
+    let bytes = 0;
+    for (const arrival of calls) {
+      if (!arrival.isNew || !this.#mayLead(arrival)) break;
+      arrival.isNew = false;
+      const after = led.at(-1)?.commit;
+      const begun = this.#parts.prepare(arrival, after);
+      begun.execution.lead({ kind: 'started', at, node, name: arrival.call.trace, value: arrival.input });
+      const end = await begun.rested;
+      led.push({ execution: begun.execution, draft: begun.draft, commit: begun.commit ?? after, arrival, at, end });
+      bytes += arrival.input.length + (end?.value?.length ?? 0);
+      if (end === undefined || led.length === maxRecorded || bytes > roundBytes || clock.now() > until) break;
+    }
+    return led;
+  }
+
+  /** Records the brief calls up to the first that is refused, and starts the next. Returns how many it has settled. */
+  async #store(led: readonly Led[]): Promise<number> {
+    const brief = led.filter(({ end }) => end !== undefined);
+    let stored = brief.length > 1 && (await this.#record(brief)) ? brief.length : 0;
+    while (stored < brief.length && (await this.#record(brief.slice(stored, stored + 1)))) stored += 1;
+    const [next, ...later] = led.slice(stored);
+    if (next === undefined) return stored;
+    // The later calls have seen changes that may never be stored.
+    for (const { execution } of later) execution.stop(notOwner());
+    this.#starting = next;
+    this.#free = undefined;
+    await this.#parts.start(next.arrival, next.execution.isOver ? undefined : next.at);
+    this.#starting?.execution.stop(notOwner());
+    this.#starting = undefined;
+    return stored + 1;
+  }
+
+  /** Stores brief calls with one command, and settles them. Returns false if the validators have refused it. */
+  async #record(brief: readonly Led[]): Promise<boolean> {
+    const { config, record, commit } = this.#parts;
+    const { clock, self: node } = record.store;
+    const calls = brief.map(({ arrival, at, end }) => ({
+      start: startOf(config, record, arrival, at),
+      state: stateAfter(end),
+      value: end?.value,
+    }));
+    const command = { kind: 'journal.record', calls };
+    const sentAt = clock.now();
+    let answer: Answer | undefined;
+    try {
+      answer = await commit(command, brief.at(-1)?.commit);
+    } catch (error) {
+      for (const { arrival, execution } of brief) {
+        execution.stop(error);
+        arrival.stored.reject(error);
+      }
+      return true;
+    }
+    if (!answer?.ok) return false;
+    // The answer to a resent save has no date.
+    if (typeof answer.value === 'number' && this.#free !== undefined) this.onFree(answer.value, sentAt);
+    for (const { arrival, execution, draft, at, end } of brief) {
+      const state = stateAfter(end);
+      const ended: Entry = { kind: 'ended', at, node, name: state };
+      draft.isOver = true;
+      execution.finish(state === 'done' ? [ended] : [{ kind: 'failing', at, node }, ended]);
+      arrival.stored.resolve({ head: { id: arrival.id, workflow: arrival.workflow, state }, outcome: end?.value });
+    }
+    return true;
+  }
+}
+
+const stateAfter = (end: Written | undefined): 'done' | 'failed' => (end?.kind === 'ended' ? 'done' : 'failed');
