@@ -10,7 +10,7 @@ import type { DeleteAgentOptions } from './api/agents.ts';
 import type { DurableAgents, DurableAgentsParts } from './durable/durable-agents.ts';
 import type { SupervisedAgents, WaitOptions } from './supervised/supervised-agents.ts';
 
-export interface DeletionParts extends Pick<DurableAgentsParts, 'rules' | 'homes' | 'records' | 'features'> {
+export interface DeletionParts extends Pick<DurableAgentsParts, 'policies' | 'homes' | 'records' | 'features'> {
   readonly durable: DurableAgents;
   readonly supervised: SupervisedAgents;
   readonly settled: () => Promise<void>;
@@ -25,7 +25,7 @@ const batchSize = 256;
 export async function deleteAgent(parts: DeletionParts, id: AgentId, given: Options): Promise<boolean> {
   const { durable, supervised } = parts;
   checkAgentId(id);
-  parts.rules.require(id);
+  parts.policies.require(id);
   const { keepDocuments, ...options } = given;
   const { resources, documents } = parts.features;
   const had = await Promise.all(resources.filter(canWake).map((owned) => owned.delete(id, options)));
@@ -64,7 +64,7 @@ export async function deleteAgents(
   given: Options,
 ): Promise<number> {
   const { durable, supervised, records, features, homes } = parts;
-  parts.rules.require(prefix);
+  parts.policies.require(prefix);
   const { keepDocuments, ...wait } = given;
   const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
     agent.kind === kind && agent.id.startsWith(prefix);

@@ -192,23 +192,21 @@ export class MeshAgents implements Agents {
 
   /** Returns the function that ends the hosting. Any kind may have supervised agents, such as the children of others. */
   #host(config: KindConfig, factory: HostedKind['factory']): () => Promise<void> {
-    const { homes, rules, onError } = this.#parts;
+    const { policies, onError } = this.#parts;
     const { supervisor } = this.#supervised;
     const { sleep } = this.#durable;
     const { name, idleMs } = config;
     const sleeping = idleMs === undefined ? undefined : sleep.kindOf(config, idleMs, factory);
     const kind: HostedKind = sleeping ?? { config, factory };
     const former = this.#hosted.byName.get(name);
-    const forgetHome = homes.declare(name, config.home);
     this.#hosted.add(kind);
+    const forgetDefinition = policies.define(name, config.hosts, config.home);
     supervisor.onDefined(kind);
-    const forgetHosts = rules.declare(name, config.hosts);
     if (former !== undefined) sleep.undefine(former).catch(reportUnless(onError, `replacing the kind '${name}'`));
     if (sleeping !== undefined) sleep.define(sleeping);
     return async () => {
       await Promise.all([this.#hosted.remove(kind, () => supervisor.clear(name)), sleep.undefine(kind)]);
-      forgetHosts();
-      forgetHome();
+      forgetDefinition();
     };
   }
 
@@ -229,7 +227,7 @@ export class MeshAgents implements Agents {
     const sleeps = this.#durable.kinds.has(kind) && wanted.parent === undefined;
     const { id = this.#newId(sleeps ? `${kind}/` : `${kind}-`), input } = options;
     checkStart(id, input);
-    this.#parts.rules.require(id);
+    this.#parts.policies.require(id);
     if (sleeps && kindOfId(id) === kind) {
       await this.#durable.start(id, options);
       return keyedRef<Api>(this.#refs, kind, id);
@@ -244,7 +242,7 @@ export class MeshAgents implements Agents {
 
   async stop(id: AgentId, options: WaitOptions = {}): Promise<boolean> {
     checkCall('stop', stopArguments, options, { id });
-    this.#parts.rules.require(id);
+    this.#parts.policies.require(id);
     return this.#durable.has(id) ? this.#durable.stop(id, options) : this.#supervised.stop(id, options);
   }
 
@@ -287,7 +285,7 @@ export class MeshAgents implements Agents {
 
   async move(id: AgentId, options: MoveOptions = {}): Promise<void> {
     checkCall('move', moveArguments, options);
-    this.#parts.rules.require(`${id}`);
+    this.#parts.policies.require(`${id}`);
     await (this.#durable.has(id) ? this.#durable.move(id, options.to, options) : this.#supervised.move(id, options));
   }
 

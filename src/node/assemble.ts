@@ -12,8 +12,8 @@ import { screenBy } from '../agents/shared/guard/screens.ts';
 import { homesFindings } from '../agents/shared/homes/findings.ts';
 import { KnownHomes } from '../agents/shared/homes/known-homes.ts';
 import { mayBeOfKind, onDeploy } from '../agents/shared/hosts/deploys.ts';
-import { hostsFindings } from '../agents/shared/ownership/findings.ts';
-import { KnownRules } from '../agents/shared/ownership/known-rules.ts';
+import { hostsFindings } from '../agents/shared/policy/findings.ts';
+import { Policies } from '../agents/shared/policy/policies.ts';
 import { HomeRecords } from '../agents/shared/states/home-records.ts';
 import { noResumption, type Resumption } from '../agents/supervised/resumption/resumption.ts';
 import type { OwnStore } from '../agents/supervised/saves/own-store.ts';
@@ -177,15 +177,15 @@ export async function assemble<Custom>(
     },
     onError: of('outbox').onError,
   });
-  const rules = new KnownRules({
+  const policies = new Policies({
     clock: of('agents').clock,
     entries: stores.entries,
-    client: () => coordination.store.client,
+    groups: () => coordination.groups,
     onError: of('agents').onError,
   });
-  screenBy(rules, { entries: stores.entries, registry: agents });
+  screenBy(policies, { entries: stores.entries, registry: agents });
   const updateLog = new OrderedDocuments({
-    rules,
+    policies,
     clock: of('documents').clock,
     entries: stores.entries,
     homes: () => homes,
@@ -217,18 +217,17 @@ export async function assemble<Custom>(
     isEdge: options.mode === 'hybrid',
     entries: stores.entries,
     registry: agents,
-    rules,
+    policies,
     onError: of('agents').onError,
   });
   messaging.dispatcher.confirm = (agent, from) => confirmAlarm(homes, agent, from);
   messaging.dispatcher.waiting = assembly.load && new WaitingCalls(assembly.load, messaging.dispatcher.clock);
   await documents.start();
   await platform.join();
-  lifecycle.add('sealed bids', revealWhileNamed(rules, coordination.store));
-  rules.start(platform.former);
-  lifecycle.add('hosts of kinds', () => rules.stop());
-  homes.start(platform.former);
+  lifecycle.add('sealed bids', revealWhileNamed(policies, coordination.store));
+  policies.start(platform.former);
   lifecycle.add('homes', () => homes.stop());
+  lifecycle.add('policies of kinds', () => policies.stop());
   updateLog.onJoined();
   lifecycle.add('durable documents', () => documents.drain());
   await documents.review();
@@ -285,7 +284,7 @@ export async function assemble<Custom>(
       ? noAgents()
       : agentsOver(of('agents'), {
           hlc,
-          rules,
+          policies,
           homes,
           messaging,
           membership,
@@ -307,14 +306,14 @@ export async function assemble<Custom>(
           status: () => coordination.coordination.status(),
         });
   const hosts = 'hosts' in supervised ? supervised.hosts : undefined;
-  const definitions = checkCallers({ hosts, rules, registry: agents, membership, messaging, warn: warnOfAgents });
+  const definitions = checkCallers({ hosts, policies, registry: agents, membership, messaging, warn: warnOfAgents });
   if (options.replicate === 'zone') {
     messaging.sendQueues.waker = new RelayedWaker({
       clock: of('agents').clock,
       membership,
       registry: agents,
       messaging,
-      rules,
+      policies,
     });
   }
   const outboxParts: OutboxParts = {
@@ -382,7 +381,7 @@ export async function assemble<Custom>(
     mirrorAccess: options.mirrorAccess === true,
     member: platform.member,
     definitions,
-    rules,
+    policies,
     subjects: { agents: supervised, workflows, streams, documents, warn },
     signAsNode: (bytes) => coordination.store.sign(bytes),
   });
@@ -403,7 +402,7 @@ export async function assemble<Custom>(
     alarmsFailing: () => scheduleDrivers[0]?.failingAlarms,
     stuckWork: () => [
       ...stuckWork.findings(),
-      ...hostsFindings(rules, stores.entries),
+      ...hostsFindings(policies, stores.entries),
       ...homesFindings(homes),
       ...standIns.findings(),
     ],

@@ -206,7 +206,7 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
     const proposed = rebalance(this.#placer.view(), { share });
     if (dryRun) return proposed;
     const moves = proposed.moves.map(async ({ agent, to }) => {
-      this.#parts.rules.require(agent);
+      this.#parts.policies.require(agent);
       // An agent may have ended or moved in the meantime. The other moves still stand.
       await this.move(agent, { to, ...(signal && { signal }) }).catch(ignoring('NOT_FOUND', 'CONFLICT', 'NO_MATCH'));
     });

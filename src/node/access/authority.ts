@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import * as v from 'valibot';
 import type { Definitions } from '../../agents/durable/definition/callers.ts';
-import type { KnownRules } from '../../agents/shared/ownership/known-rules.ts';
+import type { Policies } from '../../agents/shared/policy/policies.ts';
 import type { Permissions, Principal } from '../../base/access/access.ts';
 import type { Access, Ban } from '../../base/access/access-control.ts';
 import { allows, defaultLimits, grantEntries, subjectSchema } from '../../base/access/grant.ts';
@@ -39,7 +39,7 @@ import type { Trusted } from './trusted.ts';
 
 export interface AuthorityParts extends Omit<LedgerParts, 'coordination'>, SignerParts, ProviderParts {
   readonly homes: Homes;
-  readonly rules: KnownRules;
+  readonly policies: Policies;
   readonly stopping: AbortSignal;
   readonly mirrorAccess: boolean;
   readonly definitions?: Definitions | undefined;
@@ -203,7 +203,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       const confirming = this.#confirm(homeKeys);
       await (ledger.staleMs > maxStaleMs - checkMs ? confirming : within(this.#parts.clock, checkMs, confirming));
     }
-    await (this.#ledgerOf(homeKeys) === this.#root ? this.#parts.rules.caughtUp() : homeKeys?.follow());
+    await (this.#ledgerOf(homeKeys) === this.#root ? this.#parts.policies.directory.awaitHosts() : homeKeys?.follow());
     await this.#leadsInUse.note(known);
     const error = this.#endOf(known);
     if (error !== undefined) throw error;
@@ -348,7 +348,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       const text = `The home '${homeKeys?.name}' has signed this token, but ${beyond} is not among its names, as far as this node knows. Get a new token.`;
       throw new QuorateError('NOT_PERMITTED', text, { reason: 'token' });
     }
-    const maker = isOwn ? key && makerOf(key, mesh) : this.#parts.rules.self;
+    const maker = isOwn ? key && makerOf(key, mesh) : this.#parts.policies.self;
     const { subject } = read.grant;
     const keys = { tokenKey: keyOfToken(token), subjectKey: keyOfSubject(subject), banKey: keyOfBan(subject) };
     const known = { ...read, ...keys, maker, homeKeys };
@@ -383,13 +383,15 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     if (ledger.staleMs > maxStaleMs) return cutOff(homeKeys);
     // A kind with a home names no hosts, so their rules do not concern the token of a home.
     if (homeKeys !== undefined) return undefined;
-    return ledger === this.#root && this.#parts.rules.isBehind ? cutOff() : this.#lackOfRights(maker);
+    return ledger === this.#root && this.#parts.policies.directory.areHostsUnread
+      ? cutOff()
+      : this.#lackOfRights(maker);
   }
 
   /** This node acts for a client in its own name. So the maker of the token must have all rights that this node has. */
   #lackOfRights(maker: NodeId | undefined): Error | undefined {
-    const { self, inForce } = this.#parts.rules;
-    for (const [kind, hosts] of inForce) {
+    const { self, directory } = this.#parts.policies;
+    for (const [kind, hosts] of directory.hosts) {
       if (!hosts.includes(self) || hosts.some((host) => host === maker)) continue;
       const text = `This node is among the hosts of the kind '${kind}', so it accepts only the tokens that one of those has granted. Get a new token there, or use another node.`;
       return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });

@@ -1,6 +1,6 @@
 /** `mesh.access`. The code for tokens is loaded when it is first used, since many nodes have no clients. */
 import * as v from 'valibot';
-import { assignArguments } from '../../agents/shared/ownership/arguments.ts';
+import { assignArguments } from '../../agents/shared/policy/arguments.ts';
 import type { Access } from '../../base/access/access-control.ts';
 import type { EndWorkOptions } from '../../base/access/subjects.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
@@ -82,7 +82,7 @@ export function accessOver(parts: AccessParts): Access {
     rotateNetworkKey: members?.rotateNetworkKey ?? noMembers,
     async assignHosts(kind, hosts) {
       const given = checked(assignArguments, { kind, hosts }, 'No hosts were assigned');
-      const isCarried = await parts.rules.vote(kind, given.hosts === 'any' ? [] : given.hosts);
+      const isCarried = await parts.policies.directory.vote(kind, given.hosts === 'any' ? [] : given.hosts);
       return { state: isCarried ? 'decided' : 'voted' };
     },
     async grant(grant, ...more: unknown[]) {

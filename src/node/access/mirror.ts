@@ -8,7 +8,7 @@
  * Invariant: a mirror that has its own registration has every revocation that has resolved.
  */
 
-import type { KnownRules } from '../../agents/shared/ownership/known-rules.ts';
+import type { Policies } from '../../agents/shared/policy/policies.ts';
 import { homesAbsent } from '../../base/absent-homes.ts';
 import { reportUnless } from '../../base/catching.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
@@ -21,7 +21,7 @@ import { type Entry, isSameEntry, Ledger, type LedgerParts, maxClockErrorMs } fr
 
 interface MirrorParts extends Omit<LedgerParts, 'coordination'> {
   readonly homes: Pick<Homes, 'at' | 'isAlone' | 'isForgotten'>;
-  readonly rules: Pick<KnownRules, 'self' | 'inForce' | 'isBehind'>;
+  readonly policies: Pick<Policies, 'self' | 'directory'>;
   readonly stopping: AbortSignal;
 }
 
@@ -104,11 +104,11 @@ export class Mirror {
 
   /** Whether this node goes by the mirror now. */
   get isInUse(): boolean {
-    const { clock, rules } = this.#parts;
+    const { clock, policies } = this.#parts;
     const registration = this.ledger.copy.get(this.#key);
     if (!this.#root.isAway || registration === undefined || registration.until <= clock.wallNow()) return false;
     // A node among the `hosts` of a kind needs the root's rules to tell whose tokens it accepts.
-    return !rules.isBehind || registration.hosts?.includes(rules.self) === false;
+    return !policies.directory.areHostsUnread || registration.hosts?.includes(policies.self) === false;
   }
 
   #compare(key: string): void {
@@ -152,9 +152,9 @@ export class Mirror {
 
   /** Returns undefined if the registration can stay as it is. */
   #renewalOf(entry: Entry | undefined): Entry | undefined {
-    const { clock, rules } = this.#parts;
-    if (rules.isBehind) return undefined;
-    const hosts = [...new Set([...rules.inForce.values()].flat())].sort();
+    const { clock, policies } = this.#parts;
+    if (policies.directory.areHostsUnread) return undefined;
+    const hosts = [...new Set([...policies.directory.hosts.values()].flat())].sort();
     const needed = clock.wallNow() + maxWithoutRootMs;
     if (entry !== undefined && entry.until >= needed && entry.hosts?.join() === hosts.join()) return undefined;
     return { home: this.#home, hosts, until: Math.max(needed + spareMs, entry?.until ?? 0) };

@@ -1,5 +1,5 @@
 /** Queries an agreed state that no validator runs. */
-import { homesPage } from '../../agents/shared/homes/commands.ts';
+import { homesPage } from '../../agents/shared/policy/home-commands.ts';
 import { decodePayload, encodePayload } from '../../base/encoding/codec.ts';
 import { answerIn, parseReply } from '../../protocols/store/client/answers.ts';
 import type { Answer } from '../../protocols/store/declare.ts';

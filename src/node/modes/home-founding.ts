@@ -6,7 +6,7 @@
  * empty one would answer in its place.
  */
 
-import { homesPage, type Listing } from '../../agents/shared/homes/commands.ts';
+import { homesPage, type Listing } from '../../agents/shared/policy/home-commands.ts';
 import { ignoring, whenSettled } from '../../base/catching.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { delay } from '../../base/runtime/clock.ts';

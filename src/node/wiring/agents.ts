@@ -19,7 +19,10 @@ import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import type { Assembly } from '../parts.ts';
 
 export interface AgentsParts
-  extends Pick<MeshAgentsParts, 'client' | 'records' | 'suspects' | 'status' | 'store' | 'peers' | 'rules' | 'homes'> {
+  extends Pick<
+    MeshAgentsParts,
+    'client' | 'records' | 'suspects' | 'status' | 'store' | 'peers' | 'policies' | 'homes'
+  > {
   readonly entries: SharedEntries;
   readonly hlc: HybridClock;
   readonly registry: LocalRegistry;

@@ -7,10 +7,13 @@
 
 /**
  * Where the agents of a kind live.
- * - `zone`: in the home that the first segment of the key names, as in `till/shop-7/3`.
+ * - `zone`: in the home that the first segment of the key names, as in `till/shop-7/3`. Users write `byKey`.
  * - `spread`: in the home that was chosen when the first segment of the key was first used.
  */
 export type HomeRule = 'zone' | 'spread';
+
+/** Returns the option that asks for a rule, for messages. */
+export const homeOption = (rule: HomeRule): string => `home: '${rule === 'zone' ? 'byKey' : rule}'`;
 
 /** The name of the home that has all data without another one: the validators of the whole mesh. */
 export const rootName = '';

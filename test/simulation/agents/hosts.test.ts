@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { StoredIds } from '../../../src/agents/durable/sleep/stored-ids.ts';
 import { MeshWaker } from '../../../src/agents/durable/sleep/waker.ts';
-import { maxHosts } from '../../../src/agents/shared/ownership/commands.ts';
+import { maxHosts } from '../../../src/agents/shared/policy/host-commands.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { verifyDecision } from '../../../src/certificates.ts';

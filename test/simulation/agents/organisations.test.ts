@@ -5,7 +5,7 @@
 import { expect, it, vi } from 'vitest';
 import { firstClaim, hostId } from '../../../src/agents/durable/sleep/requests.ts';
 import { StoredIds } from '../../../src/agents/durable/sleep/stored-ids.ts';
-import { KnownRules } from '../../../src/agents/shared/ownership/known-rules.ts';
+import { Policies } from '../../../src/agents/shared/policy/policies.ts';
 import { whenSettled } from '../../../src/base/catching.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
@@ -69,11 +69,11 @@ type Attacker = Awaited<ReturnType<typeof insidesOf>>;
 async function corrupt(liar: Attacker, attackers: readonly Mesh[]): Promise<Disposable> {
   const stack = new DisposableStack();
   const ids = attackers.map(({ id }) => id).sort();
-  const { hostsOf, obstacle } = KnownRules.prototype;
-  stack.use(vi.spyOn(KnownRules.prototype, 'hostsOf')).mockImplementation(function (this: KnownRules, kind) {
-    return ids.includes(this.self) ? undefined : hostsOf.call(this, kind);
+  const { allows, obstacle } = Policies.prototype;
+  stack.use(vi.spyOn(Policies.prototype, 'allows')).mockImplementation(function (this: Policies, node, kind) {
+    return ids.includes(this.self) || allows.call(this, node, kind);
   });
-  stack.use(vi.spyOn(KnownRules.prototype, 'obstacle')).mockImplementation(function (this: KnownRules, kind) {
+  stack.use(vi.spyOn(Policies.prototype, 'obstacle')).mockImplementation(function (this: Policies, kind) {
     return ids.includes(this.self) ? undefined : obstacle.call(this, kind);
   });
   stack.use(vi.spyOn(StoredIds.prototype, 'check')).mockReturnValue(undefined);

@@ -10,7 +10,7 @@ import { senderOf } from '../../../protocols/messaging/caller.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { Registry } from '../../../protocols/registry/registry.ts';
 import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';
-import type { KnownRules } from '../../shared/ownership/known-rules.ts';
+import type { Policies } from '../../shared/policy/policies.ts';
 import { sendCheck } from './send-check.ts';
 
 interface Parts {
@@ -20,7 +20,7 @@ interface Parts {
   readonly membership: Pick<Membership, 'get'>;
   readonly messaging: LocalMessaging;
   readonly warn: Warn;
-  readonly rules: Pick<KnownRules, 'allows'>;
+  readonly policies: Pick<Policies, 'allows'>;
 }
 
 /** What the definitions open to clients. */
@@ -39,7 +39,7 @@ export interface Definitions {
 const kindNamedIn = (id: AgentId): string => kindOfId(id) || (id.endsWith('@*') ? id.slice(0, -2) : '');
 
 /** Installs the checks of messages, and returns what the check of grants needs. */
-export function checkCallers({ hosts, registry, membership, messaging, warn, rules }: Parts): Definitions {
+export function checkCallers({ hosts, registry, membership, messaging, warn, policies }: Parts): Definitions {
   const definitionOf = (id: AgentId) => hosts?.definitionOf(registry.lookup(id)?.kind ?? kindNamedIn(id));
   const openMethods: Definitions['openMethods'] = (id, named) => {
     const definition = definitionOf(id);
@@ -51,7 +51,7 @@ export function checkCallers({ hosts, registry, membership, messaging, warn, rul
   messaging.dispatcher.refusalOfSubject = ({ agent, callerNode }, method) => {
     const sender: NodeId = senderOf(callerNode);
     const kind = kindOfId(agent);
-    if (!rules.allows(sender, kind)) {
+    if (!policies.allows(sender, kind)) {
       const text = `Only the hosts of the kind '${kind}' may call '${agent}' for a subject. Connect the client to one of them.`;
       return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
     }

@@ -10,7 +10,7 @@ import { standInWorkflow } from '../../../work/workflows/flow/stand-in-requests.
 import { foundSchema, listSchema } from '../../../work/workflows/journal/commands.ts';
 import { ignoresPatch } from '../../../work/workflows/patches.ts';
 import { dryStallMs, openRuns, type Replayer, readingStore } from '../../../work/workflows/worker/dry-run.ts';
-import { whyRefused } from '../../shared/homes/commands.ts';
+import { whyRefused } from '../../shared/policy/home-commands.ts';
 import { AgentRecords } from '../../shared/states/agent-records.ts';
 import { kindsSchema } from '../../shared/states/commands.ts';
 import type { AgentReplayer } from './agent-replayer.ts';

@@ -13,7 +13,7 @@ import { rootName } from '../../../work/homes/names.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import { isKindKey, kindOfKey } from '../../shared/hosts/entries.ts';
 import { type KindHost, type KindHosts, readKind } from '../../shared/hosts/kind-hosts.ts';
-import type { KnownRules } from '../../shared/ownership/known-rules.ts';
+import type { Policies } from '../../shared/policy/policies.ts';
 import type { Reach } from './reach.ts';
 
 /** The most kinds that are remembered without a host. */
@@ -41,7 +41,7 @@ export interface SleepingKindsParts {
   readonly entries: SharedEntries;
   readonly registry: LocalRegistry;
   readonly hosts: KindHosts;
-  readonly rules: KnownRules;
+  readonly policies: Policies;
   readonly reach: Reach;
   readonly former: () => readonly FormerFeed[];
   /** Whether an agent of this node takes messages. */
@@ -58,10 +58,10 @@ export class SleepingKinds implements KnownSleepers {
   readonly stop: () => void;
 
   constructor(parts: SleepingKindsParts) {
-    const { entries, registry, hosts, rules, homes, onChange } = parts;
+    const { entries, registry, hosts, policies, homes, onChange } = parts;
     this.#parts = parts;
     this.hosts = hosts;
-    for (const kind of [...hosts.kinds(), ...rules.inForce.keys(), ...homes.kinds()]) this.#read(kind);
+    for (const kind of [...hosts.kinds(), ...policies.directory.hosts.keys(), ...homes.kinds()]) this.#read(kind);
     const read = (kinds: readonly string[]): void => {
       const unknown = kinds.filter((kind) => !this.has(kind));
       for (const kind of kinds) this.#read(kind);
@@ -74,7 +74,7 @@ export class SleepingKinds implements KnownSleepers {
     });
     const subscriptions = [
       entries.onAnyKey((key) => isKindKey(key) && read([kindOfKey(key)])),
-      rules.onChange(() => read([...rules.inForce.keys()])),
+      policies.on('hosts', () => read([...policies.directory.hosts.keys()])),
       homes.onChange(() => read([...homes.kinds()])),
     ];
     this.stop = () => {
@@ -87,7 +87,7 @@ export class SleepingKinds implements KnownSleepers {
     const host = hosts.find(({ sleeps }) => sleeps);
     if (host !== undefined) this.#kinds.set(kind, host);
     // Only a kind that sleeps can have a rule, so calls wait for one of its hosts.
-    else if (hosts.length === 0 && this.#parts.rules.inForce.has(kind))
+    else if (hosts.length === 0 && this.#parts.policies.directory.hosts.has(kind))
       this.#kinds.set(kind, this.#kinds.get(kind) ?? {});
     else if (hosts.length === 0 && this.#parts.homes.ruleOf(kind) !== undefined) this.assume(kind);
     else if (hosts.length > 0 || this.#kinds.size > maxRemembered) this.#kinds.delete(kind);
@@ -188,6 +188,6 @@ export class SleepingKinds implements KnownSleepers {
 
   /** A kind with a home has no list of hosts, so its nodes need not read the root's. */
   lacksRules(kind: string): boolean {
-    return this.#parts.rules.isBehind && this.#parts.homes.ruleOf(kind) === undefined;
+    return this.#parts.policies.directory.areHostsUnread && this.#parts.homes.ruleOf(kind) === undefined;
   }
 }

@@ -19,7 +19,7 @@ import type {
 } from '../../../protocols/messaging/send-queues.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
-import type { KnownRules } from '../../shared/ownership/known-rules.ts';
+import type { Policies } from '../../shared/policy/policies.ts';
 import { type KindFacts, mayBeDurableMethod } from './kinds.ts';
 import { cutOff } from './reach.ts';
 import { findAnswer, findMs, hostId, isClaimOfWake, kindAnswer } from './requests.ts';
@@ -29,7 +29,7 @@ export interface RelayedWakerParts {
   readonly membership: Pick<Membership, 'members'>;
   readonly registry: Pick<LocalRegistry, 'forSenders' | 'unlisted' | 'find' | 'count'>;
   readonly messaging: Pick<LocalMessaging, 'callAt'>;
-  readonly rules: Pick<KnownRules, 'allows'>;
+  readonly policies: Pick<Policies, 'allows'>;
 }
 
 const askMs = 5_000;
@@ -87,7 +87,7 @@ export class RelayedWaker implements Waker {
   }
 
   async find(id: AgentId, search: WakeAttempt): Promise<AgentAddress | undefined> {
-    const { clock, registry, rules } = this.#parts;
+    const { clock, registry, policies } = this.#parts;
     for (let turn = 0; search.isWanted(); turn++) {
       try {
         const request = { id, refused: search.refused, keepsEntry: true };
@@ -95,7 +95,7 @@ export class RelayedWaker implements Waker {
         search.why = why;
         if (home !== undefined) search.onCutOff?.(cutOff(id, home));
         // The node that answers may be any member. The next turn asks another.
-        if (spot !== undefined && rules.allows(spot.node, kindOfId(id))) {
+        if (spot !== undefined && policies.allows(spot.node, kindOfId(id))) {
           if (unlisted !== undefined) registry.unlisted?.told.add(spot.node, id, unlisted);
           // A reply waits for the registry of its node, and a stream needs the record.
           else if (registry.count({ node: spot.node }) === 0) await registry.find(id);

@@ -132,13 +132,13 @@ export class Sleep {
   }
 
   #serve(): void {
-    const { registry, messaging, rules, homes } = this.#parts;
+    const { registry, messaging, policies, homes } = this.#parts;
     messaging.setAgentLimits(hostId, { concurrency: maxRequests });
     registry.serve(hostId, {
       wake: (request: unknown, { callerNode }: CallContext) => {
         const wanted = v.parse(wakeRequest, request);
         // Any member may wake an agent, but its input is part of what it stores.
-        if (wanted.input !== undefined) rules.require(wanted.id, senderOf(callerNode));
+        if (wanted.input !== undefined) policies.require(wanted.id, senderOf(callerNode));
         const home = this.reach.homeOf(wanted.id);
         if (home !== undefined) return this.#wakeIn(home, wanted);
         return homes.settle(wanted.id).then(({ name }) => this.#wakeIn(name, wanted));
@@ -146,7 +146,7 @@ export class Sleep {
       ...this.lastErrors.methods,
       sleep: async (request: unknown, { callerNode }: CallContext) => {
         const { id, next, isDeleted } = v.parse(sleepRequest, request);
-        rules.require(id, senderOf(callerNode));
+        policies.require(id, senderOf(callerNode));
         if (isDeleted) messaging.dispatcher.refuseWaiting(id, 'agent-deleted');
         const dropping = isDeleted ? this.#parts.durable.runnerOf(id)?.drop() : undefined;
         const ending = this.host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
@@ -312,12 +312,12 @@ export class Sleep {
   }
 
   #obstacle(id: AgentId): string | undefined {
-    const { supervised, rules, homes } = this.#parts;
+    const { supervised, policies, homes } = this.#parts;
     if (!this.#keepers.has(kindOfId(id))) return 'it is shutting down';
     // Only an agent of the root can have had a spec.
     const behind = this.reach.homeOrRoot(id) === rootName ? supervised.obstacleOf(kindOfId(id)) : undefined;
     if (behind !== undefined) return behind;
-    const ofKind = rules.obstacle(kindOfId(id)) ?? homes.obstacle(kindOfId(id), this.reach.homeOrRoot(id));
+    const ofKind = policies.obstacle(kindOfId(id)) ?? homes.obstacle(kindOfId(id), this.reach.homeOrRoot(id));
     return ofKind ?? (this.#needsSpec(id) ? 'it leaves the agent to the supervisor' : undefined);
   }
 
@@ -332,7 +332,7 @@ export class Sleep {
     const awake = new Set([...this.#hosted.keys()].filter((kind) => !this.kinds.sleeps(kind)));
     this.#spreading.noteHosts(this.#hosted.keys());
     for (const id of this.host.ids()) {
-      if (!this.#parts.rules.allows(this.#self, kindOfId(id)) || this.#parts.homes.dissolutionOf(id) !== undefined)
+      if (!this.#parts.policies.allows(this.#self, kindOfId(id)) || this.#parts.homes.dissolutionOf(id) !== undefined)
         void this.host.end(id, { why: 'lost' });
       else if (this.#parts.homes.strandingOf(id) !== undefined) void this.host.end(id, { why: 'leaving' });
       else if ((awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) && this.#needsSpec(id))

@@ -17,7 +17,7 @@ import { type Home, type Homes, servedBy } from '../../../work/homes/homes.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import { inHomes, type OwnedResources } from '../../../work/owned-resources.ts';
 import { kindKey, specKey } from '../hosts/entries.ts';
-import type { KnownRules } from '../ownership/known-rules.ts';
+import type { Policies } from '../policy/policies.ts';
 import { appended, type CommandOf, deletionsTopic, disowned, maxLooked, standings, updatesPage } from './commands.ts';
 import { idsAbove } from './store.ts';
 
@@ -26,7 +26,7 @@ export interface OrderedDocumentsParts {
   readonly homes: () => Homes;
   readonly entries: Pick<SharedEntries, 'of' | 'self' | 'nodes'>;
   readonly clock: Clock;
-  readonly rules: Pick<KnownRules, 'allows' | 'require'>;
+  readonly policies: Pick<Policies, 'allows' | 'require'>;
 }
 
 /** How long a node that has joined may take to see its validators. */
@@ -104,11 +104,11 @@ export class OrderedDocuments implements UpdateLog {
   }
 
   mayHold(node: NodeId, name: string): boolean {
-    return this.#parts.rules.allows(node, kindAbove(name));
+    return this.#parts.policies.allows(node, kindAbove(name));
   }
 
   requireHolder(name: string): void {
-    this.#parts.rules.require(name);
+    this.#parts.policies.require(name);
   }
 
   async look(all: readonly string[], options?: OrderingOptions): Promise<Standing[]> {

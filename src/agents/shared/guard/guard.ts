@@ -19,7 +19,7 @@ import type { InviteeCommand } from '../../../work/workflows/journal/invitees.ts
 import { agentOf, findRun } from '../../../work/workflows/journal/rows/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
 import { dissolved, homeRules, isElsewhere } from '../homes/rows.ts';
-import { type HostsCommand, refused } from '../ownership/commands.ts';
+import { type HostsCommand, refused } from '../policy/host-commands.ts';
 import type { IndexCommand, Command as StatesCommand } from '../states/commands.ts';
 
 /** The commands of coordination, with the fields that the guard reads. */

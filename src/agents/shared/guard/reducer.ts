@@ -30,7 +30,7 @@ import {
   refused,
   rulesTopic,
   tooMany,
-} from '../ownership/commands.ts';
+} from '../policy/host-commands.ts';
 import { guard } from './guard.ts';
 
 /** How long a vote counts. One that an operator has forgotten must not decide a year later. Milliseconds. */

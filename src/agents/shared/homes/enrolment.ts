@@ -7,8 +7,8 @@ import * as v from 'valibot';
 import { messageOf } from '../../../base/errors.ts';
 import { type Following, isExpected, parseReply, type Sent } from '../../../protocols/store/store.ts';
 import type { Home } from '../../../work/homes/homes.ts';
-import { accepted, dissolvedTopic, pageSize, refusalError, unitsPage } from './commands.ts';
-import { type Directory, readMs } from './directory.ts';
+import { type Directory, readMs } from '../policy/directory.ts';
+import { accepted, dissolvedTopic, pageSize, refusalError, unitsPage } from '../policy/home-commands.ts';
 
 export interface EnrolmentParts {
   readonly root: Home;

@@ -1,6 +1,7 @@
 /** What health says about the homes of kinds. It never makes a node unready, because a restart would not help. */
 import { type Finding, fail, warn } from '../../../base/reporting/finding.ts';
-import { worstOf } from '../ownership/findings.ts';
+import { homeOption } from '../../../work/homes/names.ts';
+import { worstOf } from '../policy/findings.ts';
 import type { KnownHomes } from './known-homes.ts';
 
 const check = 'home rules';
@@ -30,12 +31,13 @@ function* ofOwnHome({ own, enrolment }: KnownHomes): Generator<Finding> {
 }
 
 function* ofDefinitions(homes: KnownHomes): Generator<Finding> {
-  for (const [kind, { rule: defined }] of homes.definitions) {
-    const [rule, conflict] = [homes.ruleOf(kind), homes.conflictOf(kind)];
+  for (const [kind, { home: defined }] of homes.policies.definitions) {
+    const rule = homes.ruleOf(kind);
+    const conflict = homes.conflictOf(kind);
     if (conflict !== undefined) yield failed(`this node runs no agents of the kind '${kind}'`, conflict);
     else if (defined === undefined && rule !== undefined) {
-      const advice = `Its agents stay in their homes. Add home: '${rule}' to the definition. If no home has any, 'quorate homes unset ${kind}' removes the rule.`;
-      yield warn(check, `the kind '${kind}' has home: '${rule}', and this node's code says none`, advice);
+      const advice = `Its agents stay in their homes. Add ${homeOption(rule)} to the definition. If no home has any, 'quorate homes unset ${kind}' removes the rule.`;
+      yield warn(check, `the kind '${kind}' has ${homeOption(rule)}, and this node's code says none`, advice);
     }
   }
 }

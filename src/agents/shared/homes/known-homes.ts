@@ -1,33 +1,30 @@
-/**
- * What this node knows of homes: the rules of kinds, and which home has which name.
- *
- * The root is the authority. Without it, a node goes by what a root has said before, then by its own definitions, and then
- * by those of other hosts. So a site works before it has ever met the root. A node that has heard of no rule sends nothing.
- */
+/** Finds the home of a name, by the policy of its kind, and carries out what operators decide about homes. */
+import { isDeepStrictEqual } from 'node:util';
 import { ignoring } from '../../../base/catching.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
-import type { Clock, Timer } from '../../../base/runtime/clock.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
-import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
 import type { Groups, Home, Homes, ListedHome } from '../../../work/homes/homes.ts';
-import { type HomeRule, rootName, zoneIn } from '../../../work/homes/names.ts';
+import { type HomeRule, homeOption, rootName, zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import { isKindKey, kindKey, kindOfKey } from '../hosts/entries.ts';
+import { kindKey } from '../hosts/entries.ts';
 import { readKind } from '../hosts/kind-hosts.ts';
-import type { KnownRules } from '../ownership/known-rules.ts';
-import { accepted, hashOfUnit, homeName, otherRuleAdvice, pinnedTopic } from './commands.ts';
-import { Directory, readMs } from './directory.ts';
+import { type Directory, readMs } from '../policy/directory.ts';
+import type { Facts } from '../policy/facts.ts';
+import { accepted, hashOfUnit, homeName, pinnedTopic } from '../policy/home-commands.ts';
+import { type Policies, patienceMs } from '../policy/policies.ts';
+import { refusalOf } from '../policy/policy.ts';
+import { hasUsed } from '../policy/usage.ts';
 import { Enrolment, originOf } from './enrolment.ts';
-import { type Fact, Facts } from './facts.ts';
 import type { Delay } from './new-keys.ts';
 import { PinCache } from './pin-cache.ts';
 import { hasQuorum, Pins } from './pins.ts';
-import { hasUsed } from './usage.ts';
 
 export interface KnownHomesParts {
   readonly clock: Clock;
@@ -36,12 +33,10 @@ export interface KnownHomesParts {
   readonly isEdge: boolean;
   readonly entries: SharedEntries;
   readonly registry: Pick<LocalRegistry, 'query' | 'lookup'>;
-  readonly rules: Pick<KnownRules, 'hostsOf' | 'isBehind' | 'onChange'>;
+  readonly policies: Policies;
   readonly onError: (error: unknown, where: string) => void;
 }
 
-/** How long a node waits for a root that seems reachable, before it goes by what it has heard. Milliseconds. */
-const patienceMs = 2_000;
 /** A delayed search is repeated after each change, and this often. Milliseconds. */
 const againMs = 500;
 
@@ -51,46 +46,34 @@ export class KnownHomes implements Homes {
   readonly isAlone: boolean;
   readonly directory: Directory;
   readonly enrolment: Enrolment | undefined;
-  /** The kinds that this node hosts, each with the rule of its definition. */
-  readonly definitions = new Map<string, { readonly rule: HomeRule | undefined }>();
+  readonly policies: Policies;
   readonly #parts: KnownHomesParts;
   readonly #facts: Facts;
   readonly #cache: PinCache;
   readonly #pins: Pins;
   readonly #events: Emitter<{ change: undefined }>;
   #rules: ReadonlyMap<string, HomeRule> = new Map();
-  /** The `zone` rules that the root is being asked about. It may have agents that such a rule would hide. */
-  readonly #doubts = new Map<string, Timer>();
-  /** For each home, what its cached units depend on. */
-  #standings = new Map<string, string>();
-  #unsubscribes: (() => void)[] = [];
-  #phase: 'new' | 'started' | 'stopped' = 'new';
-  /** When this node first heard of a rule. */
-  #usedAt: number | undefined;
-  #view = '';
+  /** The term and the listings on which the cached pins rest. */
+  #cachedFor: Pick<Directory, 'term' | 'homes'> = { term: undefined, homes: new Map() };
+  /** What the listeners have last been told of. */
+  #view: unknown;
+  #hasStopped = false;
   #nextUpdate = Promise.withResolvers<void>();
 
   constructor(parts: KnownHomesParts) {
-    const { groups, entries, registry, isEdge, onError } = parts;
+    const { groups, entries, registry, isEdge, policies, onError } = parts;
+    const { directory } = policies;
     const { root, own } = groups;
     this.#parts = parts;
     this.root = root;
     this.own = own;
     this.isAlone = groups.isAlone;
     this.#events = new Emitter((error) => onError(error, 'applying the homes of kinds'));
-    this.#facts = new Facts(entries, parts.clock);
+    this.policies = policies;
+    this.#facts = policies.facts;
     const cache = new PinCache({
       all: () => registry.query({ node: entries.self }),
       has: ({ id, claimedAt }) => registry.lookup(id)?.claimedAt === claimedAt,
-    });
-    const directory = new Directory({
-      clock: parts.clock,
-      client: root.store.client,
-      own,
-      facts: this.#facts,
-      definedAs: (kind) => this.definitions.get(kind)?.rule,
-      onChange: () => this.#update(),
-      onError,
     });
     this.#cache = cache;
     this.directory = directory;
@@ -100,142 +83,52 @@ export class KnownHomes implements Homes {
       own && new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onDissolved, onError });
     const hosting = (kind: string): Set<string> => this.#homesOfHosts(kind);
     this.#pins = new Pins({ groups, directory, cache, facts: this.#facts, hosting, enrolment: this.enrolment });
-  }
-
-  /** Call it when the node has joined, and before it hosts a kind. */
-  start(former: readonly FormerFeed[]): void {
-    const { groups, entries, rules } = this.#parts;
-    const facts = this.#facts;
-    const readClaims = (key: string): boolean => {
-      const claims = isKindKey(key) ? [...entries.of(key).values()].map((entry) => Object(entry).home) : [];
-      return (
-        claims.filter((rule) => (rule === 'zone' || rule === 'spread') && this.#claim(kindOfKey(key), rule)).length > 0
-      );
-    };
-    const readNames = (): boolean => {
-      const names = [...groups.announced(), ...(this.own ? [this.own.name] : [])];
-      return names.filter((name) => !this.directory.homes.has(name) && facts.add('home', name)).length > 0;
-    };
-    this.#unsubscribes = [
-      facts.listen(former, () => this.#onNews()),
-      entries.onAnyKey((key) => readClaims(key) && this.#onNews()),
-      groups.onAnnounced(() => readNames() && this.#onNews()),
-      rules.onChange(() => this.#update()),
-    ];
-    for (const key of entries.keys()) readClaims(key);
-    readNames();
-    this.#phase = 'started';
-    this.#onNews();
+    policies.on('homes', () => this.#update());
   }
 
   stop(): void {
-    this.#phase = 'stopped';
-    for (const unsubscribe of this.#unsubscribes) unsubscribe();
-    for (const timer of this.#doubts.values()) timer.cancel();
-    this.#facts.stop();
-    this.directory.stop();
+    this.#hasStopped = true;
     this.enrolment?.stop();
     this.#nextUpdate.resolve();
   }
 
-  /** Notes that this node hosts a kind. Returns a function that forgets it, and leaves the rule in force. */
-  declare(kind: string, rule: HomeRule | undefined): () => void {
-    const definition = { rule };
-    this.definitions.set(kind, definition);
-    if (rule !== undefined) {
-      this.#facts.firstHand.add(kind);
-      this.#claim(kind, rule);
-      this.#onNews();
-    }
-    return () => void (this.definitions.get(kind) === definition && this.definitions.delete(kind));
-  }
-
-  #claim(kind: string, rule: HomeRule): boolean {
-    const { clock, groups } = this.#parts;
-    if (this.directory.rules.has(kind) || !this.#facts.add(`${rule}?`, kind)) return false;
-    if (rule === 'zone' && !groups.isAlone && !this.directory.recalls(kind, rule) && hasQuorum(this.root)) {
-      const trust = (): void => {
-        this.#doubts.delete(kind);
-        this.#update();
-      };
-      this.#doubts.set(kind, clock.after(patienceMs, trust));
-    }
-    return true;
-  }
-
-  #onNews(): void {
-    this.#update();
-    if (this.#usedAt !== undefined && this.#phase === 'started' && !this.isAlone) this.directory.read();
-  }
-
-  /** Derives the rules from all sources, and remembers what is known. */
   #update(): void {
-    if (this.#phase !== 'started') return;
-    const { directory } = this;
-    const { groups, rules: hostRules } = this.#parts;
-    const unconfirmed = directory.unconfirmed();
-    if (unconfirmed.length > 0) this.#usedAt ??= this.#parts.clock.now();
-    if (this.#usedAt === undefined) return;
-    this.#learnFromRoot();
-    const rules = new Map(directory.rules);
-    const kept: Fact[] = [...rules].map(([kind, rule]) => [rule, kind]);
-    for (const { of, rule, isRecalled } of unconfirmed) {
-      if (rules.has(of) || directory.refusalOf(of, rule) !== undefined || hostRules.hostsOf(of) !== undefined) continue;
-      // The word of another member must not reroute a kind whose hosts this node has yet to read.
-      if (hostRules.isBehind && !this.#facts.firstHand.has(of)) continue;
-      rules.set(of, rule);
-      kept.push([isRecalled ? rule : `${rule}?`, of]);
-    }
-    // After a restart, this makes the node ask the root before it wakes such an agent.
-    for (const kind of directory.stranded.keys()) kept.push(['zone?', kind]);
-    for (const [kind, timer] of this.#doubts) {
-      if (rules.has(kind) && !directory.rules.has(kind)) continue;
-      timer.cancel();
-      this.#doubts.delete(kind);
-    }
+    const rules = new Map<string, HomeRule>();
+    for (const [kind, { home }] of this.policies.byKind) if (home !== undefined) rules.set(kind, home);
+    this.#dropStalePins();
+    // An agent that is awake when its kind becomes spread lives in the root.
     const isNew = (kind: string): boolean => rules.get(kind) === 'spread' && !this.#rules.has(kind);
     if (rules.keys().some(isNew)) this.#cache.keepAwake((id) => (isNew(kindAbove(id)) ? rootName : undefined));
     this.#rules = rules;
-    for (const name of this.#facts.of('home')) kept.push([this.#facts.of('shard').has(name) ? 'shard' : 'home', name]);
-    if (!groups.isAlone) this.#facts.write(kept);
-    if (!groups.isAlone) this.enrolment?.look();
+    if (!this.isAlone) this.enrolment?.look();
 
     this.#nextUpdate.resolve();
     this.#nextUpdate = Promise.withResolvers();
-    const view = JSON.stringify([kept, [...this.#doubts.keys()], this.enrolment?.obstacle]);
-    if (view === this.#view) return;
+    const view = [[...this.policies.byKind], this.listed(), [...this.directory.stranded], this.enrolment?.obstacle];
+    if (isDeepStrictEqual(view, this.#view)) return;
     this.#view = view;
     this.#events.emit('change', undefined);
   }
 
-  /** What the root says becomes a fact, which outlasts a restore of the root. */
-  #learnFromRoot(): void {
-    const { term, rules, homes } = this.directory;
-    const facts = this.#facts;
-    for (const [kind, rule] of rules) {
-      for (const sort of ['zone', 'spread', 'zone?', 'spread?'] as const) facts.delete(sort, kind);
-      facts.add(rule, kind);
+  /** A restored root may have lost its pins. The keys of a home that is forgotten, or has conflicts, may be elsewhere. */
+  #dropStalePins(): void {
+    const { term, homes } = this.directory;
+    if (term !== this.#cachedFor.term) this.#cache.drop(rootName);
+    for (const now of homes.values()) {
+      const { isForgotten = false, conflicts = 0 } = this.#cachedFor.homes.get(now.name) ?? {};
+      if (isForgotten !== now.isForgotten || conflicts !== now.conflicts) this.#cache.drop(now.name);
     }
-    for (const kind of this.directory.stranded.keys()) facts.add('zone?', kind);
-    for (const name of facts.of('shard')) facts.add('home', name);
-    const standings = new Map([[rootName, `${term}`]]);
-    for (const { name, isShard, isForgotten, conflicts } of homes.values()) {
-      if (isForgotten) for (const sort of ['home', 'shard'] as const) facts.delete(sort, name);
-      else facts.add('home', name);
-      if (isShard && !isForgotten) facts.add('shard', name);
-      standings.set(name, `${isForgotten} ${conflicts}`);
-    }
-    for (const [name, now] of standings) {
-      const before = this.#standings.get(name) ?? (name === rootName ? now : 'false 0');
-      if (before !== now) this.#cache.drop(name);
-    }
-    this.#standings = standings;
+    this.#cachedFor = { term, homes };
+  }
+
+  #isDoubted(kind: string): boolean {
+    return this.policies.byKind.get(kind)?.isDoubted === true;
   }
 
   /** A host without a home stands for the root. */
   #homesOfHosts(kind: string): Set<string> {
-    const hosts = [...this.#parts.entries.of(kindKey(kind)).values()].map((entry) => Object(entry));
-    return new Set(hosts.filter(({ isLeaving }) => !isLeaving).map(({ servesHome }) => String(servesHome ?? rootName)));
+    const offers = [...this.#parts.entries.of(kindKey(kind)).values()].filter((offer) => !fieldOf(offer, 'isLeaving'));
+    return new Set(offers.map((offer) => String(fieldOf(offer, 'servesHome') ?? rootName)));
   }
 
   at(name: string): Home {
@@ -256,7 +149,7 @@ export class KnownHomes implements Homes {
     const rule = this.#rules.get(kind);
     if (rule === undefined) return this.root;
     const home = rule === 'spread' ? this.#cache.get(name) : zoneIn(name);
-    if (home === undefined || (rule === 'zone' && (this.#doubts.has(kind) || !this.#exists(home)))) return undefined;
+    if (home === undefined || (rule === 'zone' && (this.#isDoubted(kind) || !this.#exists(home)))) return undefined;
     return this.at(home);
   }
 
@@ -303,7 +196,7 @@ export class KnownHomes implements Homes {
     for (;;) {
       const known = this.known(name);
       if (known !== undefined) return known;
-      if (this.#phase === 'stopped') throw stopped();
+      if (this.#hasStopped) throw stopped();
       const updated = this.#nextUpdate.promise;
       const options = { signal, timeoutMs: timeoutMs && Math.max(1, Math.ceil(leftMs())) };
       const found =
@@ -317,13 +210,13 @@ export class KnownHomes implements Homes {
 
   /** Only the root can say that there is no such home. */
   async #searchZone(name: string, options: OrderingOptions): Promise<string | Delay> {
-    if (this.#doubts.has(kindAbove(name))) return { why: 'the root has not confirmed the home of its kind' };
+    if (this.#isDoubted(kindAbove(name))) return { why: 'the root has not confirmed the home of its kind' };
     const home = zoneIn(name);
     const lives = `'${name}' lives in the home '${home}'`;
     if (homeName.test(home)) {
       const text = `${lives}. This node knows none of that name, and cannot ask the root. See 'quorate doctor'.`;
       if (!hasQuorum(this.root)) throw new QuorateError('NO_QUORUM', text, { home });
-      await this.directory.caughtUp(options);
+      await this.directory.loadHomes(options);
     }
     const known = this.known(name);
     if (known !== undefined) return known.name;
@@ -337,12 +230,12 @@ export class KnownHomes implements Homes {
   strandingOf(id: string): string | undefined {
     const { directory } = this;
     if (directory.stranded.size === 0) return undefined;
-    const [kind, home] = [kindAbove(id), zoneIn(id)];
-    if (!directory.stranded.get(kind)?.includes(home) || this.#parts.rules.hostsOf(kind) !== undefined)
-      return undefined;
-    const inTheWay = directory.refusalOf(kind, 'zone')?.replace(/, which cannot move.*|\.$/, '');
+    const kind = kindAbove(id);
+    const home = zoneIn(id);
+    if (!directory.stranded.get(kind)?.includes(home) || this.policies.byKind.get(kind)?.hosts) return undefined;
+    const inTheWay = refusalOf(directory.rowsOf(kind), 'zone')?.replace(/, which cannot move.*|\.$/, '');
     return [
-      `the home '${home}' keeps agents of the kind '${kind}' from a time when it was cut off, and the root refuses home: 'zone'`,
+      `the home '${home}' keeps agents of the kind '${kind}' from a time when it was cut off, and the root refuses home: 'byKey'`,
       inTheWay,
       'Delete what the root keeps of the kind, and those of the home are back',
       "To keep the root's instead, restart the home's nodes cut off from the root, and read and delete their agents there",
@@ -356,18 +249,14 @@ export class KnownHomes implements Homes {
   }
 
   conflictOf(kind: string): string | undefined {
-    const [defined, rule] = [this.definitions.get(kind)?.rule, this.ruleOf(kind)];
-    if (defined === undefined || defined === rule || this.isAlone) return undefined;
-    const refusal = rule === undefined ? this.directory.refusalOf(kind, defined)?.slice(0, -1) : undefined;
-    const instead = rule === undefined ? 'none' : `home: '${rule}', which never changes once it is used`;
-    const advice = refusal ?? otherRuleAdvice;
-    return `its definition has home: '${defined}', but the kind has ${instead}. ${advice}`;
+    return this.isAlone ? undefined : this.policies.byKind.get(kind)?.conflict;
   }
 
   obstacle(kind: string, home?: string): string | undefined {
-    const [rule, conflict] = [this.ruleOf(kind), this.conflictOf(kind)];
+    const rule = this.ruleOf(kind);
+    const conflict = this.conflictOf(kind);
     if (conflict !== undefined) return conflict;
-    if (this.#doubts.has(kind)) return 'the root has not confirmed the home of the kind yet';
+    if (this.#isDoubted(kind)) return 'the root has not confirmed the home of the kind yet';
     const isOwn = rule !== undefined && (home === undefined ? rule === 'zone' : home === this.own?.name);
     return isOwn ? (this.enrolment?.obstacle ?? this.#doubtOfOwn()) : undefined;
   }
@@ -376,7 +265,7 @@ export class KnownHomes implements Homes {
   #doubtOfOwn(): string | undefined {
     const { own, root, directory } = this;
     if (own === undefined) return undefined;
-    const isEarly = this.#parts.clock.now() - (this.#usedAt ?? 0) < patienceMs;
+    const isEarly = this.#parts.clock.now() - (this.policies.homesUsedAt ?? 0) < patienceMs;
     if (isEarly && directory.term === undefined && hasQuorum(root)) return 'it has not read the list of homes yet';
     const isUnknown = directory.homes.get(own.name)?.origin !== undefined && originOf(own) === undefined;
     return isUnknown ? `it has not found the validators of the home '${own.name}' yet` : undefined;
@@ -390,7 +279,7 @@ export class KnownHomes implements Homes {
     const isSure = this.directory.term !== undefined || shards.size > 0;
     const names = [...(rule === 'spread' && isSure ? shards : this.#facts.of('home'))];
     const others = names.sort().map((name) => this.at(name));
-    return rule === 'zone' && !this.#doubts.has(kind as string) ? others : [this.root, ...others];
+    return rule === 'zone' && !this.#isDoubted(kind as string) ? others : [this.root, ...others];
   }
 
   listed(): readonly ListedHome[] {
@@ -419,7 +308,7 @@ export class KnownHomes implements Homes {
       throw new QuorateError('NOT_FOUND', NOT_FOUND(), { home: name });
     const command = { kind: 'homes.close', home: name, isClosed };
     accepted(await this.root.store.client.repeat(command, options), { NOT_FOUND });
-    await this.directory.caughtUp(options);
+    await this.directory.loadHomes(options);
   }
 
   async forget(name: string, options?: OrderingOptions): Promise<void> {
@@ -427,7 +316,7 @@ export class KnownHomes implements Homes {
     const NOT_FOUND = (): string => `The mesh lists no home '${name}'. 'quorate homes' names them.`;
     if (typeof name !== 'string' || !homeName.test(name))
       throw new QuorateError('NOT_FOUND', NOT_FOUND(), { home: name });
-    await this.directory.caughtUp(options);
+    await this.directory.loadHomes(options);
     const listed = this.directory.homes.get(name)?.origin;
     if (groups.announced().includes(name)) {
       // A node learns which group runs under a name when it first asks that group.
@@ -443,16 +332,16 @@ export class KnownHomes implements Homes {
     const { client } = this.root.store;
     const which = (await client.supports('dissolvedHomes', options)) && { origin: listed };
     accepted(await client.repeat({ kind: 'homes.forget', home: name, ...which }, options), { NOT_FOUND });
-    await this.directory.caughtUp(options);
+    await this.directory.loadHomes(options);
   }
 
   async unset(kind: string, options: OrderingOptions = {}): Promise<boolean> {
     const { entries } = this.#parts;
-    await this.directory.caughtUp(options);
+    await this.directory.loadHomes(options);
     const rule = this.directory.rules.get(kind);
     if (rule === undefined) return false;
     const stays = (why: string): QuorateError =>
-      new QuorateError('CONFLICT', `The kind '${kind}' keeps home: '${rule}', because ${why}.`, { kind });
+      new QuorateError('CONFLICT', `The kind '${kind}' keeps ${homeOption(rule)}, because ${why}.`, { kind });
     for (const home of this.all(kind)) {
       if (home !== this.root && (await hasUsed(home, kind, rule, options)))
         throw stays(`the home '${home.name}' has used it. Give the kind another name`);
@@ -466,7 +355,7 @@ export class KnownHomes implements Homes {
     const NOT_PERMITTED = (): string =>
       "Only a validator of the root removes the home of a kind, and this node is not one. 'quorate validators' lists them.";
     accepted(await this.root.store.client.repeat({ kind: 'homes.unset', of: kind }, options), { NOT_PERMITTED });
-    await this.directory.reconcile(options.signal);
+    await this.directory.reconcileHomes(options.signal);
     return true;
   }
 

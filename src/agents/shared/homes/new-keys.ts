@@ -9,7 +9,7 @@ import { isRetryable } from '../../../protocols/store/store.ts';
 import type { Groups } from '../../../work/homes/homes.ts';
 import { rootName, unitOf } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import type { Directory } from './directory.ts';
+import type { Directory } from '../policy/directory.ts';
 import { originOf } from './enrolment.ts';
 
 /** The answer has to wait. */

@@ -12,10 +12,10 @@ import { isRetryable, parseReply } from '../../../protocols/store/store.ts';
 import type { Groups, Home } from '../../../work/homes/homes.ts';
 import { rootName, unitOf } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import { accepted, hashOfUnit, location, numberedPin } from './commands.ts';
-import type { Directory } from './directory.ts';
+import type { Directory } from '../policy/directory.ts';
+import type { Facts } from '../policy/facts.ts';
+import { accepted, hashOfUnit, location, numberedPin } from '../policy/home-commands.ts';
 import type { Enrolment } from './enrolment.ts';
-import type { Facts } from './facts.ts';
 import { askMs, type Delay, NewKeys, ranked } from './new-keys.ts';
 import type { PinCache } from './pin-cache.ts';
 

@@ -43,7 +43,7 @@ import {
   pinnedTopic,
   refused,
   tooMany,
-} from './commands.ts';
+} from '../policy/home-commands.ts';
 import { dissolved, hasUnit, homeRules, keptOfKind, listings, pinOf, pins, stranded, unsetRules } from './rows.ts';
 
 interface Head {

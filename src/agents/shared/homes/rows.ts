@@ -8,8 +8,8 @@ import { schedules } from '../../../work/schedules/store.ts';
 import { heads as streams } from '../../../work/streams/store.ts';
 import { numbers as runs } from '../../../work/workflows/journal/rows/tables.ts';
 import { heads as documents } from '../documents/store.ts';
+import { hashOfUnit, type Listing } from '../policy/home-commands.ts';
 import { countOf, firstIdFrom, savesOf } from '../states/saves.ts';
-import { hashOfUnit, type Listing } from './commands.ts';
 
 export const homeRules = table<[kind: string], HomeRule>('homes.rule');
 export const listings = table<[home: string], Omit<Listing, 'name' | 'owesAfter' | 'stranded'>>('homes.listing');

@@ -12,7 +12,7 @@ import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
-import type { KnownRules } from '../../shared/ownership/known-rules.ts';
+import type { Policies } from '../../shared/policy/policies.ts';
 import type { Records } from '../../shared/states/records.ts';
 import {
   asDeletion,
@@ -33,7 +33,7 @@ export interface StateReplicatorParts {
   readonly specs: SpecStore;
   readonly states: SavedStates;
   readonly records: Pick<Records, 'delete'>;
-  readonly rules: Pick<KnownRules, 'allows'>;
+  readonly policies: Pick<Policies, 'allows'>;
   readonly check: (id: AgentId) => void;
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -239,7 +239,8 @@ export class StateReplicator {
   /** Returns the saves that this node must bring to the replicated store. */
   #unordered(id: AgentId): readonly Spec[] {
     const [own, newest] = [this.#specs.own(id), this.#specs.newest(id)];
-    if (own === undefined || newest === undefined || !this.#parts.rules.allows(this.#specs.self, own.kind)) return [];
+    if (own === undefined || newest === undefined || !this.#parts.policies.allows(this.#specs.self, own.kind))
+      return [];
     const { author, spec, siblings, isOwnNeeded } = newest;
     const isAuthor = author === this.#specs.self;
     if (!isAuthor && !isOwnNeeded) return [];

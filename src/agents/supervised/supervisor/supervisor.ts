@@ -14,7 +14,7 @@ import type { AgentId } from '../../../base/value.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import { agentOfKey, isKindKey } from '../../shared/hosts/entries.ts';
 import type { HostedKind } from '../../shared/kinds/kind-options.ts';
-import type { KnownRules } from '../../shared/ownership/known-rules.ts';
+import type { Policies } from '../../shared/policy/policies.ts';
 import { Runs, type RunsParts } from '../runs/runs.ts';
 import { StateReplicator } from '../runs/state-replicator.ts';
 import type { Current, KnownAgent } from '../specs/known-agents.ts';
@@ -33,7 +33,7 @@ export interface SupervisorParts
     Pick<SchedulerParts, 'entries' | 'hosts' | 'resumption' | 'isUnclear'>,
     Pick<DeclarationsParts, 'settleMs'>,
     Pick<RestartRecoveryParts, 'former'> {
-  readonly rules: Pick<KnownRules, 'allows' | 'require' | 'onChange'>;
+  readonly policies: Pick<Policies, 'allows' | 'require' | 'on'>;
   readonly registry: RunsParts['registry'] & Pick<LocalRegistry, 'follow'>;
 }
 
@@ -103,7 +103,7 @@ export class Supervisor {
     this.#unsubscribe = [
       entries.onNodes(() => this.#scheduler.onNodes()),
       entries.onNodes(checkAgain),
-      parts.rules.onChange(() => this.checkAll()),
+      parts.policies.on('hosts', () => this.checkAll()),
       every(clock, roundMs, () => this.#nextRound()),
       parts.states.orderedStates.onChange(() => this.checkAll()),
     ];
@@ -249,7 +249,7 @@ export class Supervisor {
     const { id, run } = agent;
     const { spec } = newest;
     // A call may write a spec before this node knows of the kind. If the hosts ignore it, the call must wake the agent.
-    const isIgnored = newest.author === this.#self && !this.#parts.rules.allows(this.#self, spec.kind);
+    const isIgnored = newest.author === this.#self && !this.#parts.policies.allows(this.#self, spec.kind);
     if (isIgnored && this.#specs.end(id, 'done')) return 'none';
     const isHosted = this.#isHosted(id, newest);
     this.#specs.agents.unsettle(id);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isDecided } from '../../../../src/agents/shared/guard/guard.ts';
-import { maxRulesOfNode } from '../../../../src/agents/shared/ownership/commands.ts';
+import { maxRulesOfNode } from '../../../../src/agents/shared/policy/host-commands.ts';
 import { fencedAfter } from '../../../../src/agents/shared/states/version-vector.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { hashOfUnit, pageSize } from '../../../../src/agents/shared/homes/commands.ts';
+import { hashOfUnit, pageSize } from '../../../../src/agents/shared/policy/home-commands.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';

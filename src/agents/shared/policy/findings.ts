@@ -3,8 +3,8 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Finding, fail, warn } from '../../../base/reporting/finding.ts';
 import { printable } from '../../../base/reporting/printable.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
-import { isSameList } from './commands.ts';
-import type { Declaration, KnownRules } from './known-rules.ts';
+import { isSameList } from './host-commands.ts';
+import type { Policies } from './policies.ts';
 
 type Members = Pick<SharedEntries, 'nameOf' | 'livenessOf'>;
 
@@ -12,10 +12,10 @@ const check = 'hosts';
 const override = (kind: string): string =>
   `run 'quorate access hosts ${kind} NODE_IDS' on two thirds of the validators`;
 
-export function hostsFindings(known: KnownRules, members: Members): Finding[] {
+export function hostsFindings(policies: Policies, members: Members): Finding[] {
   return worstOf([
-    ...[...known.declarations].flatMap(([kind, declaration]) => ofDeclared(known, kind, declaration, members) ?? []),
-    ...[...known.inForce].flatMap(([kind, nodes]) => ofAbsent(kind, nodes, members) ?? []),
+    ...[...policies.definitions.keys()].flatMap((kind) => ofDefined(policies, kind, members) ?? []),
+    ...[...policies.directory.hosts].flatMap(([kind, nodes]) => ofAbsent(kind, nodes, members) ?? []),
   ]);
 }
 
@@ -26,28 +26,29 @@ export function worstOf(all: readonly Finding[]): Finding[] {
   return worst ? [{ ...worst, found: printable(worst.found + more), advice: printable(`${worst.advice}`) }] : [];
 }
 
-function ofDeclared(
-  { inForce, self }: KnownRules,
+function ofDefined(
+  { self, directory, definitions, byKind }: Policies,
   kind: string,
-  { nodes, isMade, problem }: Declaration,
   members: Members,
 ): Finding | undefined {
-  const rule = inForce.get(kind);
+  const { hosts = [], refusal } = definitions.get(kind) ?? {};
+  const bar = byKind.get(kind)?.bar;
+  const rule = directory.hosts.get(kind);
   const idle = `this node runs no agents of the kind '${kind}'`;
-  if (nodes !== undefined && nodes.length > 0 && !nodes.includes(self)) {
+  if (bar === 'own-list') {
     const advice = `Add ${self} to them, or do not host the kind here: agents.get calls it from any node.`;
     return warn(check, `${idle}: its own hosts do not name it`, advice);
   }
   const named = rule?.map((node) => members.nameOf(node)).join(', ');
-  if (rule?.includes(self) === false) {
+  if (bar === 'root-list') {
     const advice = `Deploy a list with ${self} on one of those. If they are lost or have no right to the kind, ${override(kind)}.`;
     return fail(check, `${idle}: the validators allow only ${named}`, advice);
   }
-  if (nodes !== undefined && nodes.length > 0 && (!isMade || rule === undefined)) {
-    const advice = problem ?? "That needs a quorum of them. See 'quorate doctor'.";
+  if (bar === 'unprotected') {
+    const advice = refusal ?? "That needs a quorum of them. See 'quorate doctor'.";
     return fail(check, `${idle}: the validators do not protect it yet`, advice);
   }
-  if (rule === undefined || isSameList(rule, nodes ?? [])) return undefined;
+  if (rule === undefined || isSameList(rule, hosts)) return undefined;
   const advice = `Finish the deploy, or give all nodes the same hosts. Only hosts: 'any' removes the rule.`;
   return warn(
     check,

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { custom } from '../../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
-import { maxHosts, ruledKind } from './commands.ts';
+import { maxHosts, ruledKind } from './host-commands.ts';
 
 export const ruledKindProblem = "must have at most 64 letters, digits and '_.@-' in order to have hosts";
 

@@ -2,7 +2,7 @@
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { Home } from '../../../work/homes/homes.ts';
 import type { HomeRule } from '../../../work/homes/names.ts';
-import { unitsPage } from './commands.ts';
+import { unitsPage } from './home-commands.ts';
 
 /** Resolves with whether a home keeps an agent, run, alarm, stream or document of the kind. */
 export async function keepsKind({ store }: Home, kind: string, options: OrderingOptions): Promise<boolean> {

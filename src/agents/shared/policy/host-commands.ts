@@ -1,5 +1,6 @@
 /** The requests about the hosts of kinds, and their answers. */
 import * as v from 'valibot';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { knownNode, node } from '../../../protocols/store/declare.ts';
 import { defineRefusals } from '../../../protocols/store/store.ts';
 
@@ -24,6 +25,8 @@ export const ruledKind = /^[\w.@-]{1,64}$/;
 
 export const isSameList = (a: readonly string[], b: readonly string[]): boolean =>
   a.length === b.length && a.every((one, at) => one === b[at]);
+
+export const inOrder = (nodes: readonly NodeId[]): NodeId[] => [...new Set(nodes)].sort();
 
 /** Has an event when a rule has changed. */
 export const rulesTopic = 'hosts/changed';

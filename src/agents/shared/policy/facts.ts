@@ -4,10 +4,12 @@
  */
 import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import type { Value } from '../../../base/value.ts';
-import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
-import { homedKind, homeName, maxHomeRules, maxHomes } from './commands.ts';
+import type { HomeRule } from '../../../work/homes/names.ts';
+import { homedKind, homeName, type Listing, maxHomeRules, maxHomes } from './home-commands.ts';
+import { isSameList } from './host-commands.ts';
+import type { Heard, Policy } from './policy.ts';
 
 /**
  * - `zone`, `spread`: a root has had this rule for the kind.
@@ -22,8 +24,9 @@ const sorts = {
   home: [homeName, maxHomes],
   shard: [homeName, maxHomes],
 } as const;
-export type Sort = keyof typeof sorts;
-export type Fact = readonly [sort: Sort, name: string];
+type Sort = keyof typeof sorts;
+const ruleSorts = ['zone', 'spread', 'zone?', 'spread?'] as const;
+export const bothRules = ['zone', 'spread'] as const;
 
 /** The facts are dealt into this many entries. So the most of them fit, and a new one rewrites few others. */
 const parts = 16;
@@ -41,8 +44,8 @@ export class Facts {
   readonly #read = new WeakSet<object>();
 
   readonly #clock: Clock;
-  #wanted: readonly Fact[] = [];
-  #writtenRules = '';
+  /** The facts about rules that this node's entries have. */
+  #written: readonly string[] = [];
   #gathering: Timer | undefined;
 
   constructor(entries: SharedEntries, clock: Clock) {
@@ -54,17 +57,38 @@ export class Facts {
     this.#gathering?.cancel();
   }
 
-  /** Reads the disk and the live nodes, and calls the listener when they bring news later. */
-  listen(former: readonly FormerFeed[], onNews: () => void): () => void {
-    const entries = this.#entries;
-    for (const { store, author, entries: kept } of former)
-      for (const [key, value] of store === 'entries' ? kept : [])
-        if (isFactsKey(key)) this.#take(value, author === entries.self);
-    const read = (key: string): boolean =>
-      isFactsKey(key) &&
-      [...entries.of(key)].filter(([node, value]) => node !== entries.self && this.#take(value, false)).length > 0;
-    for (const key of entries.keys()) read(key);
-    return entries.onAnyKey((key) => read(key) && onNews());
+  /** Takes the facts that other live nodes have under a key. Returns whether any is new. */
+  hear(key: string): boolean {
+    const others = isFactsKey(key) ? [...this.#entries.of(key)].filter(([node]) => node !== this.#entries.self) : [];
+    return others.filter(([, value]) => this.take(key, value, false)).length > 0;
+  }
+
+  /** What the root says replaces what this node has heard, and so outlasts a restore of the root. */
+  learn(rules: ReadonlyMap<string, HomeRule>, homes: Iterable<Listing>): void {
+    for (const [kind, rule] of rules) {
+      for (const sort of ruleSorts) this.delete(sort, kind);
+      this.add(rule, kind);
+    }
+    for (const name of this.of('shard')) this.add('home', name);
+    for (const { name, isShard, isForgotten, stranded } of homes) {
+      if (isForgotten) for (const sort of ['home', 'shard'] as const) this.delete(sort, name);
+      else this.add('home', name);
+      if (isShard && !isForgotten) this.add('shard', name);
+      for (const kind of stranded) this.add('zone?', kind);
+    }
+  }
+
+  /** Returns the kinds of which this node has heard a rule, those that a root has had first. */
+  kinds(): string[] {
+    return ruleSorts.flatMap((sort) => [...this.of(sort)]);
+  }
+
+  about(kind: string): Omit<Heard, 'isFresh'> {
+    return {
+      recalled: bothRules.filter((rule) => this.of(rule).has(kind)),
+      claimed: bothRules.filter((rule) => this.of(`${rule}?`).has(kind)),
+      isFirstHand: this.firstHand.has(kind),
+    };
   }
 
   of(sort: Sort): ReadonlySet<string> {
@@ -73,7 +97,8 @@ export class Facts {
 
   /** Returns whether the fact is new. One that is malformed, or beyond the limits, is left out. */
   add(sort: Sort, name: string): boolean {
-    const [heard, [shape, most]] = [this.#heard.get(sort) as Set<string>, sorts[sort]];
+    const heard = this.#heard.get(sort) as Set<string>;
+    const [shape, most] = sorts[sort];
     if (heard.has(name) || heard.size >= most || !shape.test(name)) return false;
     heard.add(name);
     return true;
@@ -84,27 +109,33 @@ export class Facts {
   }
 
   /** Replaces this node's entries: at once for a new rule, and a moment later for new homes. */
-  write(facts: readonly Fact[]): void {
-    const rules = facts.filter(([sort]) => sort !== 'home' && sort !== 'shard').join();
-    this.#wanted = facts;
-    if (rules === this.#writtenRules) this.#gathering ??= this.#clock.after(gatherMs, () => this.#flush());
-    else this.#flush();
-    this.#writtenRules = rules;
+  write(policies: ReadonlyMap<string, Policy>, stranded: Iterable<string>): void {
+    // After a restart, this claim makes the node ask the root before it wakes a stranded agent.
+    const rules = Array.from(stranded, (kind) => `zone? ${kind}`);
+    for (const [kind, { home, isConfirmed }] of policies)
+      if (home) rules.push(`${home}${isConfirmed ? '' : '?'} ${kind}`);
+    const isNews = !isSameList(rules, this.#written);
+    this.#written = rules;
+    if (isNews) this.#flush();
+    else this.#gathering ??= this.#clock.after(gatherMs, () => this.#flush());
   }
 
   #flush(): void {
     this.#gathering?.cancel();
     this.#gathering = undefined;
-    const dealt = Map.groupBy(this.#wanted.map((fact) => fact.join(' ')).sort(), partOf);
+    const homes = Array.from(this.of('home'), (name) => `${this.of('shard').has(name) ? 'shard' : 'home'} ${name}`);
+    const dealt = Map.groupBy([...this.#written, ...homes].sort(), partOf);
     for (let part = 0; part < parts; part++) {
-      const [key, texts] = [entryKeys.homes(part.toString(16)), dealt.get(part)];
+      const key = entryKeys.homes(part.toString(16));
+      const texts = dealt.get(part);
       if (texts !== undefined) this.#entries.set(key, texts);
       else if (this.#entries.own(key) !== undefined) this.#entries.delete(key);
     }
   }
 
-  #take(value: Value, isOwn: boolean): boolean {
-    if (!Array.isArray(value) || this.#read.has(value)) return false;
+  /** Takes the facts of an entry, if it has any. Returns whether any is new. */
+  take(key: string, value: Value, isOwn: boolean): boolean {
+    if (!isFactsKey(key) || !Array.isArray(value) || this.#read.has(value)) return false;
     this.#read.add(value);
     const isNews = (text: unknown): boolean => {
       const [sort = '', name = ''] = typeof text === 'string' ? text.split(' ') : [];

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { type Answer, name, since, whole } from '../../../protocols/store/declare.ts';
 import { defineRefusals } from '../../../protocols/store/store.ts';
-import { unitOf } from '../../../work/homes/names.ts';
+import { type HomeRule, homeOption, unitOf } from '../../../work/homes/names.ts';
 
 /**
  * Kinds with `home` in a mesh. A further kind does not run, and health says so.
@@ -168,8 +168,8 @@ export function whyRefused(refusal: Answer & { readonly ok: false }): string {
   const why: Record<string, string> = {
     'has-agents': `The root keeps ${kept}, which cannot move. Delete what the root keeps of the kind, give the kind another name, or use home: 'spread'.`,
     'has-hosts': "The kind has hosts, which only the root can enforce. Leave out home, or first deploy hosts: 'any'.",
-    'has-stranded': `The home '${home}' keeps agents of that kind from home: 'zone'. 'quorate doctor' says how to get at them.`,
-    'other-rule': `The kind has home: '${rule}', which never changes once it is used. ${otherRuleAdvice}.`,
+    'has-stranded': `The home '${home}' keeps agents of that kind from home: 'byKey'. 'quorate doctor' says how to get at them.`,
+    'other-rule': `The kind has ${homeOption(rule as HomeRule)}, which never changes once it is used. ${otherRuleAdvice}.`,
   };
   return why[`${reason}`] ?? refusalError(refusal, {}).message;
 }
