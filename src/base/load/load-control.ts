@@ -1,10 +1,10 @@
 /** Drives `Slices` for the running work of a node, and `Admission` and `Lines` for new work. At rest it has no timer. */
 import { OwnContext } from '../runtime/own-context.ts';
 import type { Runtime } from '../runtime/runtime.ts';
+import { Slices, type SlicesParts, turnBudget } from '../runtime/slices.ts';
 import { Admission, type Begin } from './admission.ts';
 import { type Backlog, BacklogMeter, inSeries, leastStandingMs, maxWaiting, retryAfterMsOf } from './backlog.ts';
 import { Lines } from './lines.ts';
-import { Slices, type SlicesParts } from './slices.ts';
 
 export interface Overload {
   readonly waiting: number;
@@ -44,7 +44,7 @@ export class LoadControl {
   constructor(parts: LoadParts) {
     this.#parts = parts;
     this.#admission = new Admission(parts.clock.now());
-    this.#slices = new Slices(parts);
+    this.#slices = new Slices(parts, turnBudget.agents);
     this.searches = new Lines(parts.clock, searchSlots);
     this.takes = new Lines(parts.clock, takeSlots);
     this.admitted = new BacklogMeter(parts.clock);

@@ -3,13 +3,14 @@
  * real time and on a simulator's virtual time. Only `realClock` and `realRng` touch the real ones.
  */
 import { randomBytes } from 'node:crypto';
+import { bulkSlices, type WorkClock } from './slices.ts';
 
 /** A pending timer. Calling `cancel` after it has fired has no effect. */
 export interface Timer {
   cancel(): void;
 }
 
-export interface Clock {
+export interface Clock extends WorkClock {
   /** Returns monotonic time in milliseconds. Only differences are meaningful. */
   now(): number;
   /** Returns this machine's wall-clock time in milliseconds since 1970. It may jump forward or backward. */
@@ -40,6 +41,7 @@ const longWaitMs = 100;
 export const realClock: Clock = {
   now: () => performance.now(),
   wallNow: () => Date.now(),
+  bulk: bulkSlices(performance),
   after(delayMs, fire) {
     const due = performance.now() + delayMs;
     const look = (): void => {

@@ -19,7 +19,7 @@
 import * as Y from 'yjs';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import { decodeMeasured } from '../../base/encoding/codec.ts';
-import { atOnce, type Sliced } from '../../base/runtime/sliced.ts';
+import { atOnce, type Sliced } from '../../base/runtime/slices.ts';
 import type { Value } from '../../base/value.ts';
 import { type FeedLimits, keyMemoryBytes } from './limits.ts';
 import { type CheckedUpdate, checkUpdate, checkUpdateInSlices, itemsPerSlice, rootName } from './update-check.ts';

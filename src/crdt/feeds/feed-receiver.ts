@@ -5,7 +5,7 @@
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
-import type { Sliced } from '../../base/runtime/sliced.ts';
+import type { Sliced } from '../../base/runtime/slices.ts';
 import type { AuthorKey, AuthorKeys } from './author-keys.ts';
 import { type Fault, FeedDocument } from './document.ts';
 import { copyEnvelope, type Envelope, readEnvelope, signedContent, verifySigned } from './envelope.ts';

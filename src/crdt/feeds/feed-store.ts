@@ -8,7 +8,7 @@
 import type { Identity } from '../../base/identity/identity.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Emitter, type Listener } from '../../base/runtime/emitter.ts';
-import type { Sliced } from '../../base/runtime/sliced.ts';
+import type { Sliced } from '../../base/runtime/slices.ts';
 import type { Value } from '../../base/value.ts';
 import { type AuthorKey, AuthorKeys } from './author-keys.ts';
 import { FeedDigest } from './digest.ts';

@@ -8,7 +8,7 @@
 import { isUtf8 } from 'node:buffer';
 import { Reader } from '../../base/encoding/byte-fields.ts';
 import { decodeValue } from '../../base/encoding/codec.ts';
-import { atOnce, type Sliced } from '../../base/runtime/sliced.ts';
+import { atOnce, type Sliced } from '../../base/runtime/slices.ts';
 
 /** The one client id in every feed. A feed's document has one writer, so one id is enough. */
 export const clientId = 1;

@@ -11,8 +11,7 @@ import { keepNewest } from '../../base/collections/newest.ts';
 import { stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { Pacer } from '../../base/runtime/pacer.ts';
-import type { Sliced } from '../../base/runtime/sliced.ts';
+import { inSlices, type Sliced } from '../../base/runtime/slices.ts';
 import { channelSink, mapping } from '../channels/channel-duplex.ts';
 import type { Channel, Network } from '../network.ts';
 import { ChunkFetch } from './chunk-fetch.ts';
@@ -49,7 +48,6 @@ export interface FetchOptions {
 export class ChunkExchange {
   readonly #parts: ExchangeParts;
   readonly #protocol: string;
-  readonly #pacer: Pacer;
   readonly #links = new Map<NodeId, ChunkLink>();
   readonly #served = new Set<Channel>();
   readonly #fetches = new Set<ChunkFetch>();
@@ -61,7 +59,6 @@ export class ChunkExchange {
   constructor(parts: ExchangeParts) {
     this.#parts = parts;
     this.#protocol = `${chunkProtocol}/${parts.source}`;
-    this.#pacer = new Pacer(parts.clock);
     const limits = { maxFrameBytes: 1 + maxChunkBytes, maxInboundPerPeer: 2 };
     parts.network.handle(this.#protocol, limits, (channel) => this.#accept(channel));
   }
@@ -152,7 +149,7 @@ export class ChunkExchange {
         asked.end();
       },
     });
-    const read = mapping((hash: Hash) => this.#pacer.run(this.#read(hash, channel.peer)));
+    const read = mapping((hash: Hash) => inSlices(this.#parts.clock, this.#read(hash, channel.peer)));
     pipe(asked, read, mapping(encodeAnswer), channelSink(channel)).catch((error: unknown) => {
       if (channel.closed) return; // The peer has left, and the sink has rejected.
       this.#parts.onError(error, 'serving chunks');

@@ -8,6 +8,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
+import { turnBudget } from '../../base/runtime/slices.ts';
 import type { InboundBudget } from './inbound-budget.ts';
 
 /**
@@ -22,8 +23,6 @@ const maxDeferred = 2_048;
  */
 const maxDeferredBytes = 1 << 20;
 const deferMs = 4;
-/** The spare time of one turn, in milliseconds. */
-const sliceMs = 2;
 
 export type RequestHandler = (peer: NodeId, request: Uint8Array) => void;
 
@@ -70,7 +69,7 @@ export class DeferredRequests {
   }
 
   /** Returns whether work for the peer may begin now. Work that cannot wait may ask for a longer slice. */
-  allows(peer: NodeId, withinMs = sliceMs): boolean {
+  allows(peer: NodeId, withinMs: number = turnBudget.spareMs): boolean {
     if (this.#budget.allows(peer)) return true;
     if (this.#queues.get(peer)?.hasOverflowed === true || !this.#budget.hasSpareTime()) return false;
     const now = this.#clock.now();

@@ -22,9 +22,9 @@ import { nextRun, type Spec, type WrittenSpec } from '../specs/spec.ts';
 import type { SpecStore } from '../specs/spec-store.ts';
 import { decide, type Step } from './decide.ts';
 import { Declarations, type DeclarationsParts } from './declared.ts';
-import { Pacer } from './pacer.ts';
 import { RestartRecovery, type RestartRecoveryParts } from './restart-recovery.ts';
 import { Retention } from './retention.ts';
+import { Rounds } from './rounds.ts';
 import { Scheduler, type SchedulerParts } from './scheduler.ts';
 import { Waiters } from './waiters.ts';
 
@@ -51,7 +51,7 @@ export class Supervisor {
   readonly #runs: Runs;
   readonly #retention: Retention;
   readonly #scheduler: Scheduler;
-  readonly #pacer: Pacer;
+  readonly #rounds: Rounds;
   readonly #recovery: RestartRecovery;
   readonly #declarations: Declarations;
   readonly #unsubscribe: readonly (() => void)[];
@@ -67,7 +67,7 @@ export class Supervisor {
     const { entries, specs, clock, resumption } = parts;
     this.#self = entries.self;
     this.#specs = specs;
-    this.#pacer = new Pacer(clock, { round: () => this.#beginRound(), batch: () => this.#checkDirty() });
+    this.#rounds = new Rounds(clock, { round: () => this.#beginRound(), batch: () => this.#checkDirty() });
     const check = (id: AgentId): void => {
       this.#dirty.add(id);
       this.#look();
@@ -113,7 +113,7 @@ export class Supervisor {
   stop(): void {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    for (const part of [this.#recovery, this.replicator, this.#pacer]) part.stop();
+    for (const part of [this.#recovery, this.replicator, this.#rounds]) part.stop();
   }
 
   /** Returns the agents that have been unable to start for a while. */
@@ -168,7 +168,7 @@ export class Supervisor {
 
   /** Until this node is current, a round would check nothing, and only delay the first real one. */
   #checkAgain(): void {
-    if (this.#parts.resumption.isCurrent) this.#pacer.round();
+    if (this.#parts.resumption.isCurrent) this.#rounds.round();
   }
 
   #beginRound(): void {
@@ -212,7 +212,7 @@ export class Supervisor {
   }
 
   #look(): void {
-    if (this.#parts.resumption.isCurrent) this.#pacer.batch();
+    if (this.#parts.resumption.isCurrent) this.#rounds.batch();
   }
 
   /** Checks the dirty agents in one batch, so that agents that are placed together account for each other. */

@@ -1,6 +1,5 @@
 /** Finds the content of a lost block on the disks of the mesh. */
 import { ignoring } from '../../../base/catching.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { readPageBytes } from '../../../storage/tree/stored-pages.ts';
 import type { JournalMirror, NamedValue } from '../../replication/feed-journal.ts';
@@ -20,7 +19,7 @@ export interface CopyParts {
 export type FindCopy = (hash: Hash) => Promise<ReadonlyMap<Hash, Uint8Array> | undefined>;
 
 export function goodCopies({ source, journal, signal }: CopyParts, log: LogView): FindCopy {
-  const pages = localFirst(new Pacer(source.clock), (name) => readPageBytes(source.pages, name), undefined, signal);
+  const pages = localFirst(source.clock, (name) => readPageBytes(source.pages, name), undefined, signal);
   // A pack is the only child of its list.
   const parents = new Map<Hash | undefined, Hash>();
   for (const [hash, children] of log.blocks) if (children.length === 1) parents.set(children[0], hash);

@@ -1,8 +1,7 @@
 /** Uploads what the archive lacks of a stable checkpoint, over as many rounds as that takes. */
 import { Reader } from '../../../base/encoding/byte-fields.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
-import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { inSlices, type Sliced } from '../../../base/runtime/slices.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import { readPageBytes } from '../../../storage/tree/stored-pages.ts';
@@ -37,7 +36,6 @@ export class SnapshotUpload {
   rowBytes = 0;
   isDone = false;
   readonly #parts: SnapshotParts;
-  readonly #pacer: Pacer;
   readonly #root: Hash | undefined;
   #lacking: Set<ValueReference> | undefined;
 
@@ -46,7 +44,6 @@ export class SnapshotUpload {
     const { stable, epochProofs } = source.replica().state;
     const state = new Reader(stable.snapshot.bytes);
     this.#parts = parts;
-    this.#pacer = new Pacer(source.clock);
     this.seq = state.uint();
     this.time = state.uint();
     this.stable = encodeStable({ proof: stable.proof, epochs: epochProofs, state: stable.snapshot.bytes });
@@ -58,13 +55,13 @@ export class SnapshotUpload {
 
   async advance(round: UploadRound): Promise<void> {
     const { source, values, signal } = this.#parts;
-    this.#lacking ??= await this.#pacer.run(this.#findLacking(), signal);
+    this.#lacking ??= await inSlices(this.#parts.source.clock, this.#findLacking(), signal);
     const lacking = this.#lacking;
     // Values first: the pages are pinned, but a value that is released stays only for a while.
     await inParallel(round.whileOpen(lacking), async (value) => {
       if (await values.upload(value, round)) lacking.delete(value);
     });
-    const pages = localFirst(this.#pacer, (hash) => readPageBytes(source.pages, hash), undefined, signal);
+    const pages = localFirst(source.clock, (hash) => readPageBytes(source.pages, hash), undefined, signal);
     const before = round.bytes;
     const hasRows = this.#root === undefined || (await round.upload(this.#root, blocksFrom(pages, ofPage))) === 'done';
     this.rowBytes += round.bytes - before;

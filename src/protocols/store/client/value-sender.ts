@@ -9,8 +9,7 @@ import { ignorePromise } from '../../../base/catching.ts';
 import { digests, encodeReference, type ValueReference } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
-import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { inSlices, type Sliced } from '../../../base/runtime/slices.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';
 import { attributionOfUpload } from '../machine/attribution.ts';
 import type { Answer } from '../machine/context.ts';
@@ -48,7 +47,6 @@ interface Sending {
 
 export class ValueSender {
   readonly #parts: SenderParts;
-  readonly #pacer: Pacer;
   readonly #transfers: Transfers;
   /** Each lane with an upload has a promise, which resolves when a further command may be sent. */
   readonly #lanes = new Map<string, Promise<unknown>>();
@@ -57,7 +55,6 @@ export class ValueSender {
 
   constructor(parts: SenderParts) {
     this.#parts = parts;
-    this.#pacer = new Pacer(parts.clock);
     this.#transfers = new Transfers(parts.clock, maxUploads);
   }
 
@@ -148,7 +145,7 @@ export class ValueSender {
     const value =
       sending.cuts.get(bytes) ??
       storedCuts.get(bytes) ??
-      (await this.#pacer.run(reporting(cut(bytes), onProgress), signal));
+      (await inSlices(this.#parts.clock, reporting(cut(bytes), onProgress), signal));
     signal.throwIfAborted();
     sending.cuts.set(bytes, value);
     this.#join(value.reference, sending);

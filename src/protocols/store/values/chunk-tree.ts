@@ -10,9 +10,7 @@
  */
 import { hash } from 'node:crypto';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
-import type { Clock } from '../../../base/runtime/clock.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
-import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { inSlices, type Sliced, type WorkClock } from '../../../base/runtime/slices.ts';
 import { allocateChunk } from '../../../p2p/chunks/frames.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 
@@ -121,8 +119,8 @@ export function* cut(value: Uint8Array): Sliced<CutValue> {
 }
 
 /** Returns the reference that these bytes have in small chunks. */
-export async function referenceTo(value: Uint8Array, clock: Pick<Clock, 'now'>): Promise<ValueReference> {
-  return (await new Pacer(clock).run(cut(value))).reference;
+export async function referenceTo(value: Uint8Array, clock: WorkClock): Promise<ValueReference> {
+  return (await inSlices(clock, cut(value))).reference;
 }
 
 const dataLevel = Uint8Array.of(0);

@@ -7,9 +7,8 @@
 import { ignoring } from '../../../base/catching.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
 import { Semaphore } from '../../../base/runtime/semaphore.ts';
-import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { inSlices, type Sliced } from '../../../base/runtime/slices.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 import type { MachineValues } from '../machine/row-store.ts';
@@ -52,7 +51,6 @@ export interface ColdParts {
 
 export class ColdValues {
   readonly #parts: ColdParts;
-  readonly #pacer: Pacer;
   readonly #cooling: Cooling;
   readonly #slots = new Semaphore(maxWakes);
   readonly #wakes = new Map<string, { readonly began: number; readonly done: Promise<Woken> }>();
@@ -64,9 +62,8 @@ export class ColdValues {
   #failedAt = Number.NEGATIVE_INFINITY;
 
   constructor(parts: ColdParts) {
-    const { archive, store, values, clock, signal } = parts;
+    const { archive, store, values, signal } = parts;
     this.#parts = parts;
-    this.#pacer = new Pacer(clock);
     const evict = async (value: ValueReference): Promise<void> => {
       if (values.stateOf(value) === 'used') this.#leave(value);
       await store.collect(signal);
@@ -147,14 +144,14 @@ export class ColdValues {
   /** For a value that no validator supplies. `whole` also means that it may stay in the archive. */
   async rescue(value: ValueReference): Promise<Woken> {
     if (this.#parts.archive.has(value) === true && this.#mayLeave(value))
-      await this.#pacer.run(this.#leaveAll([value]), this.#parts.signal);
+      await inSlices(this.#parts.clock, this.#leaveAll([value]), this.#parts.signal);
     return this.includes(value) ? 'whole' : this.#wakeUnlessFailing(value);
   }
 
   /** Replaces damaged chunks from the archive. It finds data only through a value, so this looks for those. */
   async repair(): Promise<void> {
     const { store, signal } = this.#parts;
-    const local = localFirst(this.#pacer, (hash) => store.chunk(hash), undefined, signal);
+    const local = localFirst(this.#parts.clock, (hash) => store.chunk(hash), undefined, signal);
     for (let [hold] = store.held(undefined, 1); hold && store.damaged.size > 0; [hold] = store.held(hold, 1)) {
       const parts = await dataPartsOf(hold, local);
       if (typeof parts === 'string' || parts.some(({ hash }) => store.damaged.has(hash)))
@@ -167,13 +164,13 @@ export class ColdValues {
   async sort(): Promise<void> {
     const { archive, store, peers, signal } = this.#parts;
     for (let last: ValueReference | undefined, isMore = true; isMore; ) {
-      const unsorted = await this.#pacer.run(this.#unsorted(last), signal);
+      const unsorted = await inSlices(this.#parts.clock, this.#unsorted(last), signal);
       const [supply, warm] = [peers(), new Set<Hash>()];
       const tops = unsorted.map(({ hash }) => hash);
       await supply.fetch(tops, (hash) => warm.add(hash));
       const isCold = (value: ValueReference): boolean =>
         !warm.has(value.hash) && (archive.has(value) ?? supply.isExhausted());
-      await this.#pacer.run(this.#leaveAll(unsorted.filter(isCold)), signal);
+      await inSlices(this.#parts.clock, this.#leaveAll(unsorted.filter(isCold)), signal);
       last = unsorted.at(-1);
       isMore = unsorted.length === probeValues;
     }
@@ -273,7 +270,12 @@ export class ColdValues {
       const found = new Map<Hash, Uint8Array>();
       const data = hashes.filter((hash) => !lists.has(hash));
       if (data.length > 0) await checked(data, (hash, chunk) => found.set(hash, chunk));
-      await localFirst(this.#pacer, (hash) => lists.get(hash) ?? found.get(hash), undefined, signal)(hashes, onChunk);
+      await localFirst(
+        this.#parts.clock,
+        (hash) => lists.get(hash) ?? found.get(hash),
+        undefined,
+        signal,
+      )(hashes, onChunk);
     };
   }
 

@@ -5,7 +5,6 @@ import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, every } from '../../../base/runtime/clock.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import { PeerChannels, type PeerChannelsOptions } from '../../../p2p/channels/peer-channels.ts';
 import { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
@@ -55,7 +54,6 @@ export interface GroupValuesParts {
 
 export class GroupValues implements ValueCarrier {
   readonly #parts: GroupValuesParts;
-  readonly #pacer: Pacer;
   readonly #chunks: ChunkExchange;
   readonly #frames: PeerChannels;
   readonly #wakes: Wakes;
@@ -69,7 +67,6 @@ export class GroupValues implements ValueCarrier {
     const { network, clock, ensureConnected, onError } = parts;
     const common = { network, clock, ensureConnected };
     this.#parts = parts;
-    this.#pacer = new Pacer(clock);
     this.#chunks = new ChunkExchange({
       ...common,
       source: 'values',
@@ -136,7 +133,7 @@ export class GroupValues implements ValueCarrier {
       from: (peers, onLacking) => {
         const remote: FetchChunks = (hashes, onChunk) =>
           this.#chunks.fetch(hashes, { peers, onChunk, onLacking, signal });
-        return localFirst(this.#pacer, (hash) => replicator()?.chunk(hash), remote, signal);
+        return localFirst(this.#parts.clock, (hash) => replicator()?.chunk(hash), remote, signal);
       },
       wake: (peer) => this.#wakes.ask(peer, loading, signal),
     });
@@ -191,7 +188,7 @@ export class GroupValues implements ValueCarrier {
     };
     const own = (hash: Hash): Uint8Array | undefined => this.#uploaded(hash, self);
     return {
-      fetch: uploader === self ? localFirst(this.#pacer, own, remote, signal) : remote,
+      fetch: uploader === self ? localFirst(this.#parts.clock, own, remote, signal) : remote,
       isExhausted: () => isExhausted,
     };
   }

@@ -1,7 +1,6 @@
 /** The large values of a single process, in memory. */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
 import { type Hash, MemoryChunkStore } from '../../../storage/chunk-store.ts';
 import type { MachineValues } from '../machine/row-store.ts';
 import type { UploadOptions, ValueCarrier } from './carrier.ts';
@@ -23,14 +22,12 @@ export class LocalValues implements ValueCarrier {
   readonly epoch = 0;
   readonly store = new MemoryChunkStore();
   readonly #parts: LocalValuesParts;
-  readonly #pacer: Pacer;
   readonly #replicator: ValueReplicator;
   readonly #uploads = new Map<UploadOptions, CutValue>();
 
   constructor(parts: LocalValuesParts) {
     const { values, clock, onError } = parts;
     this.#parts = parts;
-    this.#pacer = new Pacer(clock);
     this.#replicator = new ValueReplicator({
       store: this.store,
       values,
@@ -38,7 +35,7 @@ export class LocalValues implements ValueCarrier {
       graceMs,
       known: async (asked) => asked.map((value) => values.stateOf(value) !== undefined),
       supply: (_first, signal) => ({
-        fetch: localFirst(this.#pacer, (hash) => this.#uploaded(hash), undefined, signal),
+        fetch: localFirst(this.#parts.clock, (hash) => this.#uploaded(hash), undefined, signal),
         isExhausted: () => true,
       }),
       isStateWhole: () => true,
@@ -62,7 +59,7 @@ export class LocalValues implements ValueCarrier {
   }
 
   fetcher(signal: AbortSignal): FetchChunks {
-    return localFirst(this.#pacer, (hash) => this.#replicator.chunk(hash), undefined, signal);
+    return localFirst(this.#parts.clock, (hash) => this.#replicator.chunk(hash), undefined, signal);
   }
 
   stop(): void {

@@ -5,8 +5,7 @@
  * have more parts than `cut` can make. So the work is bounded by the declared size, whatever the tree repeats.
  */
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
-import type { Pacer } from '../../../base/runtime/pacer.ts';
-import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { inSlices, type Sliced, type WorkClock } from '../../../base/runtime/slices.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { dataBytes, listEntries, type Part, type Shape, shapeOf } from './chunk-tree.ts';
 
@@ -26,9 +25,9 @@ export interface Supply {
 /** `incomplete`: a chunk was not to be had. `malformed`: the reference names no value, and never will. */
 export type Flaw = 'incomplete' | 'malformed';
 
-/** Returns a `FetchChunks` that asks `local` first, in paced steps, and `remote` for the rest. */
+/** Returns a `FetchChunks` that asks `local` first, in slices, and `remote` for the rest. */
 export function localFirst(
-  pacer: Pacer,
+  clock: WorkClock,
   local: (hash: Hash) => Uint8Array | undefined,
   remote?: FetchChunks,
   signal?: AbortSignal,
@@ -45,7 +44,7 @@ export function localFirst(
     return absent;
   }
   return async (hashes, onChunk) => {
-    const absent = await pacer.run(take(hashes, onChunk), signal);
+    const absent = await inSlices(clock, take(hashes, onChunk), signal);
     if (absent.length > 0) await remote?.(absent, onChunk);
   };
 }

@@ -11,8 +11,7 @@ import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
-import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { inSlices, type Sliced } from '../../../base/runtime/slices.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
 import type { KnownValue, MachineValues } from '../machine/row-store.ts';
@@ -64,7 +63,6 @@ export class ValueReplicator {
   readonly #parts: ValueReplicatorParts;
   readonly #store: ValueStore;
   readonly #released: ReleasedValues;
-  readonly #pacer: Pacer;
   readonly #alarm: Alarm;
   readonly #stopping = new AbortController();
   readonly #unlisten: () => void;
@@ -97,7 +95,6 @@ export class ValueReplicator {
     this.#marks = new ColdMarks(parts.store);
     const common = { ...parts, store: this.#store, marks: this.#marks, signal, onError: this.#fail };
     this.#released = new ReleasedValues(common);
-    this.#pacer = new Pacer(clock);
     this.#alarm = new Alarm(clock, () => this.#sweep().catch(this.#fail));
     this.cold =
       archive &&
@@ -144,7 +141,7 @@ export class ValueReplicator {
     const { fetch, isExhausted } = this.#parts.supply(undefined, signal);
     const own = (hash: Hash): Uint8Array | undefined => this.#read(() => this.#store.chunk(hash));
     // A block is one step. Otherwise none could be sent until all that take turns with it are read.
-    const read = localFirst(this.#pacer, own, fetch, signal, listEntries.most);
+    const read = localFirst(this.#parts.clock, own, fetch, signal, listEntries.most);
     // A quorum may have been faster than this validator, which would now fetch the value twice.
     const afterUpload: Supply['fetch'] = async (hashes, onChunk) => {
       const [, upload] = this.#uploads.entries().find(([key]) => key.startsWith(`${hashes[0]} `)) ?? [];
@@ -197,7 +194,7 @@ export class ValueReplicator {
     const { values, supply, clock } = this.#parts;
     const isOutrun = (): boolean => this.isOutrun && values.stateOf(value) === 'reserved';
     const rest = slowedWhile(isOutrun, supply(from, signal).fetch, clock, signal);
-    const fetch = localFirst(this.#pacer, (hash) => staged?.get(hash), rest, signal, listEntries.most);
+    const fetch = localFirst(this.#parts.clock, (hash) => staged?.get(hash), rest, signal, listEntries.most);
     const upload = this.#whenKnown(value)
       .then((isKnown) => (isKnown ? this.#fill(value, { fetch }) : ('unknown' as const)))
       .catch((error: unknown): Kept => {
@@ -330,16 +327,18 @@ export class ValueReplicator {
     await this.cold?.sort();
     const began = clock.now();
     await this.#store.collect(signal);
-    await this.#pacer.run(this.#store.dropDamagedOrphans(), signal);
-    await this.#pacer.run(
+    await inSlices(this.#parts.clock, this.#store.dropDamagedOrphans(), signal);
+    await inSlices(
+      this.#parts.clock,
       this.#findReleased<Hold>((last) => this.#store.held(last, pageValues)),
       signal,
     );
-    await this.#pacer.run(
+    await inSlices(
+      this.#parts.clock,
       this.#findReleased((last) => this.#marks.after(last, pageValues)),
       signal,
     );
-    this.#missing = await this.#pacer.run(this.#countMissing(), signal);
+    this.#missing = await inSlices(this.#parts.clock, this.#countMissing(), signal);
     const costMs = clock.now() - began;
     const [repairs, asked] = [supply(undefined, signal), [...this.#store.damaged]];
     await this.#store.repair(repairs.fetch, signal);
@@ -410,7 +409,7 @@ export class ValueReplicator {
       }
       return found.shift();
     }
-    const take = (): Promise<ValueReference | undefined> => this.#pacer.run(next(), this.#stopping.signal);
+    const take = (): Promise<ValueReference | undefined> => inSlices(this.#parts.clock, next(), this.#stopping.signal);
     const left = { done: 0, lost: 0, unavailable: 0, failed: 0 };
     const work = async (): Promise<void> => {
       for (let value = await take(); value !== undefined; value = await take()) {

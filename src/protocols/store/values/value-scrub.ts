@@ -1,7 +1,6 @@
 /** Reads a validator's large values again and again, so that damage is found while other validators have a copy. */
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
-import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { inSlices, type Sliced } from '../../../base/runtime/slices.ts';
 
 /** About 4 MiB a second, which is 14 GiB an hour. */
 const stepBytes = 256 << 10;
@@ -15,10 +14,9 @@ export type Round = Generator<number, void>;
 
 /** Runs rounds at a bounded pace. Rejects when `signal` aborts, or if a round throws. */
 export async function scrubForEver(clock: Clock, begin: () => Round, signal: AbortSignal): Promise<never> {
-  const pacer = new Pacer(clock);
   for (;;) {
     const [round, began] = [begin(), clock.now()];
-    while (await pacer.run(step(round), signal)) await pause(clock, stepMs, signal);
+    while (await inSlices(clock, step(round), signal)) await pause(clock, stepMs, signal);
     await pause(clock, Math.min(Math.max(leastRestMs, 10 * (clock.now() - began)), mostRestMs), signal);
   }
 }

@@ -6,9 +6,7 @@
  */
 import { Reader, Writer } from '../../../base/encoding/byte-fields.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
-import type { Clock } from '../../../base/runtime/clock.ts';
-import { Pacer } from '../../../base/runtime/pacer.ts';
-import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { inSlices, type Sliced, type WorkClock } from '../../../base/runtime/slices.ts';
 import { type ChunkStore, type Hash, isHash } from '../../../storage/chunk-store.ts';
 import { cut, type Part, shapeOf, storedCuts } from './chunk-tree.ts';
 import { CountedChunks, type Watch } from './counted-chunks.ts';
@@ -34,13 +32,13 @@ const nameOf = (hash: Hash, holder: string): string => `h${hash}${holder}`;
 export class ValueStore {
   readonly #store: ChunkStore;
   readonly #chunks: CountedChunks;
-  readonly #pacer: Pacer;
+  readonly #clock: WorkClock;
 
   /** `onDamage` is called when a read finds a damaged chunk. `repair` or `fill` replaces it. */
-  constructor(store: ChunkStore, clock: Pick<Clock, 'now'>, onDamage: () => void = () => {}) {
+  constructor(store: ChunkStore, clock: WorkClock, onDamage: () => void = () => {}) {
     this.#store = store;
     this.#chunks = new CountedChunks(store, onDamage);
-    this.#pacer = new Pacer(clock);
+    this.#clock = clock;
   }
 
   /** The chunks that are known to be damaged. */
@@ -50,11 +48,11 @@ export class ValueStore {
 
   /** Holds and stores a value. Resolves when it is on disk. Never modify `value` again. */
   async put(value: Uint8Array, holder = ''): Promise<ValueReference> {
-    const tree = await this.#pacer.run(cut(value));
+    const tree = await inSlices(this.#clock, cut(value));
     const { reference, chunk } = tree;
     storedCuts.set(value, tree);
     this.hold(reference, holder);
-    await this.fill(reference, localFirst(this.#pacer, chunk));
+    await this.fill(reference, localFirst(this.#clock, chunk));
     return reference;
   }
 
@@ -130,10 +128,10 @@ export class ValueStore {
         await source(batch, take);
         isLast = batch.at(-1) === data.at(-1);
       } finally {
-        if (!isLast) await this.#pacer.run(this.#putAll(arrived), signal);
+        if (!isLast) await inSlices(this.#clock, this.#putAll(arrived), signal);
       }
     });
-    return await this.#pacer.run(this.#finish(top, arrived, isMalformed ? 'malformed' : parts), signal);
+    return await inSlices(this.#clock, this.#finish(top, arrived, isMalformed ? 'malformed' : parts), signal);
   }
 
   /** The last chunks and the mark are stored in one step, so they share a sync. */
@@ -213,7 +211,7 @@ export class ValueStore {
 
   /** Deletes the chunks of released values. */
   collect(signal?: AbortSignal): Promise<void> {
-    return this.#pacer.run(this.#collect(), signal);
+    return inSlices(this.#clock, this.#collect(), signal);
   }
 
   *#collect(): Sliced<void> {
@@ -232,7 +230,7 @@ export class ValueStore {
   }
 
   #localFirst(fetch: FetchChunks | undefined, signal?: AbortSignal): FetchChunks {
-    return localFirst(this.#pacer, (hash) => this.chunk(hash), fetch, signal);
+    return localFirst(this.#clock, (hash) => this.chunk(hash), fetch, signal);
   }
 
   async #inBatches(

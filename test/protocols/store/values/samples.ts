@@ -1,5 +1,5 @@
 import { createCipheriv, hash } from 'node:crypto';
-import { atOnce } from '../../../../src/base/runtime/sliced.ts';
+import { atOnce } from '../../../../src/base/runtime/slices.ts';
 import { type CutValue, cut, dataBytes } from '../../../../src/protocols/store/values/chunk-tree.ts';
 import type { FetchChunks } from '../../../../src/protocols/store/values/tree-walk.ts';
 

@@ -6,8 +6,7 @@
  * questions that follow each other closely.
  */
 import type { Clock } from '../../../../base/runtime/clock.ts';
-import { Pacer } from '../../../../base/runtime/pacer.ts';
-import type { Sliced } from '../../../../base/runtime/sliced.ts';
+import { inSlices, type Sliced } from '../../../../base/runtime/slices.ts';
 
 /** The longest gap between questions that share a check, in milliseconds. It is longer if the check took long. */
 const leastGapMs = 5_000;
@@ -15,14 +14,14 @@ const leastGapMs = 5_000;
 export class DiskCheck {
   /** What all checks have read so far. It shows that one makes progress. */
   checkedBytes = 0;
-  readonly #clock: Pick<Clock, 'now'>;
+  readonly #clock: Clock;
   readonly #rounds: () => readonly Iterable<number>[];
   readonly #stopping = new AbortController();
   #gapMs = leastGapMs;
   #validUntil = Number.NEGATIVE_INFINITY;
 
   /** Each round checks one store, and yields the bytes that each step has read. */
-  constructor(clock: Pick<Clock, 'now'>, rounds: () => readonly Iterable<number>[]) {
+  constructor(clock: Clock, rounds: () => readonly Iterable<number>[]) {
     this.#clock = clock;
     this.#rounds = rounds;
   }
@@ -36,7 +35,7 @@ export class DiskCheck {
     const clock = this.#clock;
     if (!this.isFresh) {
       const began = clock.now();
-      await new Pacer(clock).run(this.#check(), this.#stopping.signal);
+      await inSlices(clock, this.#check(), this.#stopping.signal);
       this.#gapMs = Math.max(leastGapMs, 4 * (clock.now() - began));
     }
     await repair();

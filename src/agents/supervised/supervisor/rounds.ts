@@ -6,7 +6,7 @@ const paceMs = 100;
 /** The most batches between two pauses of `paceMs`. */
 const maxTurns = 1_000;
 
-export class Pacer {
+export class Rounds {
   readonly #clock: Clock;
   readonly #work: { round(): void; batch(): void };
   #isBatchDue = false;
