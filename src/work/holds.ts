@@ -215,12 +215,13 @@ export const hasRuns = (rows: RowReader, agent: string): boolean => rows.first(r
 
 export const isDue = (rows: RowReader, id: string): boolean => rows.has(due, [id]);
 
-/** Marks the agent `KIND/KEY` as due, for a call that `node` has made. Without a node, the agent is no longer due. */
-export function setDue(id: string, node: NodeId | undefined, { rows, emit }: RowContext): void {
-  if (node === undefined) rows.delete(due, [id]);
-  if (node === undefined || isDue(rows, id)) return;
+/** Marks the agent `KIND/KEY` as due, for the call that `payer` pays for. Without one, the agent is no longer due. */
+export function setDue(id: string, payer: Payer | undefined, { rows, emit, features }: RowContext): void {
+  if (payer === undefined) rows.delete(due, [id]);
+  if (payer === undefined || isDue(rows, id)) return;
+  const { node } = payer;
   const kind = id.slice(0, id.indexOf('/'));
-  rows.put(due, [id], true, { node, name: kind });
+  rows.put(due, [id], true, features.leanCalls ? payer : { node, name: kind });
   if (rows.has(holds, [id]) || rows.has(orphans, [kind, id])) return;
   rows.put(orphans, [kind, id], 0, { node, name: kind });
   emit(orphanTopic(kind), true);

@@ -94,6 +94,10 @@ export const featureFormats = {
   dropsEmptyMaps: 9,
   /** The end of a durable call brings the next one, and a call without a step can be stored with its end. */
   briefCalls: 9,
+  /** The call of a free agent never waits in an index, and opens no account beside that of its method. */
+  leanCalls: 9,
+  /** The command that takes an agent's record can store the call that has woken the agent. */
+  firstCalls: 9,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

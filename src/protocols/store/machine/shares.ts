@@ -54,6 +54,8 @@ export class Shares {
   readonly #accounts: Accounts;
   /** The charges that are not yet in the rows, by share. */
   readonly #charges = new Map<number, number>();
+  /** The last share that this command has looked up. Most rows of a command have the same one. */
+  #last: { readonly account: number; readonly share: Share; readonly number: number } | undefined;
 
   constructor(tables: Tables, accounts: Accounts) {
     this.#tables = tables;
@@ -62,8 +64,14 @@ export class Shares {
 
   /** Returns the number of a share, and opens it if necessary. */
   of(account: number, share: Share): number {
-    const known = this.#tables.get(sharesBySubject, [...share, account]);
-    if (known !== undefined) return known;
+    const last = this.#last;
+    if (last?.account === account && last.share.every((part, at) => part === share[at])) return last.number;
+    const number = this.#tables.get(sharesBySubject, [...share, account]) ?? this.#open(account, share);
+    this.#last = { account, share, number };
+    return number;
+  }
+
+  #open(account: number, share: Share): number {
     const number = firstShare + this.#accounts.nextNumber();
     this.#tables.set(shares, [number], [account, 0, ...share]);
     this.#index(number, account, share, true);
@@ -86,10 +94,11 @@ export class Shares {
     const changed = new Map<string, Use>();
     for (const [number, charged] of this.#charges) this.#settle(number, charged, changed);
     for (const [subject, use] of changed) this.#writeUse(subject, use);
-    this.#charges.clear();
+    this.discard();
   }
 
   discard(): void {
+    this.#last = undefined;
     this.#charges.clear();
   }
 

@@ -20,7 +20,7 @@ import { keep } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';
 import { hasLine, joinLine } from './rows/lines.ts';
-import { agentOf, canGoOn, mayReopen, ownerKeyOf, payerOf, type Run } from './rows/run.ts';
+import { agentOf, canGoOn, mayReopen, ownerKeyOf, payerOf, payerWith, type Run } from './rows/run.ts';
 import { children, dropped, part, queued, ready } from './rows/tables.ts';
 import { firstInTurn } from './rows/turns.ts';
 import type { PlacementHints } from './rows/workers.ts';
@@ -102,12 +102,13 @@ export function lose(change: Change, run: Run, kind: Loss): void {
 }
 
 /** Removes the owner of a run. */
-export function release({ rows, workers, agents, lines }: Change, run: Run): void {
+export function release(change: Change, run: Run): void {
   if (run.agent !== undefined) {
     run.owner = undefined;
-    agents.add(run.agent);
+    change.agents.add(run.agent);
     return;
   }
+  const { rows, workers, lines } = change;
   const worker = run.owner === undefined ? undefined : workers.get(run.owner);
   if (worker !== undefined && run.token > worker.floor) worker.load -= 1;
   if (run.owner !== undefined) workers.uncount(run, run.owner);
@@ -141,8 +142,15 @@ export function isDropped(rows: RowReader, run: Run): boolean {
   return agent !== undefined && run.number <= droppedUpTo(rows, agent);
 }
 
+/** Returns the numbers of an agent's oldest runs in an index, without those that were deleted with the agent. */
+function oldestIn(rows: RowReader, index: typeof queued, agent: string, count: number): number[] {
+  if (rows.first(index, [agent]) === undefined) return [];
+  const kept = rows.range(index, [agent], { after: [agent, droppedUpTo(rows, agent)] });
+  return Array.from(kept.take(count), ([[, number]]) => number);
+}
+
 export function firstOpenOf(rows: RowReader, agent: string): number | undefined {
-  const oldest = rows.first(queued, [agent], { after: [agent, droppedUpTo(rows, agent)] })?.[0][1];
+  const [oldest] = oldestIn(rows, queued, agent, 1);
   return oldest === undefined ? undefined : firstInTurn(rows, agent, oldest);
 }
 
@@ -158,8 +166,7 @@ const maxInvitations = 32;
 
 /** Returns the runs of an agent whose turn it is: the first in its queue, and its first invitations. */
 export function turnsOf({ rows, runs }: Change, agent: string): Run[] {
-  const invitations = rows.range(ready, [agent], { after: [agent, droppedUpTo(rows, agent)] }).take(maxInvitations);
-  const numbers = [firstOpenOf(rows, agent), ...invitations.map(([[, number]]) => number)];
+  const numbers = [firstOpenOf(rows, agent), ...oldestIn(rows, ready, agent, maxInvitations)];
   return numbers.flatMap((number) => (number === undefined ? [] : (runs.get(number) ?? [])));
 }
 
@@ -167,13 +174,22 @@ export function turnsOf({ rows, runs }: Change, agent: string): Run[] {
 export function advance(change: Change, agent: string, claimed?: Run): void {
   change.runs.save();
   const due = turnsOf(change, agent).filter(canGoOn);
-  setDue(agent, due[0]?.starter, change.context);
+  setDue(agent, due[0] && payerWith(due[0]), change.context);
   for (const run of due) {
     // An invitation may have been beyond the first ones when the record changed hands.
     if (run.isBeside && run.owner !== undefined && hasLostRecord(change.rows, run)) lose(change, run, 'left');
     if (run.owner === undefined) giveToHolder(change, run, agent, run === claimed);
   }
   change.agents.delete(agent);
+}
+
+/** Queues a new call. That of a free agent gets its owner before its head is saved, so that the head is written once. */
+export function enqueue(change: Change, run: Run, agent: string): void {
+  const { rows, context } = change;
+  if (context.features.leanCalls && !run.isBeside && firstOpenOf(rows, agent) === undefined) {
+    setDue(agent, payerWith(run), context);
+    giveToHolder(change, run, agent, true);
+  } else advance(change, agent, run);
 }
 
 function giveToHolder({ rows, context, date }: Change, run: Run, agent: string, isClaimed: boolean): void {

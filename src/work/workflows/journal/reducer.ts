@@ -66,8 +66,17 @@ import { answerTo, firstEntriesOf, ownedRowOf } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
 import { Change, maxRunsAtOnce } from './rows/change.ts';
-import { add, entryAt, isStale, timeoutPrefix, timeoutsOf, timeoutTimer, watchTimeouts } from './rows/entries.ts';
-import { makesLarge, takesLarge } from './rows/large-runs.ts';
+import {
+  add,
+  entryAt,
+  isStale,
+  makesLarge,
+  timeoutPrefix,
+  timeoutsOf,
+  timeoutTimer,
+  watchTimeouts,
+} from './rows/entries.ts';
+import { takesLarge } from './rows/large-runs.ts';
 import { linePrefix } from './rows/lines.ts';
 import { findRun, payerOf, type Run, readRun } from './rows/run.ts';
 import { spent } from './rows/tables.ts';
@@ -192,7 +201,7 @@ export function changing<T>(context: RowContext, act: (change: Change) => T): T 
   const result = act(change);
   doDeferredWork(change);
   for (const agent of change.agents) advance(change, agent);
-  advanceLines(change);
+  if (change.lines.size > 0) advanceLines(change);
   change.save();
   return result;
 }

@@ -2,8 +2,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type RowReader, type Rows, shareOf } from '../../../protocols/store/declare.ts';
 import type { Change } from './rows/change.ts';
-import { add, entryAt } from './rows/entries.ts';
-import { makesLarge } from './rows/large-runs.ts';
+import { add, entryAt, makesLarge } from './rows/entries.ts';
 import { mailboxOf, payerOf, type Run } from './rows/run.ts';
 import { labels, mail, part, senders, signals } from './rows/tables.ts';
 

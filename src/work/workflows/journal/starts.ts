@@ -7,7 +7,7 @@ import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
-import { advance, assign, end, firstOpenOf, isDropped, release, tellOwner } from './owners.ts';
+import { assign, end, enqueue, firstOpenOf, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
 import { forget, isAwaited, keep, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
 import type { Change } from './rows/change.ts';
@@ -116,7 +116,8 @@ export function startCall(
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
   const run = createCall(change, node, command, mayHaveLed(change, agent, command) ? command.at : date);
   takeTurn(rows, run, takesTurns && subject);
-  advance(change, agent, run);
+  add(rows, run, { kind: 'started', at: run.startedAt, node, name: command.trace, value: input });
+  enqueue(change, run, agent);
   const attended =
     attends && change.context.forward(Object.assign({}, attends, { agent }), node, { call: [run.number, -1], run: id });
   if (attended?.ok === false) return attended;
@@ -128,7 +129,7 @@ const mayHaveLed = ({ rows, date }: Change, agent: string, { at }: Start): boole
   at !== undefined && Math.abs(date - at) <= recordLeaseMs && firstOpenOf(rows, agent) === undefined;
 
 function createCall(change: Change, node: NodeId, command: Start, at: number | undefined): Run {
-  const { id, workflow, input, trace, subject, keepMs } = command;
+  const { id, workflow, subject, keepMs } = command;
   const [agent, , version = 0] = command.agent ?? [];
   const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true }, at);
   giveTo(run, {
@@ -141,7 +142,6 @@ function createCall(change: Change, node: NodeId, command: Start, at: number | u
     keepMs,
     isKeyless: change.context.features.keysLast && command.generated === true,
   });
-  add(change.rows, run, { kind: 'started', at: run.startedAt, node, name: trace, value: input });
   return run;
 }
 
@@ -166,6 +166,7 @@ export function recordCalls(
     const run = createCall(change, node, start, start.at);
     const at = Math.max(date, run.startedAt);
     run.token = context.nextToken();
+    add(rows, run, { kind: 'started', at: run.startedAt, node, name: start.trace, value: start.input });
     add(rows, run, { kind: 'taken', at: run.startedAt, node });
     if (state === 'failed') add(rows, run, { kind: 'failing', at, node, value });
     add(rows, run, { kind: 'ended', at, node, name: state, value });

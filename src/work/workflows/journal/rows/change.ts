@@ -47,13 +47,13 @@ export class Change {
   readonly time: number;
   readonly date: number;
   readonly runs: Runs;
-  readonly workers: Workers;
   /** Runs with work that may be long: children to cancel, or rows to delete. See `deferred-work.ts`. */
   readonly deferred = new Set<Run>();
   /** The agents whose next run may be able to go on. See `owners.ts`. */
   readonly agents = new Set<string>();
   /** The workflows whose lines may be able to move. See `lines.ts`. */
   readonly lines = new Set<string>();
+  #workers: Workers | undefined;
 
   constructor(context: RowContext) {
     this.context = context;
@@ -61,12 +61,17 @@ export class Change {
     this.time = context.time;
     this.date = context.date;
     this.runs = new Runs(context.rows);
-    this.workers = new Workers(context.rows);
+  }
+
+  /** Only the runs of workflows have workers, so the call of an agent never reads this. */
+  get workers(): Workers {
+    this.#workers ??= new Workers(this.rows);
+    return this.#workers;
   }
 
   save(): void {
     this.runs.save();
-    this.workers.save();
+    this.#workers?.save();
   }
 }
 

@@ -1,12 +1,12 @@
 /** The entries of a run, and the rows that follow from them: which calls have ended or are undone, and which wait how long. */
 
+import { isExtended } from '../../../../base/encoding/extensions.ts';
 import { valueBytes } from '../../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowDeadline, RowReader, Rows, RunCall } from '../../../../protocols/store/declare.ts';
 import { endOfDelay, timeOfDate } from '../../../../protocols/store/declare.ts';
 import { type Entry, isLargeValue, isNote, type WholeEntry, type Written } from '../commands.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
-import { makesLarge } from './large-runs.ts';
 import { isApproval, noteQuestion } from './questions.ts';
 import { payerOf, type Run } from './run.ts';
 import { calls, entries, labels, part, results, type StoredEntry, timeouts, undone, waits } from './tables.ts';
@@ -15,6 +15,13 @@ import { calls, entries, labels, part, results, type StoredEntry, timeouts, undo
 const maxShortBytes = 64;
 
 export const isShort = (value: Uint8Array): boolean => value.length <= maxShortBytes && !isLargeValue(value);
+
+/** The most calls of a run that is not large (`large-runs.ts`). */
+const maxSmallCalls = 10_000;
+
+/** Returns whether an entry with this value, or of this call, makes its run large. */
+export const makesLarge = (value: Uint8Array | undefined, call = 0): boolean =>
+  call >= maxSmallCalls || (value !== undefined && (isLargeValue(value) || isExtended(value)));
 
 /** Returns whether the value of this entry is the result of a step or an event. */
 export const isResult = (kind: string, name: string | undefined): boolean => kind === 'done' && !isApproval(name ?? '');

@@ -2,14 +2,10 @@
  * Keeps runs from the nodes that know only format 5, which cannot execute them. No such node joins any more, but
  * validators of 40d65591 apply these rules, and logs hold the commands of such nodes.
  */
-import { isExtended } from '../../../../base/encoding/extensions.ts';
-import { isLargeValue } from '../commands.ts';
 import type { Run } from './run.ts';
 
 /** All other nodes number their sessions from here. */
 export const firstTurn = 2 ** 32;
-/** The most calls that such a node can replay. */
-const maxCalls = 10_000;
 
 export const takesLarge = (worker: { readonly turn: number } | undefined): boolean => (worker?.turn ?? 0) >= firstTurn;
 
@@ -20,7 +16,3 @@ export const subjectsTurn = 2 * firstTurn;
 export const levelOfWorker = (worker: { readonly turn: number }): number =>
   worker.turn >= subjectsTurn ? 2 : Number(takesLarge(worker));
 export const levelOfRun = ({ subject, isLarge }: Run): number => (subject === undefined ? Number(isLarge) : 2);
-
-/** Returns true if a run with this value, or a call of this number, is only for nodes for which `takesLarge` holds. */
-export const makesLarge = (value: Uint8Array | undefined, call = 0): boolean =>
-  call >= maxCalls || (value !== undefined && (isLargeValue(value) || isExtended(value)));

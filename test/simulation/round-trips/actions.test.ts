@@ -1,0 +1,92 @@
+/** What one call of an action costs. Node 0 validates, node 1 hosts, and node 2 is another member. */
+import { expect, it, vi } from 'vitest';
+import { defineAgent } from '../../../src/index.ts';
+import { controlProtocol } from '../../../src/p2p/detector/frames.ts';
+import { SimulatedChannel } from '../../../src/p2p/simulated/channel.ts';
+import { Tables } from '../../../src/protocols/store/machine/tables.ts';
+import { RowTree } from '../../../src/storage/tree/row-tree.ts';
+import { simulateMesh } from '../../../src/testing.ts';
+import { count } from './count.ts';
+
+const counter = defineAgent({
+  name: 'counter',
+  state: { count: 0 },
+  actions: {
+    plain: ({ state }) => (state.count += 1),
+    step: async ({ state, flow }) => (state.count += await flow.step('one', () => 1)),
+  },
+});
+
+const columns = ['commits', 'reads', 'lookups', 'puts', 'deletes', 'rowBytes', 'packets', 'bytes'] as const;
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0);
+const line = (name: string, cells: readonly (string | number)[]): string =>
+  name.padEnd(20) + cells.map((cell) => String(cell).padStart(9)).join('');
+
+/** A read is a query to the validator, and a lookup is one search in its tree of rows. */
+async function costOf(call: () => Promise<unknown>): Promise<Record<(typeof columns)[number], number>> {
+  using gets = vi.spyOn(RowTree.prototype, 'get');
+  using forwards = vi.spyOn(RowTree.prototype, 'ceiling');
+  using backwards = vi.spyOn(RowTree.prototype, 'lower');
+  using writes = vi.spyOn(Tables.prototype, 'write');
+  using sends = vi.spyOn(SimulatedChannel.prototype, 'send');
+  const { calls: frames, contexts: channels } = sends.mock;
+  const { commits, queries } = await count(call);
+  const rows = writes.mock.calls.flatMap(([key, row]) => (row === undefined ? [] : [key.length + row.length]));
+  const packets = frames.filter((_, at) => (channels[at] as SimulatedChannel).protocol !== controlProtocol);
+  return {
+    commits,
+    reads: sum(Object.values(queries)),
+    lookups: sum([gets, forwards, backwards].map(({ mock }) => mock.calls.length)),
+    puts: rows.length,
+    deletes: writes.mock.calls.length - rows.length,
+    rowBytes: sum(rows),
+    packets: packets.length,
+    bytes: sum(packets.map(([frame]) => frame.length)),
+  };
+}
+
+it('a call takes these commits, rows and packets', async () => {
+  await using mesh = await simulateMesh({ nodes: 3, validators: 1, latency: 1, seed: 1 });
+  const [, host, member] = mesh.nodes;
+  host.agents.host(counter);
+  await mesh.advance(5_000);
+  // The first calls open channels, accounts and the host's lease.
+  for (const action of ['step', 'plain'] as const) await member.agents.get(counter, 'first')[action]();
+  const table = [line('', columns)];
+  for (const action of ['step', 'plain'] as const) {
+    for (const [caller, node] of Object.entries({ host, member, user: host })) {
+      const agent = node.agents.get(counter, `${action[0]}${caller[0]}`);
+      const options = caller === 'user' ? { subject: 'ada' } : {};
+      for (const state of ['new', 'warm', 'asleep']) {
+        if (state === 'asleep') await node.agents.stop(agent.id);
+        await mesh.advance(state === 'warm' ? 110 : 10); // The registry catches up.
+        const cost = await costOf(() => agent[action](undefined, options));
+        const cells = columns.map((column) => cost[column]);
+        table.push(line(`${action} ${caller} ${state}`, cells));
+      }
+    }
+  }
+  expect(`\n${table.join('\n')}\n`).toMatchInlineSnapshot(`
+    "
+                          commits    reads  lookups     puts  deletes rowBytes  packets    bytes
+    step host new               3        0       55       19        5     1232        6     1145
+    step host warm              2        0       34       15        4     1046        4      868
+    step host asleep            3        0       48       17        4     1181        6     1258
+    step member new             3        0       55       19        5     1244       10     1398
+    step member warm            2        0       34       15        4     1046        6      965
+    step member asleep          3        0       48       17        4     1181       10     1495
+    step user new               3        0       78       40       11     2667        6     1203
+    step user warm              2        0       58       29       10     2087        4      926
+    step user asleep            3        0       72       31       10     2225        6     1319
+    plain host new              3        0       55       18        5     1212        6     1094
+    plain host warm             1        0       18        9        0      608        2      557
+    plain host asleep           3        0       48       16        4     1149        6     1207
+    plain member new            3        0       55       18        5     1212       10     1348
+    plain member warm           1        0       18        9        0      608        4      655
+    plain member asleep         3        0       48       16        4     1149       10     1445
+    plain user new              3        0       78       39       11     2630        6     1148
+    plain user warm             1        0       33       15        1     1077        2      611
+    plain user asleep           3        0       72       30       10     2185        6     1261
+    "
+  `);
+});
