@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { allows, defaultLimits } from '../../src/base/access/grant.ts';
+import { allows, defaultLimits, isMethodOpen } from '../../src/base/access/grant.ts';
 import { clientRunIdOf, runIdOf, taskKeyOf } from '../../src/base/access/owned-ids.ts';
 import { Fairness } from '../../src/control/access/fairness.ts';
 import type { AccessGrant, Need } from '../../src/index.ts';
@@ -88,4 +88,26 @@ it('bytesPerSecond spaces the large requests of a subject, and neither its small
   expect(() => send('ada', 70_000)).toThrow(expect.objectContaining({ code: 'RATE_LIMITED', data }));
   now = 3_000;
   expect(() => send('ada', 70_000)).not.toThrow();
+});
+
+const kind = { clients: ['open', 'both'], serverOnly: ['secret', 'turn'], sharedCalls: ['both', 'turn'] };
+
+it.each([
+  // The method, its kind, the grant's `methods`, and the uses that are open.
+  ['plain', undefined, undefined, 'call server'],
+  ['plain', undefined, ['plain'], 'call server'],
+  ['plain', undefined, [], ''],
+  ['plain', kind, undefined, ''],
+  ['plain', kind, ['plain'], 'call server'],
+  ['open', kind, undefined, 'call server'],
+  ['open', kind, ['plain'], ''],
+  ['secret', kind, undefined, ''],
+  ['secret', kind, ['secret'], 'server'],
+  ['both', kind, undefined, 'call server other'],
+  ['both', kind, [], 'server other'],
+  ['turn', kind, undefined, 'server other'],
+  ['turn', kind, ['turn'], 'server other'],
+])('which methods are open, row %#: %s', (method, ofKind, named, expected) => {
+  const open = (['call', 'server', 'other'] as const).filter((use) => isMethodOpen(use, method, ofKind, named));
+  expect(open.join(' ')).toBe(expected);
 });

@@ -121,18 +121,35 @@ function rulesFor(
     });
 }
 
-/** `openMethods` returns those of an agent that a rule with these `methods` covers, if its kind has a say in that. */
+/** What the definition of a kind says about its methods. */
+export type KindMethods = Readonly<Record<'clients' | 'serverOnly' | 'sharedCalls', readonly string[]>>;
+
+/**
+ * Decides which methods are open to a client whose grant covers an agent: to `call` one, or to follow a call of it that
+ * the `server` or some `other` client has made. `named` is the grant's `methods`. Only `defineAgent` gives a `kind`.
+ */
+export function isMethodOpen(
+  use: 'call' | 'server' | 'other',
+  method: string,
+  kind: KindMethods | undefined,
+  named?: readonly string[],
+): boolean {
+  const isListed = (named ?? kind?.clients)?.includes(method) ?? true;
+  if (use === 'call') return isListed && !kind?.serverOnly.includes(method);
+  return kind?.sharedCalls.includes(method) || (use === 'server' && isListed);
+}
+
 export function allows(
   grant: AccessGrant,
   { verb, resource, name: wanted, part = '', caller }: Need,
-  openMethods?: (agent: string, named?: readonly string[]) => readonly string[] | undefined,
+  methodsOf?: (agent: string) => KindMethods | undefined,
 ): boolean {
   // A2A keeps the messages of all its clients in this queue and these streams.
   if (resource === 'tasks' ? wanted === 'a2a' : resource === 'streams' && wanted?.startsWith('a2a/')) return false;
   const rules = rulesFor(grant[resource], verb, wanted);
   if (verb === 'call') {
     const method = part.replace(/\.start$/, '');
-    return rules.some(({ methods }) => (openMethods?.(wanted ?? '', methods) ?? methods)?.includes(method) ?? true);
+    return rules.some(({ methods }) => isMethodOpen('call', method, methodsOf?.(wanted ?? ''), methods));
   }
   if (resource === 'tasks' && verb !== 'add' && verb !== 'work' && !part.startsWith(prefixOfSubject(grant.subject)))
     return rules.some(({ can }) => can?.includes('manage'));
@@ -146,7 +163,7 @@ export function allows(
       // An approver must read the question of a call that somebody else has made.
       const approves = can.includes('approve') && (verb === 'approve' || verb === 'read');
       if (caller === undefined || approves || can.includes('manage')) return true;
-      return caller === 'server' && ((methods ?? openMethods?.(owner ?? ''))?.includes(part) ?? true);
+      return caller === 'server' && isMethodOpen(caller, part, methodsOf?.(owner ?? ''), methods);
     };
     const isOfAgent = Boolean(owner) && rulesFor(grant.agents, verb, owner, agentInIds).some(reaches);
     return isOfAgent || onOwner('workflows', workflowOfRun(grant.subject, wanted));

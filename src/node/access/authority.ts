@@ -210,7 +210,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const { grant, expiresAt } = known;
     const chosen = Object.entries(grant.limits ?? {}).filter(([, limit]) => limit !== undefined);
     const { definitions } = this.#parts;
-    const may: Principal['may'] = (need) => allows(grant, need, definitions?.openMethods);
+    const may: Principal['may'] = (need) => allows(grant, need, definitions?.methodsOf);
     return {
       subject: grant.subject,
       expiresAt,

@@ -1,7 +1,7 @@
 /** What the node that serves a client must ask or tell the validators before it runs a request. */
 import { LRUCache } from 'lru-cache';
 import type { Gate, Need, Principal, Verbs } from '../../base/access/access.ts';
-import { ofAgents } from '../../base/access/grant.ts';
+import { isMethodOpen, ofAgents } from '../../base/access/grant.ts';
 import { limitsLastMs, parseReply, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { callersSchema, maxActivities } from '../../work/workflows/journal/commands.ts';
@@ -29,7 +29,9 @@ export class SubjectGate implements Gate {
   }
 
   #stateIn({ name, store }: Home, { subject, limits: { storedBytes, openWork } }: Principal): Promise<void> {
-    const [key, limits, at] = [`${name}/${subject}`, `${storedBytes} ${openWork}`, this.#parts.clock.now()];
+    const key = `${name}/${subject}`;
+    const limits = `${storedBytes} ${openWork}`;
+    const at = this.#parts.clock.now();
     const known = this.#stated.get(key);
     if (known?.limits === limits && at < known.at + restateMs) return known.done;
     const done = store.client
@@ -61,7 +63,7 @@ export class SubjectGate implements Gate {
   }
 
   sharesCalls(agent: string): boolean {
-    return (this.#parts.definitions?.sharedCalls(agent).length ?? 0) > 0;
+    return (this.#parts.definitions?.methodsOf(agent)?.sharedCalls.length ?? 0) > 0;
   }
 
   onlyQueries(client: Principal, name: string): boolean {
@@ -82,7 +84,7 @@ export class SubjectGate implements Gate {
         if (workflow === undefined) return false;
         // The workflow of a call is KIND.METHOD, and its agent is KIND/KEY.
         const part = workflow.slice(agent.indexOf('/') + 1);
-        if (subject === client.subject || definitions?.sharedCalls(agent).includes(part)) return true;
+        if (subject === client.subject || isMethodOpen('other', part, definitions?.methodsOf(agent))) return true;
         return client.may({ verb, resource: 'runs', name, part, caller: subject === undefined ? 'server' : 'other' });
       };
       found.push(...some.filter(isReachable));

@@ -1,5 +1,6 @@
 /** What the kinds of `defineAgent` ask of their callers. Each node learns that from the entries of the hosts. */
 
+import { isMethodOpen, type KindMethods } from '../../../base/access/grant.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
@@ -26,9 +27,8 @@ interface Parts {
 /** What the definitions open to clients. */
 export interface Definitions {
   kinds(): Iterable<string>;
-  /** Returns what a grant with these `methods` opens, or undefined for an agent of another kind. */
-  openMethods(agent: AgentId, named?: readonly string[]): readonly string[] | undefined;
-  sharedCalls(agent: AgentId): readonly string[];
+  /** Returns undefined unless the agent's kind comes from `defineAgent`. */
+  methodsOf(agent: AgentId): KindMethods | undefined;
   /** False for `chatAgent`, which keeps the rules that it had before it was a definition. */
   isStrict(agent: AgentId): boolean;
   /** Returns undefined unless the kind has hosts, and each of them names its actions. */
@@ -41,10 +41,6 @@ const kindNamedIn = (id: AgentId): string => kindOfId(id) || (id.endsWith('@*') 
 /** Installs the checks of messages, and returns what the check of grants needs. */
 export function checkCallers({ hosts, registry, membership, messaging, warn, policies }: Parts): Definitions {
   const definitionOf = (id: AgentId) => hosts?.definitionOf(registry.lookup(id)?.kind ?? kindNamedIn(id));
-  const openMethods: Definitions['openMethods'] = (id, named) => {
-    const definition = definitionOf(id);
-    return definition && (named?.filter((method) => !definition.serverOnly.includes(method)) ?? definition.clients);
-  };
   const isStrict = (id: AgentId): boolean => definitionOf(id)?.isStrict === true;
   messaging.checkSend = sendCheck(isStrict, warn);
   // The node that serves a client checks its grant. If that node cannot know the definition, the host must refuse.
@@ -55,20 +51,19 @@ export function checkCallers({ hosts, registry, membership, messaging, warn, pol
       const text = `Only the hosts of the kind '${kind}' may call '${agent}' for a subject. Connect the client to one of them.`;
       return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
     }
-    const isOpen = openMethods(agent)?.includes(method) ?? true;
+    if (sender === messaging.self || isMethodOpen('call', method, definitionOf(agent))) return undefined;
     const member = membership.get(sender);
-    if (isOpen || sender === messaging.self || (member !== undefined && holdsAll(member))) return undefined;
+    if (member !== undefined && holdsAll(member)) return undefined;
     const text = `'${method}' is not in the clients of its definition, and this call for a subject came through a node that cannot check that. Use a node with replicate: 'all'.`;
     return new QuorateError('NOT_PERMITTED', text, { reason: 'not-granted' });
   };
   return {
     kinds: () => hosts?.definedKinds() ?? [],
-    openMethods,
+    methodsOf: definitionOf,
     isStrict,
     actions(id) {
       const lists = hosts?.of(registry.lookup(id)?.kind ?? kindNamedIn(id)).map(({ actions }) => actions) ?? [];
       return lists.length > 0 && lists.every((list) => list !== undefined) ? lists.flat() : undefined;
     },
-    sharedCalls: (id) => definitionOf(id)?.sharedCalls ?? [],
   };
 }
