@@ -61,7 +61,7 @@ export function checkStart(id: unknown, input: unknown): void {
 
 /** Returns the key of an agent that a result names by `id` or `agent`. Anything else stays as it is. */
 export function keyIn(kind: string, which: unknown): unknown {
-  const { agent, id = agent } = Object(which) as { readonly id?: unknown; readonly agent?: unknown };
+  const { agent, id = agent } = (which ?? {}) as { readonly id?: unknown; readonly agent?: unknown };
   if (typeof id !== 'string') return which;
   if (id.startsWith(`${kind}/`)) return id.slice(kind.length + 1);
   throw invalid(`'${id}' is no agent of the kind '${kind}'`, {

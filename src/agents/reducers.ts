@@ -28,7 +28,8 @@ import { exists, savesOf } from './shared/states/saves.ts';
 import { isFenced } from './shared/states/version-vector.ts';
 
 function voiceOf(agent: string, rows: RowReader): Voice | undefined {
-  const [held, hosts] = [validHoldOf(rows, agent)?.node, hostsOf(rows, agent)];
+  const held = validHoldOf(rows, agent)?.node;
+  const hosts = hostsOf(rows, agent);
   // A rule also covers the ids that have no agent yet, and the records that it is still taking away.
   if (hosts !== undefined) return { holder: hosts.find((node) => node === held), hosts };
   return agent.includes('/') && (held !== undefined || isStored(rows, agent)) ? { holder: held, hosts } : undefined;

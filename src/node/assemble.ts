@@ -6,7 +6,7 @@
 import { checkCallers } from '../agents/durable/definition/callers.ts';
 import type { SleepingKinds } from '../agents/durable/sleep/kinds.ts';
 import { RelayedWaker } from '../agents/durable/sleep/relayed-waker.ts';
-import { alarmsOver } from '../agents/shared/alarms/home-alarms.ts';
+import { alarmsOver } from '../agents/shared/alarms/mesh-alarms.ts';
 import { OrderedDocuments } from '../agents/shared/documents/ordered-documents.ts';
 import { screenBy } from '../agents/shared/guard/screens.ts';
 import { homesFindings } from '../agents/shared/homes/findings.ts';

@@ -16,9 +16,9 @@ const signs: readonly (readonly [pattern: RegExp, example: string])[] = [
 
 /** The files below src that may know, and what they know. */
 const allowed = {
-  'agents/documents/store.ts': 'rows that only format 7 writes',
-  'agents/memory.ts': 'states that do not say which fields were removed',
-  'agents/supervision/entries.ts': 'what 40d65591 wrote into feeds',
+  'agents/shared/documents/store.ts': 'rows that only format 7 writes',
+  'agents/shared/instance/memory.ts': 'states that do not say which fields were removed',
+  'agents/shared/hosts/entries.ts': 'what 40d65591 wrote into feeds',
   'control/directory.ts': 'where earlier commands look for the socket',
   'integrations/ai-sdk/recording.ts': 'stored streams that broke off',
   'integrations/langgraph/answers.ts': 'stored copies of inputs',
@@ -30,7 +30,7 @@ const allowed = {
   'protocols/store/machine/formats.ts': 'the rules that each format adds',
   'protocols/coordination/primitives/tasks/questions.ts': 'the questions of workers of format 5',
   'storage/document-records.ts': 'stored copies that name no owner',
-  'work/workflows/journal/large-runs.ts': 'which runs a node of format 5 could not execute',
+  'work/workflows/journal/rows/large-runs.ts': 'which runs a node of format 5 could not execute',
 };
 
 const knows = (text: string): boolean => signs.some(([pattern]) => pattern.test(text));

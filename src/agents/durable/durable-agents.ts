@@ -139,7 +139,7 @@ export class DurableAgents {
     });
   }
 
-  /** A host that is slow to answer is left out. */
+  /** Counts the awake agents of a kind. The unlisted ones of a host that is slow to answer are left out. */
   async #countAwake(kind: string, { signal }: OrderingOptions): Promise<number> {
     const answers = await this.#askForUnlisted({ kind, prefix: '', withIds: false }, { signal, timeoutMs: countMs });
     return answers.reduce((sum, { count }) => sum + count, this.#parts.registry.count({ kind }));
@@ -185,7 +185,7 @@ export class DurableAgents {
     } catch (error) {
       signal?.throwIfAborted();
       if (!isQuorateError(error) || error.code === 'STOPPED') throw error;
-      if (error.data['reason'] !== 'deadline') return false; // Its node is gone, or hosts no agents that sleep.
+      if (error.data['reason'] !== 'deadline') return false; // The node is gone, or hosts no agents that sleep.
       const text = `Agent '${id}' has not fallen asleep within ${duration(timeoutMs)}. It may still do so.`;
       throw new QuorateError('TIMED_OUT', text, { id }, { cause: error });
     }

@@ -53,7 +53,7 @@ interface Callee {
   readonly kind: string;
   readonly id: AgentId;
   readonly checkSend: SendCheck;
-  /** Call it before a message is sent. */
+  /** Lets the message wait for a kind without a live host. Call it before each message. */
   readonly expect: () => void;
   readonly send: (message: unknown, options: CallOptions) => Promise<unknown>;
 }
@@ -145,7 +145,7 @@ function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unk
     const { idempotencyKey = generatedKey(newKey(callee)) } = checkCall('start', startArguments, options);
     const held = heldCopyOf(given);
     const message = held === undefined ? given : await held;
-    // A fallback may take the call.
+    // The fallback of a breaker may take the call, and the run then belongs to that agent.
     let taker = callee.id;
     const onAnswered = ({ agent }: AnsweredBy): void => {
       taker = agent;
@@ -170,7 +170,7 @@ function callMaybeDurable(callee: Callee, message: unknown, options: CallOptions
   const sent = { ...options, ...offer };
   if (!method.endsWith(startSuffix)) return resent(callee, message, sent, [method + startSuffix]);
   return resent(callee, message, sent, []).catch((error: unknown) => {
-    // No code of the method has run, so the validators have refused it.
+    // No code of the method has run, so the cause is a refusal by the validators.
     throw isQuorateError(error, 'HANDLER_FAILED') && isQuorateError(error.cause) ? error.cause : error;
   });
 }
@@ -183,7 +183,7 @@ async function resent(callee: Callee, given: unknown, asked: CallOptions, first:
   const beganAt = store.clock.now();
   callee.expect();
   const learning = parts.kinds.has(kind) ? undefined : parts.messaging.unheard?.learnInRun(id);
-  // The attempt reports a cancellation.
+  // If the caller cancels meanwhile, the first attempt below throws the fitting error.
   if (learning !== undefined)
     await whenSettled(untilAborted(within(store.clock, asked.timeoutMs ?? store.timeoutMs, learning), asked.signal));
   const isPlain =

@@ -1,7 +1,7 @@
 /**
  * Teams: agents that are found or started for a purpose, and answer together.
  *
- * Intuition: a team is itself an agent. It runs on the node that created it, under a grant of the validators, so that
+ * Intuition: a team is itself an agent. It runs on the node that created it, under a lease of the validators, so that
  * its name is unique. The agents started for it are its children: the mesh keeps them running, and ends them with it.
  * Durable members need no keeping, because each question wakes them.
  */
@@ -59,30 +59,30 @@ type TeamConfig = ReturnType<typeof checkOptions<(typeof schema)['entries']>>;
 const assemblyMs = 120_000;
 
 export async function makeTeam<Reply>(
-  store: TeamTools,
+  tools: TeamTools,
   name: string,
   options: TeamOptions<Reply>,
 ): Promise<Team<Reply>> {
   const config = checkOptions('team', schema, { ...options, name });
   const id = `team/${name}`;
-  const members = new Members(store, config);
+  const members = new Members(tools, config);
   const { answer } = config as unknown as Required<TeamOptions<Reply>>;
   const askArguments = v.object({ role: v.optional(oneOf(...Object.keys(config.roles))) });
   let limiter: RateLimiter | undefined;
   const askAll = async (message: unknown, given: AskAllOptions = {}): Promise<Answers<Reply>> => {
     const { role, ...asked } = copyOptions(given);
     checked(askArguments, { role });
-    const copy = copyPayload(message); // The caller may change it meanwhile.
+    const copy = copyPayload(message); // The caller may change the message meanwhile.
     const agents = Object.entries(await members.all()).flatMap(([each, ids]) => ((role ?? each) === each ? ids : []));
     await limiter?.acquire(asked.signal && { signal: asked.signal });
-    return store.messaging.callAll<Reply>(agents, copy, { method: 'ask', ...asked });
+    return tools.messaging.callAll<Reply>(agents, copy, { method: 'ask', ...asked });
   };
   const ask = async (message: unknown, asked?: AskAllOptions): Promise<JointAnswer<Reply>> =>
     answer(await askAll(message, asked));
 
   // Each node defines its own kind, so that the team runs on the node that created it.
-  const kind = store.agents.define(
-    `${id}@${store.self}`,
+  const kind = tools.agents.define(
+    `${id}@${tools.self}`,
     async (context: AgentContext) => {
       await members.assemble(context.startChild);
       return {
@@ -95,7 +95,7 @@ export async function makeTeam<Reply>(
   const dissolve = async (): Promise<void> => {
     try {
       // Another node may have a team of that name.
-      if (store.agents.list().some((agent) => agent.id === id && agent.kind === kind.name)) await store.agents.stop(id);
+      if (tools.agents.list().some((agent) => agent.id === id && agent.kind === kind.name)) await tools.agents.stop(id);
     } catch (error) {
       // The team ends with its node.
       if (!isQuorateError(error, 'STOPPED')) throw error;
@@ -106,8 +106,8 @@ export async function makeTeam<Reply>(
   };
   const { requestsPerSecond } = config;
   try {
-    if (requestsPerSecond !== undefined) limiter = store.infrastructure.rateLimiter({ id, requestsPerSecond });
-    await store.startHere(kind.name, { id, timeoutMs: assemblyMs });
+    if (requestsPerSecond !== undefined) limiter = tools.infrastructure.rateLimiter({ id, requestsPerSecond });
+    await tools.startHere(kind.name, { id, timeoutMs: assemblyMs });
   } catch (error) {
     await dissolve();
     if (!isQuorateError(error, 'ALREADY_REGISTERED')) throw error;
@@ -131,7 +131,7 @@ const needsRecord = (error: unknown, kind: string): boolean =>
 
 /** Which agents have which role. */
 class Members implements Disposable {
-  readonly #store: TeamTools;
+  readonly #tools: TeamTools;
   readonly #config: TeamConfig;
   readonly #byRole = new Map<string, readonly AgentId[]>();
   readonly #started = new Set<AgentId>();
@@ -142,8 +142,8 @@ class Members implements Disposable {
   // Set by `assemble`.
   #start!: AgentContext['startChild'];
 
-  constructor(store: TeamTools, config: TeamConfig) {
-    this.#store = store;
+  constructor(tools: TeamTools, config: TeamConfig) {
+    this.#tools = tools;
     this.#config = config;
   }
 
@@ -164,7 +164,7 @@ class Members implements Disposable {
   /** Asks the validators only if members have left the registry, or if it has too few agents for the role. */
   async #asleepFor(name: string): Promise<Asleep> {
     const { count, find } = this.#config.roles[name] as Required<TeamRole>;
-    const { registry, search, kinds } = this.#store;
+    const { registry, search, kinds } = this.#tools;
     if (find === undefined) return { deleted: [], spare: [] };
     const ids = this.#byRole.get(name) ?? [];
     const absent = ids.filter((id) => !this.#started.has(id) && registry.lookup(id) === undefined);
@@ -181,7 +181,7 @@ class Members implements Disposable {
 
   async #fill(name: string, { deleted, spare }: Asleep): Promise<readonly AgentId[]> {
     const { count, find, kind } = this.#config.roles[name] as Required<TeamRole>;
-    const { registry, agents, kinds } = this.#store;
+    const { registry, agents, kinds } = this.#tools;
     // The mesh restarts the agents that the team started, so they remain members unless they failed or were stopped.
     const ended = new Set(
       agents.list().flatMap(({ id, state }) => (state === 'ended' || state === 'failed' ? [id] : [])),
@@ -199,7 +199,7 @@ class Members implements Disposable {
       const message = `The team '${this.#config.name}' has ${ids.length} of ${count} agents for the role '${name}', and no other matches. Start some, or give the role a kind.`;
       throw new QuorateError('NO_MATCH', message, { role: name, found: ids.length, count });
     }
-    // Before anything is awaited, so that no other role takes them.
+    // The found agents are noted before anything is awaited, so that no other role takes them.
     this.#byRole.set(name, ids);
     const all = [...ids, ...(await this.#startFor(name, count - ids.length, ended))];
     this.#byRole.set(name, all);
@@ -211,7 +211,7 @@ class Members implements Disposable {
   /** Starts agents of the role's kind, and returns their ids. */
   async #startFor(name: string, count: number, ended: ReadonlySet<AgentId>): Promise<readonly AgentId[]> {
     const { kind } = this.#config.roles[name] as Required<TeamRole>;
-    const { agents, kinds } = this.#store;
+    const { agents, kinds } = this.#tools;
     const isDurable = count > 0 && (this.#durable.has(kind) || kinds.hosts.definitionOf(kind) !== undefined);
     const taken = this.#taken();
     const ids: AgentId[] = [];
@@ -244,7 +244,7 @@ class Members implements Disposable {
     if (this.#breakers.has(agent)) return;
     const { breaker, name } = this.#config;
     const id = `team/${name}/${agent}`;
-    this.#breakers.set(agent, this.#store.infrastructure.circuitBreaker({ scope: 'node', ...breaker, id, agent }));
+    this.#breakers.set(agent, this.#tools.infrastructure.circuitBreaker({ scope: 'node', ...breaker, id, agent }));
   }
 
   #unprotectFormer(): void {

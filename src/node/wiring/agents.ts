@@ -1,7 +1,7 @@
 /** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
 
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
-import type { HomeAlarms } from '../../agents/shared/alarms/home-alarms.ts';
+import type { HomeAlarms } from '../../agents/shared/alarms/mesh-alarms.ts';
 import type { Resumption } from '../../agents/supervised/resumption/resumption.ts';
 import { type Surroundings, surroundings } from '../../base/forwarding.ts';
 import { stacksTo } from '../../base/reporting/log.ts';

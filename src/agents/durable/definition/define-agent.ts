@@ -11,10 +11,8 @@ import { durableCodeOf } from '../../../protocols/messaging/methods.ts';
 import { type AgentDefinition, definitionMark } from '../../api/agents.ts';
 import type { AgentApi, DefineAgentOptions } from '../../api/definition.ts';
 import { kindConfig } from '../../shared/kinds/kind-options.ts';
-import { type Defined, hostOptions, kindOptionsOf } from './hosting.ts';
+import { type Defined, hostOptions, kindOptionsOf, ofKind } from './hosting.ts';
 
-/** `kindConfig` checks these. */
-const ofKind = v.optional(v.unknown());
 const methods = v.optional(v.custom<Defined['actions']>(isPlainObject, 'must be an object of functions'), {});
 const namesOfMethods = v.optional(v.array(v.string(), 'must be a list of the names of methods'), []);
 const schema = v.strictObject({
@@ -32,9 +30,7 @@ const schema = v.strictObject({
     v.union([v.boolean(), v.array(v.string())], 'must be true, false or a list of queries'),
     false,
   ),
-  order: ofKind,
-  patches: ofKind,
-  ...{ methods: ofKind, description: ofKind, publish: ofKind, metadata: ofKind, stateVersion: ofKind, migrate: ofKind },
+  ...ofKind('order', 'patches', 'methods', 'description', 'publish', 'metadata', 'stateVersion', 'migrate'),
   ...hostOptions,
 });
 

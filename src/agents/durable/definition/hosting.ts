@@ -23,7 +23,7 @@ import type { KindFacts } from '../sleep/kinds.ts';
 
 type Code = (context: object, message?: unknown) => unknown;
 
-/** The checked options of `defineAgent`. It also has those that go to the kind as they are. */
+/** The checked options of `defineAgent`. The object also has the options that go to the kind unchanged. */
 export interface Defined {
   readonly name: string;
   readonly state: object;
@@ -41,15 +41,14 @@ export interface Defined {
 
 const defaultIdleMs = 30_000;
 
-/** `kindConfig` checks these. */
-const ofKind = v.optional(v.unknown());
+/** Returns the entries of a schema that lets these options pass, because `kindConfig` checks them. */
+export const ofKind = <Name extends string>(...names: Name[]) => v.entriesFromList(names, v.optional(v.unknown()));
 export const hostOptions = {
-  ...{ idleMs: ofKind, timeoutMs: ofKind, startTimeoutMs: ofKind, stopTimeoutMs: ofKind, maxFailures: ofKind },
-  ...{ hosts: ofKind, home: ofKind, placement: ofKind, requires: ofKind, concurrency: ofKind, mailboxSize: ofKind },
-  ...{ capabilities: ofKind, version: ofKind, custom: ofKind },
-  keepMs: ofKind,
+  ...ofKind('idleMs', 'timeoutMs', 'startTimeoutMs', 'stopTimeoutMs', 'maxFailures'),
+  ...ofKind('hosts', 'home', 'placement', 'requires', 'concurrency', 'mailboxSize'),
+  ...ofKind('capabilities', 'version', 'custom', 'keepMs'),
 };
-const hostArguments = v.object({ ...hostOptions, replace: ofKind });
+const hostArguments = v.object({ ...hostOptions, ...ofKind('replace') });
 
 export const isAgentDefinition = (value: unknown): value is AgentDefinition =>
   typeof value === 'object' && value !== null && definitionMark in value;
@@ -165,8 +164,8 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
 
 /** The `length` of an action does not count a message with a default, which may have a field `idempotencyKey` too. */
 function isOnlyOptions(message: unknown): boolean {
-  const fields = Object(message);
-  return 'idempotencyKey' in fields && Object.keys(fields).every((name) => Object.hasOwn(callNames, name));
+  const hasKey = typeof message === 'object' && message !== null && 'idempotencyKey' in message;
+  return hasKey && Object.keys(message).every((name) => Object.hasOwn(callNames, name));
 }
 
 function optionsAsMessage(action: string): QuorateError {

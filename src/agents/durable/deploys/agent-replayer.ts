@@ -124,8 +124,15 @@ export class AgentReplayer implements Replayer {
   async #make({ config, factory }: KindCode, memory: Memory, record: ReadOnlyRecord, signal: AbortSignal) {
     const [input, stored] = record.open();
     const plain: PlainContext = {
-      ...{ id: record.id, kind: config.name, input, state: memory.open(stored), lists: memory.lists },
-      ...{ token: record.token, signal, done: nothing, fail: nothing },
+      id: record.id,
+      kind: config.name,
+      input,
+      state: memory.open(stored),
+      lists: memory.lists,
+      token: record.token,
+      signal,
+      done: nothing,
+      fail: nothing,
       save: (state: Value) => memory.save(state),
       keepAwake: (work) => void whenSettled(work),
       startChild: () => Promise.reject(new QuorateError('NOT_PERMITTED', 'An agent with idleMs has no children.')),

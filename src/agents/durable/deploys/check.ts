@@ -20,7 +20,7 @@ export interface CheckParts {
   readonly store: Store;
   readonly agents: AgentReplayer;
   readonly workflows: Replayer;
-  /** Without it, code in clients is left out. */
+  /** Opens a state in the client that has its code. Without this function, the check leaves such code out. */
   readonly openInClient?: OpenInClient | undefined;
 }
 
@@ -78,7 +78,7 @@ export async function check(
     await forEach(openRuns(reading.client, only), failed, signal, async (run) => {
       const { id, workflow: name } = run;
       unlisted.delete(id);
-      // Its code is the library's, and no deploy changes it.
+      // The code of a stand-in is the library's, and no deploy changes it.
       if (name === standInWorkflow) return;
       const code = [agents, workflows].find((one) => one.defines(run) && (openInClient || !one.isForwarded(run)));
       // A rerun has the outcomes of its original before any node has begun it.
@@ -102,7 +102,7 @@ export async function check(
     }
   }
 
-  // One home at a time keeps the bounds. The problems of all that answer are reported before any absence is.
+  // Homes take turns, so that the limits of reads and memory hold. Absent homes are reported after all problems.
   const absent = new Map<string, unknown>();
   for (const source of sources) {
     await checkHome(source).catch((error: unknown) => {
@@ -141,7 +141,7 @@ async function* storedKinds(store: Store): AsyncGenerator<string, void> {
     for (const [name] of kinds) if ((await new AgentRecords(store).count(name)) > 0) yield name;
 }
 
-/** The first failure aborts `failed`, and with it `signal`. */
+/** Acts on many items at once. The first failure aborts `failed`, and with it `signal`. */
 async function forEach<T>(
   all: AsyncGenerator<T, void>,
   failed: AbortController,

@@ -53,7 +53,7 @@ export class Deploys implements DeployControl {
   isCollecting = false;
   readonly #parts: DeploysParts;
   readonly #code: CheckParts;
-  /** One for each home whose agents may run here. */
+  /** Resumes stuck calls, in each home whose agents may run here. */
   readonly #rescues: PerHome<Rescue>;
   #replayingParked: Promise<Answer> | undefined;
   #openInClient: OpenInClient | undefined;
@@ -184,7 +184,7 @@ export class Deploys implements DeployControl {
   async #replayParked(): Promise<Answer> {
     const { root, own } = this.#parts.homes;
     if (own === undefined || this.#parts.homes.all().length === 1) return this.#replayParkedIn(root);
-    // A site that is cut off still answers for its own calls.
+    // A home that is cut off still answers for its own calls.
     const inHome = (home: Home): Promise<Parked> =>
       this.#replayParkedIn(home).catch(
         (error) => ignoring(isRetryable)(error) ?? { runs: 0, isWhole: false, problems: [] },

@@ -88,7 +88,7 @@ export class AgentSearch {
 
   async find(criteria: Criteria | undefined, options: FindOptions = {}): Promise<FoundAgents> {
     const { limit, prefix, after = '', home: only, ...wait } = checkCall('find', findArguments, options);
-    const copy = defensiveCopy(criteria); // The caller may change them meanwhile.
+    const copy = defensiveCopy(criteria); // The caller may change the criteria meanwhile.
     const tests = compileCriteria(copy);
     const mayHavePrefix = ({ kind }: Searched): boolean =>
       `${kind}/`.startsWith(prefix) || prefix.startsWith(`${kind}/`);
@@ -205,7 +205,7 @@ export class AgentSearch {
     for (const searched of kinds) {
       if (after > `${searched.kind}/` && !after.startsWith(`${searched.kind}/`)) continue;
       for (let cursor: AgentId | undefined = after; cursor !== undefined; ) {
-        // If the first candidates have not sufficed, the tests refuse many.
+        // A second read means that the tests refuse many candidates, so it asks for as many as it may.
         const limit: number = cursor === after ? Math.min(wanted - matches.length, maxCandidates) : maxCandidates;
         const { candidates, next } = await this.#read(searched, { ...range, after: cursor, limit });
         matches.push(
@@ -225,7 +225,8 @@ export class AgentSearch {
     { home, kind, blank, plan }: Searched,
     { limit, prefix, after, wait }: Range,
   ): Promise<{ readonly candidates: Candidate[]; readonly next: AgentId | undefined }> {
-    const [{ registry }, { client }] = [this.#parts, home.store];
+    const { registry } = this.#parts;
+    const { client } = home.store;
     const left = plan.ids?.filter((id) => id > after && id.startsWith(prefix) && agentIdProblem(id) === undefined);
     const ids = left?.slice(0, maxFoundIds);
     const query = {

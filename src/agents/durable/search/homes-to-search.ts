@@ -25,7 +25,8 @@ export async function homesToSearch(
   if (homes.all().length === 1) return [homes.root];
   const keysOf = (field: Test['index']): readonly string[] | undefined =>
     tests.find(({ index }) => index === field)?.keys;
-  const [named, zones] = [keysOf('kind'), keysOf('zone')];
+  const named = keysOf('kind');
+  const zones = keysOf('zone');
   // These are the starts of the ids that may match. The empty one stands for the kinds of the root.
   const starts =
     keysOf('id')?.map((id) => `${unitOf(id)}/`) ??

@@ -24,8 +24,7 @@ import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { encodeDescription } from '../../shared/kinds/metadata.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import { backlogIds, backlogSchema, maxRelisted, staleTopic } from '../../shared/states/commands.ts';
-import { openState } from '../../shared/states/defaults.ts';
-import { isNewerState } from '../../shared/states/versions.ts';
+import { isNewerState, openState } from '../../shared/states/stored-form.ts';
 
 export interface IndexerParts {
   readonly clock: Clock;
@@ -108,7 +107,7 @@ export class Indexer {
     }
   }
 
-  /** Without metadata in the result, the agent keeps what it has. */
+  /** Computes an agent's metadata from its stored state. If the result has none, the validators keep the old one. */
   async #listingOf(id: AgentId, signal: AbortSignal): Promise<readonly [AgentId, version: string, metadata?: string]> {
     const config = this.#config;
     const { version, load } = await this.#parts.records.peek(id, config.name, { merge: config.merge, signal });

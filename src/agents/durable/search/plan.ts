@@ -58,7 +58,8 @@ function exactly(path: Path, places: readonly Place[], values: readonly Value[])
 function rangesOf(tests: readonly Test[]): Span[][] {
   const ranges = new Map<string, Span>();
   for (const { path, op, value } of tests) {
-    const [isLower, isUpper] = [op === 'gt' || op === 'gte', op === 'lt' || op === 'lte'];
+    const isLower = op === 'gt' || op === 'gte';
+    const isUpper = op === 'lt' || op === 'lte';
     const all = isLower || isUpper ? spanOfType(path, value) : undefined;
     if (all === undefined) continue;
     const field = JSON.stringify([path, all[0]]);

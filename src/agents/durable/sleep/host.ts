@@ -31,7 +31,7 @@ import type { HostedKind } from '../../shared/kinds/kind-options.ts';
 import { refusalInWords } from '../../shared/placement/explain.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
 import type { Records } from '../../shared/states/records.ts';
-import { isNewerState } from '../../shared/states/versions.ts';
+import { isNewerState } from '../../shared/states/stored-form.ts';
 import type { DurableHost } from '../calls/durable-host.ts';
 import type { IdleWatch } from './idle.ts';
 import { firstClaim, type WakeAnswer, type WakeRequest } from './requests.ts';
@@ -269,7 +269,7 @@ export class Host {
   #ownerOf(activation: Activation, record: FencedStore): InstanceOwner {
     return {
       claim: Math.max(0, firstClaim - record.token),
-      needsGrant: false, // The record has one holder.
+      needsLease: false, // The record has one holder.
       listing: this.#parts.homes.ruleOf(kindOfId(record.id)) === undefined ? 'late' : 'none',
       staysRegistered: false,
       open: async (_, signal) => {

@@ -11,13 +11,12 @@ import type { LocalRegistry } from '../../../protocols/registry/local-registry.t
 import { isExpected, isReleased } from '../../../protocols/store/store.ts';
 import type { HostedKind } from '../../shared/kinds/kind-options.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
-import { openState } from '../../shared/states/defaults.ts';
-import { isNewerState } from '../../shared/states/versions.ts';
+import { isNewerState, openState } from '../../shared/states/stored-form.ts';
 
 export const viewsId = 'quorate\tviews';
 
 const viewRequest = v.object({ id: v.string(), known: v.optional(v.string()) });
-/** It has no view if the version is the known one. Undefined if this host cannot tell now. */
+/** The answer has no view if the watcher knows its version, and is undefined if the host cannot tell now. */
 export const viewAnswer = v.optional(v.object({ version: v.string(), view: v.optional(v.instance(Uint8Array)) }));
 
 interface Parts {

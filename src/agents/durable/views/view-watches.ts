@@ -36,7 +36,7 @@ interface Watched {
   asked: number;
   answered: number;
   isReading: boolean;
-  /** Selects the host. It rises when one fails. */
+  /** Selects the host that is asked. It rises whenever a host fails to answer. */
   turn: number;
   version?: string;
   view?: Uint8Array | undefined;
@@ -111,7 +111,7 @@ class KindWatch {
   readonly #parts: Parts;
   readonly #home: string;
   readonly #kind: string;
-  /** The one that was polled longest ago comes first. */
+  /** The agent that was polled longest ago comes first. */
   readonly #agents = new Map<AgentId, Watched>();
   readonly #reads = new Semaphore(maxReads);
   readonly #over = new AbortController();
@@ -184,7 +184,7 @@ class KindWatch {
   async #catchUp(agent: Watched): Promise<void> {
     agent.isReading = true;
     while (agent.answered < agent.asked && agent.watchers.size > 0) {
-      // It needs no abort: an agent without watchers passes its turn on at once.
+      // The wait needs no abort: an agent without watchers passes its turn on at once.
       await this.#reads.acquire(new AbortController().signal);
       try {
         if (agent.watchers.size > 0) await this.#read(agent);
@@ -200,7 +200,7 @@ class KindWatch {
     const answer = await this.#ask(agent);
     if (answer === undefined) {
       agent.turn += 1;
-      // It keeps its slot, which bounds the rate of attempts during an outage.
+      // The read keeps its slot during the pause, which bounds the rate of attempts during an outage.
       return pause(this.#parts.clock, againMs);
     }
     Object.assign(agent, { answered: asked, version: answer.version, view: answer.view ?? agent.view });
@@ -210,7 +210,7 @@ class KindWatch {
   async #ask({ id, since, turn, version: known }: Watched): Promise<v.InferOutput<typeof viewAnswer>> {
     const { kinds, clock, messaging, homes } = this.#parts;
     const kind = this.#kind;
-    // Only a host of the home reads the state, so that it stays there, and a site needs no other node.
+    // Only a host of the home reads the state, so the state never leaves the home, which works when cut off.
     const hosts = kinds.hosts.serving(kind, this.#home);
     const able = hosts.flatMap(({ node, publishes }) => (publishes === undefined ? [] : [node]));
     const node = ownerOf(id, able, turn);

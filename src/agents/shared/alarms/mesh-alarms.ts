@@ -8,7 +8,9 @@ import type { AgentId } from '../../../base/value.ts';
 import { currentCall } from '../../../protocols/messaging/invocation.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { orderingOptions, parseReply, type Store } from '../../../protocols/store/store.ts';
+import { type Homes, PerHome } from '../../../work/homes/homes.ts';
 import type { OwnedResources } from '../../../work/owned-resources.ts';
+import { inHomes } from '../../../work/owned-resources.ts';
 import { alarmsOf, alarmsUnder, maxAlarmName } from '../../../work/schedules/alarm-names.ts';
 import { ringIdOf } from '../../../work/schedules/alarm-subjects.ts';
 import { accepted, type CommandOf, maxAlarmDelayMs, maxAttempts } from '../../../work/schedules/commands.ts';
@@ -26,18 +28,31 @@ const nameText = `must be text of 1 to ${maxAlarmName} characters`;
 const fits = (name: string): boolean => name.length > 0 && name.length <= maxAlarmName && name.isWellFormed();
 const nameArguments = v.object({ name: v.pipe(v.string(nameText), v.check(fits, nameText)), ...orderingOptions });
 const alarmArgument = v.object({ alarm: v.looseObject({}, 'must be an object such as { delayMs: 60_000 }') });
-/** `storedForm` checks these. */
-const later = v.optional(v.unknown());
 const fields = v.object({
   delayMs: v.optional(
     v.pipe(v.number('must be a number of milliseconds'), v.transform(Math.ceil), wholeFrom(0, maxAlarmDelayMs)),
   ),
   attempts: v.optional(wholeFrom(1, maxAttempts)),
-  ...{ at: later, everyMs: later, cron: later, timeZone: later, method: later, input: later, timeoutMs: later },
+  // `storedForm` checks the remaining fields.
+  ...v.entriesFromList(['at', 'everyMs', 'cron', 'timeZone', 'method', 'input', 'timeoutMs'], v.optional(v.unknown())),
 });
 const timings = ['delayMs', 'at', 'everyMs', 'cron'] as const;
 
-export class MeshAlarms {
+export interface HomeAlarms {
+  readonly of: MeshAlarms['of'];
+  readonly resources: OwnedResources;
+}
+
+export function alarmsOver(homes: Homes, isCallable: (agent: AgentId) => boolean, warn: Warn): HomeAlarms {
+  const alarms = new PerHome(({ store }) => new MeshAlarms(store, isCallable, warn));
+  return {
+    of: (owner) => alarms.at(homes.known(owner.id) ?? homes.root).of(owner),
+    resources: { ...inHomes(homes, (home) => alarms.at(home).resources), canWake: true },
+  };
+}
+
+/** The alarms of the agents of one home. */
+class MeshAlarms {
   readonly #store: Store;
   readonly #schedules: MeshSchedules;
   readonly #warn: Warn;
@@ -75,10 +90,13 @@ export class MeshAlarms {
     const { delayMs, attempts: lastThrow, method = name, timeoutMs = defaultTimeoutMs, ...rest } = given;
     const definition = {
       ...rest,
-      // The validators put the real time in its place, so that this machine's clock does not matter.
+      // The validators replace `at` with their own time plus the delay, so that this machine's clock does not matter.
       ...(delayMs !== undefined && { at: leastAt }),
-      ...{ agent: owner.id, method, timeoutMs, attempts: maxAttempts },
-      // A handler that sets its alarm again is still running then.
+      agent: owner.id,
+      method,
+      timeoutMs,
+      attempts: maxAttempts,
+      // A handler that sets its alarm again may still be running when that rings.
       overlap: one === 'delayMs' || one === 'at' ? 'allow' : 'skip',
     } as ScheduleDefinition;
     // A factory that sets an alarm at each wake must not recall the very call that has woken it.
@@ -127,7 +145,7 @@ export class MeshAlarms {
   }
 }
 
-/** Returns the subject and the run or ring for which the calling code works. What an undo sets is nobody's. */
+/** Returns the subject and the run or ring for which the calling code works. An alarm set by an undo has neither. */
 function currentOrigin(): Pick<CommandOf<'set'>, 'subject' | 'cause'> {
   const place = runScope.getStore();
   // A step that ignores its signal may outlive its cancelled run.

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { bytes, name, since, storedValue, whole } from '../../../protocols/store/declare.ts';
 
-/** Its events are the start of the names that a deletion may concern. */
+/** Each event of this topic is a prefix of the names that a deletion may concern. */
 export const deletionsTopic = 'documents/deleted';
 /** The most names in one `documents.look` or `documents.exempt`. */
 export const maxLooked = 50;

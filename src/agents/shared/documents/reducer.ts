@@ -147,7 +147,9 @@ function append({ name, generation, after, update, subject }: CommandOf<'append'
     ...(context.features.realOwners && { mayBeExempt: true as const }),
   };
   const more = rowBytes + valueBytes(update);
-  const [position, total, bytes] = [next(head.last, context), head.total + more, head.bytes + more];
+  const position = next(head.last, context);
+  const total = head.total + more;
+  const bytes = head.bytes + more;
   rows.put(updates, [head.key, position], [update, total], payerFor(client, name, subject));
   // A snapshot hides who has written it. So the head stays with a visitor, to show that the document is shared.
   const former = rows.subjectOf(heads, [name]);

@@ -25,11 +25,11 @@ export const updates = table<[key: number, position: number], readonly [update: 
 );
 /** The position below which updates are still to be removed. */
 export const floors = table<[key: number], number>('documents.floor');
-/** The generations of deleted documents. They stay for ever, so they do not tell the name. */
+/** The generations of deleted documents. These rows stay for ever, so they hold only a hash of the name. */
 export const tombstones = table<[hash: string], number>('documents.tombstone');
-/** The same for deleted agents. It stands for those of their documents that had not reached the validators. */
+/** The generations of deleted agents. Each covers the agent's documents that had not reached the validators. */
 export const deletedOwners = table<[hash: string], number>('documents.owner');
-/** The same for all names with a prefix, until it expires. Only format 7 writes it. */
+/** The generations of deleted prefixes of names, until they expire. Only format 7 writes them. */
 export const deletedPrefixes = table<[prefix: string], number>('documents.prefix');
 
 /** The documents that are older than the rule that agents own documents. They belong to no agent. */

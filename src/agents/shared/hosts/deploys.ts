@@ -2,16 +2,13 @@
 import type { AgentId } from '../../../base/value.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import { isKindKey, kindKey, kindOfKey } from './entries.ts';
+import { readKind } from './kind-hosts.ts';
 
 /** Calls the listener when the hosts of a kind change, unless none stays. Returns a function that unsubscribes. */
 export function onDeploy(entries: SharedEntries, listener: (kind: string) => void): () => void {
   return entries.onAnyKey((key) => {
-    const isHosted = (): boolean =>
-      entries
-        .of(key)
-        .values()
-        .some((entry) => Object(entry).isLeaving === false);
-    if (isKindKey(key) && isHosted()) listener(kindOfKey(key));
+    const offers = isKindKey(key) ? [...entries.of(key).values()] : [];
+    if (offers.some((offer) => readKind(offer)?.isLeaving === false)) listener(kindOfKey(key));
   });
 }
 

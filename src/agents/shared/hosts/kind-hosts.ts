@@ -16,32 +16,32 @@ export interface KindHost {
   readonly node: NodeId;
   /** The node is shutting down. It runs its agents until they have moved. */
   readonly isLeaving: boolean;
-  /** Its free resources are measured. */
+  /** The free resources that the node announces are measured. */
   readonly isMeasured: boolean;
   /** What each agent of the kind needs. */
   readonly rules: PlacementRules;
   /** The capabilities with which each agent of the kind is registered. */
   readonly capabilities: readonly string[];
-  /** It has defined the kind with `idleMs`. */
+  /** The node has defined the kind with `idleMs`. */
   readonly sleeps?: boolean;
-  /** The rule of its definition. */
+  /** The option `home` of the node's definition. */
   readonly home?: HomeRule;
   /** The home to which the node belongs, if the kind sleeps. */
   readonly servesHome?: string;
-  /** Names the code of its `metadata`, if the kind sleeps. */
+  /** Changes with the code of the option `metadata`. Only a kind that sleeps has it. */
   readonly edition?: number;
-  /** When it defined the kind, or began to leave, by its own clock. Milliseconds since 1970. */
+  /** When the node defined the kind, or began to leave, by its own clock. Milliseconds since 1970. */
   readonly offeredAt?: number;
   /** The default timeout of a call, if the kind sleeps and has one. */
   readonly timeoutMs?: number;
-  /** The mark of its definition, if that has `publish`. */
+  /** Differs for each definition with `publish`, so that watchers notice new code. */
   readonly publishes?: number;
   /** The methods that any grant of an agent covers, if the kind comes from `defineAgent`. */
   readonly clients?: readonly string[];
   /** Those that no grant covers, and those whose calls all its clients see. */
   readonly serverOnly?: readonly string[];
   readonly sharedCalls?: readonly string[];
-  /** Its definition has the options that durable methods need. */
+  /** The node's definition has the options that durable methods need. */
   readonly mayBeDurable?: boolean;
   /** The durable methods, if the kind comes from `defineAgent`. */
   readonly actions?: readonly string[];

@@ -43,11 +43,11 @@ export interface InstanceOwner {
   readonly claim: number;
   /** When other nodes hear of the registration. */
   readonly listing?: Listing;
-  /** The validators must grant the id before anything else happens. */
-  readonly needsGrant: boolean;
+  /** The instance needs a lease on its id from the validators, before its factory runs. */
+  readonly needsLease: boolean;
   /** The instance stays registered after `stop`, until `leave`, so that messages wait for its successor. */
   readonly staysRegistered: boolean;
-  /** Resolves with copies of the input and the state, once a store is attached. `token` is that of the grant. */
+  /** Resolves with copies of the input and the state, once a store is attached. `token` is that of the lease. */
   open(token: number | undefined, signal: AbortSignal): Promise<readonly [input: Value, state: Value]>;
   /** Returns the pause before a refused registration is tried again, or undefined to give up. Milliseconds. */
   retryMs(error: unknown, tries: number): number | undefined;
@@ -141,7 +141,7 @@ export class AgentInstance {
     return this.#openedAt === undefined ? 0 : this.#parts.clock.now() - this.#openedAt;
   }
 
-  /** The result of `stop`, whoever calls that. */
+  /** Resolves when the instance has stopped, whichever caller has asked for that. */
   get stopped(): Promise<void> {
     return this.#stopped.promise;
   }
@@ -194,7 +194,7 @@ export class AgentInstance {
 
   async #register(): Promise<Registration> {
     const { clock, registry } = this.#parts;
-    const { claim, needsGrant, listing } = this.#owner;
+    const { claim, needsLease, listing } = this.#owner;
     const { startTimeoutMs } = this.kind.config;
     const metadata = (): object => ({ ...this.kind.config.metadata, ...this.#custom() });
     const { signal } = this.#abort;
@@ -202,10 +202,10 @@ export class AgentInstance {
     const make = (token: number | undefined): Promise<AgentHandler> => (made ??= this.#make(token));
     for (let tries = 0; ; tries++) {
       try {
-        return await registry.host(this.id, { metadata, at: claim, isStrong: needsGrant, signal, make, listing });
+        return await registry.host(this.id, { metadata, at: claim, isStrong: needsLease, signal, make, listing });
       } catch (error) {
-        // The factory runs once: it may have failed, or its agent may have the token of a grant that has ended now.
-        const isFinal = signal.aborted || (made !== undefined && (needsGrant || this.#handler === undefined));
+        // The factory runs once: it may have failed, or its agent may have the token of a lease that has ended now.
+        const isFinal = signal.aborted || (made !== undefined && (needsLease || this.#handler === undefined));
         const retryMs = isFinal ? undefined : this.#owner.retryMs(error, tries);
         if (retryMs === undefined) throw error;
         await pause(clock, retryMs, signal);
@@ -219,7 +219,7 @@ export class AgentInstance {
     const { clock } = this.#parts;
     const { factory, config } = this.kind;
     const { signal } = this.#abort;
-    // The state is read only now, because it can change while this instance waits for its grant.
+    // The state is read only now, because it can change while this instance waits for its lease.
     const [input, state] = await this.#owner.open(token, signal);
     // An agent would wait in vain for the abort of a signal that has aborted already.
     signal.throwIfAborted();
@@ -269,7 +269,7 @@ export class AgentInstance {
     };
   }
 
-  /** An agent changes its state before it saves it. Unless the handler deals with a refusal, that change must go. */
+  /** An agent changes its state before it saves it. If the save is refused and the handler throws, it restarts. */
   async #save(memory: Memory, state: Value): Promise<void> {
     try {
       await memory.save(state);
@@ -342,7 +342,7 @@ export class AgentInstance {
     return this.isRegistered && onlyReads && isBusy;
   }
 
-  /** Without its registration or its store, another instance may be running already. */
+  /** Whether a hand-over still waits for a call. It must not once another instance may run, as after a lost lease. */
   get #owesAnswer(): boolean {
     const isTheOne = this.isRegistered && this.#store?.isHeld === true;
     const isAwaited = this.#handOver?.isAwaited ?? this.#parts.messaging.dispatcher.queues.isAwaited(this.id);

@@ -24,11 +24,10 @@ import { copyOfChanges, forgetStored, type ListChanges } from '../lists/list-cha
 import { ListHandle, type ListParts } from '../lists/list-handle.ts';
 import { StoredLists } from '../lists/stored-lists.ts';
 import type { ListEdit } from '../states/commands.ts';
-import { missingIn, type OpenedState, openState, storedState } from '../states/defaults.ts';
 import { FencedStore, type Made } from '../states/fenced-store.ts';
 import { encodeState, type StateStore } from '../states/state-store.ts';
+import { missingIn, type OpenedState, openState, readVersioned, storedState } from '../states/stored-form.ts';
 import { decodeMetadata, type Metadata } from '../states/terms.ts';
-import { readVersioned } from '../states/versions.ts';
 import { lostChange } from './lost-changes.ts';
 
 export interface Draft {

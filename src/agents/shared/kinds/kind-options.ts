@@ -23,7 +23,7 @@ import { placementRules } from '../placement/rules.ts';
 import { hostsOption, ruledKindProblem } from '../policy/arguments.ts';
 import { homedKind } from '../policy/home-commands.ts';
 import { ruledKind } from '../policy/host-commands.ts';
-import { mergeOfStored } from '../states/versions.ts';
+import { mergeOfStored } from '../states/stored-form.ts';
 import type { PlainContext } from './context.ts';
 import { MetadataRule } from './metadata.ts';
 
@@ -108,7 +108,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     /** How long an agent that goes on elsewhere may first finish the calls whose callers wait. */
     answerMs: config.stopTimeoutMs === undefined ? answerMs : 0,
     restart: config.restart ?? 'permanent',
-    // These matter while the supervisor runs its agents.
+    // The supervisor needs these two options while it runs agents of a kind that sleeps, as during a deploy.
     ...(sleeps && ({ consistency: 'strong', restart: 'transient' } as const)),
     /** What other nodes must know to wake and to call its agents. */
     sleep: sleeps

@@ -23,7 +23,7 @@ export class MetadataRule {
     kind: string,
     make: ((state: never) => unknown) | undefined,
     initialState: unknown,
-    /** These stand for changes that the function's text does not show, such as those of a helper. */
+    /** The versions mark changes that the function's text does not show, such as those of a function that it calls. */
     versions: readonly [stateVersion: number, version: unknown],
   ) {
     this.#kind = kind;

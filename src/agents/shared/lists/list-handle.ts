@@ -60,7 +60,8 @@ export class ListHandle<T> implements AgentList<T> {
     for (;;) {
       const { from, items } = this.#changeOf(this.#name);
       const { length } = this;
-      const [first, last] = [clamp(start, length), clamp(end, length)];
+      const first = clamp(start, length);
+      const last = clamp(end, length);
       const added = items.slice(Math.max(0, first - from), Math.max(0, last - from)).flat();
       const kept = await during(stored.read(this.#name, first, Math.min(last, from), !mustWait()));
       if (kept !== undefined) return [...kept, ...added] as T[];

@@ -1,4 +1,4 @@
-/** The lists that the validators keep for one instance of an agent. It is their only writer, so it can cache them. */
+/** The lists that the validators keep for one instance of an agent. The instance is their only writer, so it can cache them. */
 import { ignoring } from '../../../base/catching.ts';
 import { freezeAll } from '../../../base/collections/frozen.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';

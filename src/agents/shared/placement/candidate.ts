@@ -55,7 +55,7 @@ export class Candidate implements PlacementCandidate {
     this.#count(group, ids.size - without.size, one ?? group.kind);
   }
 
-  /** `one` names the agents in a refusal. */
+  /** Counts agents of one kind. A refusal that they cause names `one` of them. */
   #count({ kind, apart = [] }: Pick<SupervisedAgent, 'kind' | 'apart'>, count: number, one: AgentId): void {
     this.#kinds.set(kind, this.ofKind(kind) + count);
     for (const name of apart)

@@ -10,7 +10,7 @@ export class Residents implements ReadonlyMap<AgentId, SupervisedAgent> {
   readonly #groups: { readonly group: AgentGroup; readonly without: ReadonlySet<AgentId> }[] = [];
   #grouped = 0;
 
-  /** `without` are members of the group that do not count. */
+  /** Adds the agents of a group, except for those in `without`. */
   addGroup(group: AgentGroup, without: ReadonlySet<AgentId>): void {
     this.#groups.push({ group, without });
     this.#grouped += group.ids.size - without.size;

@@ -5,7 +5,7 @@ import type { AgentId } from '../../../base/value.ts';
 /** The agents of one kind on one node. */
 class Tally {
   readonly ids = new Set<AgentId>();
-  /** How many of them began in each second. */
+  /** How many of the agents began in each second. */
   readonly #began = new Map<number, number>();
 
   count(id: AgentId, beganMs: number, change: 1 | -1): void {
@@ -17,7 +17,7 @@ class Tally {
     else this.#began.delete(second);
   }
 
-  /** Returns how many began at that time or later, to the second. Forgets the earlier times. */
+  /** Returns how many agents began at that time or later, to the second. Forgets the earlier times. */
   beganSince(ms: number): number {
     let sum = 0;
     for (const [second, count] of this.#began) {

@@ -37,8 +37,8 @@ import type {
   TakeOptions,
   TakeResult,
 } from './records.ts';
+import { readVersioned } from './stored-form.ts';
 import { inRank, versionOf } from './version-vector.ts';
-import { readVersioned } from './versions.ts';
 
 type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token' | 'maxLosses'> & {
   readonly listing?: Listing;

@@ -121,7 +121,7 @@ export class Placer {
     return [...nodes.values()];
   }
 
-  /** Call it only for an agent of a tally. */
+  /** Describes an agent that a tally counts, and that therefore has a spec. */
   #describe(id: AgentId): SupervisedAgent {
     const spec = this.#parts.specs.agents.get(id)?.current?.spec as Spec;
     const { kind, zone, host } = spec;

@@ -26,7 +26,7 @@ const survivorSchema = v.object({
   id: v.custom<NodeId>(isNodeId),
   /** Absent if another node had the same name. */
   name: label,
-  /** A digest of its addresses. */
+  /** A digest of the node's addresses. */
   place: label,
 });
 const reportSchema = v.object({
@@ -38,13 +38,13 @@ const reportSchema = v.object({
    * - `stopped`: it saves nothing any more.
    */
   phase: v.picklist(['starting', 'waiting', 'current', 'stopping', 'stopped']),
-  /** The nodes that outlived its last run. */
+  /** The nodes that outlived this node's last run. */
   awaits: v.pipe(v.array(survivorSchema), v.maxLength(maxAwaited)),
-  /** It began with an empty disk, and has never been current. */
+  /** The node began with an empty disk, and has never been current. */
   isNew: v.boolean(),
-  /** It is new, and most addresses of its bootstrap list have not answered. */
+  /** The node is new, and most addresses of its bootstrap list have not answered. */
   isSeeking: v.boolean(),
-  /** It has a disk, so it can come back. */
+  /** The node has a disk, so it can come back. */
   isKept: v.boolean(),
   isHybrid: v.boolean(),
 });
@@ -59,7 +59,7 @@ export type LastRun = Pick<Report, 'awaits' | 'isNew'> & { readonly hasCrashed: 
 export interface StoppedNode {
   readonly id: NodeId;
   readonly feeds: readonly FormerFeed[];
-  /** It stopped after this node did. */
+  /** That node stopped after this one did. */
   readonly isLater: boolean;
 }
 

@@ -50,7 +50,7 @@ export class MergeableStore implements StateStore {
     await settled({ gathers: true });
   }
 
-  /** It holds nothing: each save checks the spec. */
+  /** This store holds no lease, because each save checks the spec. */
   async release(): Promise<void> {}
 
   async #write(bytes: Uint8Array): Promise<void> {

@@ -65,7 +65,7 @@ export class RunStates {
 
   /**
    * Returns the input and the state of a run, and sets `run.saved`. Until they are found, it tells `onWait` why not.
-   * `token` is that of a strong run's grant.
+   * `token` is that of a strong run's lease.
    */
   async open(
     run: Run,
@@ -113,7 +113,7 @@ export class RunStates {
     return taken.saves.map((save) => states.savedOf(save));
   }
 
-  /** Returns the reason if something is out of reach, and undefined if the state has changed meanwhile. */
+  /** Returns the input and the state, or why one is out of reach, or undefined if the state has changed meanwhile. */
   async #search(
     run: Run,
     first: Spec,
@@ -157,7 +157,7 @@ export class RunStates {
     return bytes && { value: decodeStored<Value>(bytes) };
   }
 
-  /** Returns false if the run has been replaced. */
+  /** Reconciles the saves of a run that is about to start. Returns false if the run has been replaced. */
   #reconcileNow({ id, term }: Run, recorded: readonly Saved[] = []): boolean {
     const { spec, siblings = [] } = this.#specs.newest(id) ?? {};
     if (spec?.term !== term || spec.host !== this.#specs.self) return false;
@@ -211,7 +211,7 @@ export class RunStates {
       if (merged === undefined) return kept;
       if (merged.length <= maxStateBytes) return this.#specs.nextSave(id, spec, kept, inlineOf(merged));
     }
-    // It begins after this check has written its spec.
+    // The merge begins after this check has written its spec.
     const merging = Promise.resolve()
       .then(() => this.#mergeStored(agent, merge, other))
       .catch((error: unknown) => {

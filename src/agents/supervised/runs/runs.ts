@@ -18,7 +18,6 @@ import {
   type InstanceOwner,
   type InstanceParts,
 } from '../../shared/instance/instance.ts';
-import type { HostedKind } from '../../shared/kinds/kind-options.ts';
 import { includes } from '../../shared/states/version-vector.ts';
 import type { Placer } from '../placement/placer.ts';
 import { maxFailureBytes } from '../specs/entries.ts';
@@ -44,9 +43,9 @@ const shortestRunMs = 1_000;
 const mostAvoided = 16;
 /** How long a node that shuts down waits for a takeover, in addition to `startTimeoutMs`. Milliseconds. */
 const takeOverMs = 10_000;
-/** Not a failure of the agent: a link to the validators that breaks often must not use up `maxFailures`. */
-const grantEnded = new Error('Its grant has ended.');
-/** Nor is this: its code was replaced, or its memory differs from what it could save. */
+/** A lost lease is no failure of the agent: a link to the validators that breaks often must not use up `maxFailures`. */
+const leaseEnded = new Error('Its grant has ended.');
+/** Restarts an agent without a failure: its code was replaced, or its memory differs from what it could save. */
 const stale = new Error('It must start again.');
 const finishesAtOnce =
   "it kept finishing immediately after it started. With restart: 'permanent', done() starts it again; use 'transient'";
@@ -56,19 +55,15 @@ export class Runs {
   isLeaving = false;
   readonly states: RunStates;
   readonly #parts: RunsParts;
-  readonly #self: NodeId;
   readonly #specs: SpecStore;
-  readonly #kinds: ReadonlyMap<string, HostedKind>;
   /** Agents start and end in this asynchronous context, and not in that of the call that triggered the supervisor. */
   readonly #context = new OwnContext();
   readonly #agents: KnownAgents;
 
   constructor(parts: RunsParts) {
     this.#parts = parts;
-    this.#self = parts.self;
     this.#specs = parts.specs;
     this.#agents = parts.specs.agents;
-    this.#kinds = parts.kinds;
     this.states = new RunStates({ ...parts, runOf: (id) => this.get(id) });
   }
 
@@ -87,10 +82,8 @@ export class Runs {
     const all = [...this.#agents.all()];
     const leaving = all.flatMap((agent) => agent.leaving ?? []).filter(isMeant);
     const running = all.flatMap((agent) => agent.run ?? []).filter(isMeant);
-    const [pinned, movable] = [
-      running.filter((run) => this.#isPinned(run)),
-      running.filter((run) => !this.#isPinned(run)),
-    ];
+    const pinned = running.filter((run) => this.#isPinned(run));
+    const movable = running.filter((run) => !this.#isPinned(run));
     for (const { id } of pinned) this.#specs.end(id, 'unwanted');
     const hosts = this.#parts.placer.place(
       movable.map(({ id, kind }) => ({ id, kind, zone: this.#specs.newest(id)?.spec.zone })),
@@ -116,7 +109,7 @@ export class Runs {
 
   /** A temporary agent never starts again, so it goes on as it is. */
   #refresh(run: Run): void {
-    if (run.instance.isStopping || this.#kinds.get(run.kind)?.config.restart === 'temporary') return;
+    if (run.instance.isStopping || this.#parts.kinds.get(run.kind)?.config.restart === 'temporary') return;
     this.#parts.spawn(run.id, this.#ended(run, stale));
   }
 
@@ -137,7 +130,7 @@ export class Runs {
 
   start(agent: KnownAgent, spec: Spec): void {
     const { id } = agent;
-    const kind = this.#kinds.get(spec.kind);
+    const kind = this.#parts.kinds.get(spec.kind);
     if (kind === undefined || this.#isBackingOff(agent, spec)) return;
     if (this.isLeaving) {
       this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined }); // The scheduler missed the shutdown.
@@ -165,17 +158,17 @@ export class Runs {
     this.#parts.spawn(id, this.#context.run(this.#start, this, run));
   }
 
-  #ownerOf(run: () => Run, spec: Spec, needsGrant: boolean): InstanceOwner {
+  #ownerOf(run: () => Run, spec: Spec, needsLease: boolean): InstanceOwner {
     const ended = (error: unknown): void => this.#parts.spawn(run().id, this.#ended(run(), error));
     return {
       claim: claimStamp(spec),
-      needsGrant,
+      needsLease,
       staysRegistered: true,
       open: (token, signal) =>
         this.states.open(run(), spec, { token, signal }, (why) => this.#onWait(run(), why, true)),
-      // A strong agent waits while an earlier grant lasts, or the validators are unreachable.
+      // A strong agent waits while an earlier lease lasts, or the validators are unreachable.
       retryMs: (error, tries) => {
-        if (!needsGrant || !(isRetryable(error) || isQuorateError(error, 'ALREADY_REGISTERED'))) return undefined;
+        if (!needsLease || !(isRetryable(error) || isQuorateError(error, 'ALREADY_REGISTERED'))) return undefined;
         this.#onDelayed(run(), error);
         return pauseAfter(tries);
       },
@@ -184,7 +177,7 @@ export class Runs {
       onStale: () => this.#refresh(run()),
       onLost: (event) => {
         if (event !== undefined) this.#onLost(run(), event);
-        else if (!run().instance.isStopping) ended(grantEnded);
+        else if (!run().instance.isStopping) ended(leaseEnded);
       },
     };
   }
@@ -202,7 +195,7 @@ export class Runs {
       const spec = this.#specs.ofRun(id, run.term);
       // This write confirms to other nodes that the host runs the agent.
       if (spec !== undefined) {
-        const isTemporary = this.#kinds.get(run.kind)?.config.restart === 'temporary';
+        const isTemporary = this.#parts.kinds.get(run.kind)?.config.restart === 'temporary';
         const error = spec.failures === 0 ? undefined : spec.error;
         this.#specs.write(id, spec, {
           hasBegun: true,
@@ -245,7 +238,7 @@ export class Runs {
     return false;
   }
 
-  /** New messages wait, and follow the agent to its next node. */
+  /** Stops the instance of a run. New messages wait, and follow the agent to its next node. */
   #end({ instance }: Run, reason: Error, isHandOver = false): Promise<void> {
     return this.#context.run(instance.stop, instance, { reason, drain: 'calls', isHandOver });
   }
@@ -263,7 +256,7 @@ export class Runs {
   }
 
   #restart({ id, instance: { ranMs } }: Run, spec: Spec, thrown: unknown): void {
-    const kind = this.#kinds.get(spec.kind);
+    const kind = this.#parts.kinds.get(spec.kind);
     if (kind === undefined) return;
     const { restart, maxFailures = spec.hasWorked || spec.isDeclared ? 20 : 5 } = kind.config;
     const term = nextRun(spec.term);
@@ -271,11 +264,8 @@ export class Runs {
       this.#specs.end(id, 'done');
       return;
     }
-    if (
-      thrown === undefined
-        ? ranMs >= shortestRunMs
-        : (thrown === grantEnded || thrown === stale) && restart !== 'temporary'
-    ) {
+    const isBlameless = (thrown === leaseEnded || thrown === stale) && restart !== 'temporary';
+    if (thrown === undefined ? ranMs >= shortestRunMs : isBlameless) {
       this.#specs.write(id, spec, { term, failures: 0, avoid: [] });
       return;
     }
@@ -293,7 +283,7 @@ export class Runs {
     } else if (failures === 1) this.#specs.write(id, spec, { term, failures, error, avoid: [] });
     else {
       // A second failure may be the fault of this node.
-      const avoid = [...new Set([...spec.avoid, this.#self])].slice(-mostAvoided);
+      const avoid = [...new Set([...spec.avoid, this.#specs.self])].slice(-mostAvoided);
       const [host] = this.#parts.placer.place([{ id, kind: spec.kind, zone: spec.zone, avoid }]);
       this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), failures, error, avoid, host });
     }
@@ -301,9 +291,9 @@ export class Runs {
 
   #onLost(run: Run, { reason, winner, record }: LostEvent): void {
     run.lostAt = this.#parts.clock.now();
-    // It lost to another run of the same agent, whose spec may still be in flight.
+    // The run lost its id to another run of the same agent, whose spec may still be in flight.
     if (reason === 'conflict' && winner?.kind === record.kind) return;
-    const why = reason === 'lease' ? grantEnded : new Error('Its id belongs to another registration.');
+    const why = reason === 'lease' ? leaseEnded : new Error('Its id belongs to another registration.');
     this.#parts.spawn(run.id, this.#ended(run, why));
   }
 
@@ -321,8 +311,8 @@ export class Runs {
     await this.#end(run, reason);
     await this.#noteEnd(id);
     // Normally the run stays registered, so that messages wait for the new run to take the id.
-    // A stand-in or a run that waits for a grant cannot take it.
-    const isInTheWay = spec.aside !== undefined || this.#kinds.get(run.kind)?.config.consistency === 'strong';
+    // A stand-in or a run that waits for a lease cannot take it.
+    const isInTheWay = spec.aside !== undefined || this.#parts.kinds.get(run.kind)?.config.consistency === 'strong';
     // Nor can a run whose claim is already the lowest possible, as after a forged spec.
     if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.instance.leave();
     this.#parts.check(id);

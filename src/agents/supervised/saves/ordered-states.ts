@@ -105,7 +105,7 @@ export class OrderedStates {
   mayHave(id: AgentId): boolean {
     if (this.#filter.covers(id)) return true;
     if (this.#hasRefreshed) return false;
-    // This node is new or was away, and others know more.
+    // This node's filter is too old to tell if another node announces a later version.
     const { entries } = this.#parts;
     const versions = [...entries.of(versionKey), ...entries.hiddenOf(versionKey)];
     return versions.some(([, version]) => typeof version === 'number' && version > this.#version);

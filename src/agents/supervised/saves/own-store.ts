@@ -67,7 +67,7 @@ export class OwnStore {
     return this.#use(async () => undefined);
   }
 
-  /** A long value may be here only in part. */
+  /** Whether this store holds the value. Of a long one, it may hold only some chunks. */
   has({ hash }: ValueReference): boolean {
     return this.#held.has(hash);
   }
@@ -148,7 +148,7 @@ export class OwnStore {
     for (const [hash, bytes] of written) if (this.#unwritten.get(hash) === bytes) this.#unwritten.delete(hash);
   }
 
-  /** Reads a record that is no value. */
+  /** Reads a named record, which no spec refers to and no sweep removes. */
   note(name: string): Promise<Uint8Array | undefined> {
     return this.#use(async ({ chunks }) => chunks.get(notePrefix + name));
   }
@@ -196,7 +196,7 @@ export class OwnStore {
   #short(hash: Hash): Uint8Array | undefined {
     const bytes = this.#unwritten.get(hash) ?? this.#opened?.chunks.get(shortPrefix + hash);
     if (bytes === undefined || hashOf(bytes) === hash) return bytes;
-    this.#held.delete(hash); // It is fetched again.
+    this.#held.delete(hash); // The value is damaged, and will be fetched again.
     return undefined;
   }
 

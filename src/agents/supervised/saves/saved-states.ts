@@ -82,7 +82,7 @@ export class SavedStates {
     const { peers } = this.#parts;
     if (peers === undefined) return false;
     const pin = this.store.pin(stored);
-    // It needs no abort: when the node stops, all transfers fail at once.
+    // The wait needs no abort: when the node stops, all transfers fail at once.
     await this.#spreading.acquire(new AbortController().signal);
     const first = Promise.withResolvers<boolean>();
     const candidates = this.#likelyHolders(agent);
@@ -105,7 +105,7 @@ export class SavedStates {
     const { store, orderedStates, onError } = this.#parts;
     const own = await store.read(reference);
     if (own !== undefined) return own;
-    // A short state is in its row.
+    // The validators keep a short state in the row of its save, so it comes with the saves.
     if (isShort(reference)) for (const save of (await orderedStates.read(agent.id)) ?? []) this.#keepShort(save.state);
     const loading = isShort(reference) ? undefined : orderedStates.load(reference);
     const ordered = await loading?.catch(ignoring('ARCHIVE_UNAVAILABLE'));
@@ -162,7 +162,8 @@ export class SavedStates {
     const staying = new Set(hosts.staying(kind));
     const inTurn = (nodes: readonly NodeId[]): NodeId[] =>
       nodes.slice(0, maxAsked).map((_, turn) => ownerOf(id, nodes, turn) as NodeId);
-    const [able, rest] = [others.filter((node) => staying.has(node)), others.filter((node) => !staying.has(node))];
+    const able = others.filter((node) => staying.has(node));
+    const rest = others.filter((node) => !staying.has(node));
     return [...inTurn(able), ...inTurn(rest)].slice(0, maxAsked);
   }
 }

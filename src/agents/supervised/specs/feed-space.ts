@@ -17,7 +17,7 @@ export type KeepValue = (bytes: Uint8Array) => ValueReference;
 
 /** Saves and starts leave this much for the agents of a node that dies, and for the other users of the feed. */
 const reserveBytes = 512 * 1024;
-/** A reference would save nothing. */
+/** A state of up to this size stays in its spec, because a reference would save nothing. */
 export const tinyBytes = 128;
 /** A save stays in its spec at least this long, so that other nodes receive it. Milliseconds. */
 const freshMs = 1_000;
@@ -56,7 +56,7 @@ export class FeedSpace {
     return false;
   }
 
-  /** Whether so little is left that only agents which were accepted before may have it. */
+  /** Whether the feed is too full for new agents. Its last room is kept for those that exist. */
   get isExhausted(): boolean {
     return this.#entries.roomBytes < reserveBytes / 2 && this.#bulky.size === 0;
   }
@@ -73,7 +73,8 @@ export function shrunk(spec: Spec, keep: KeepValue): Spec {
     const bytes = value === undefined ? undefined : encodeInline(value);
     return bytes === undefined || bytes.length <= tinyBytes / 2 ? undefined : keep(bytes);
   };
-  const [stored, storedInput] = [referenceTo(spec.state), referenceTo(spec.input)];
+  const stored = referenceTo(spec.state);
+  const storedInput = referenceTo(spec.input);
   return {
     ...spec,
     ...(stored && { state: undefined, stored }),

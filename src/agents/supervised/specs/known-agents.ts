@@ -35,7 +35,7 @@ export interface Run {
   readonly instance: AgentInstance;
   /** The state that the agent started from or saved last in its spec; undefined until its factory is called. */
   saved?: Saved;
-  /** Its store, if it is strong. */
+  /** The run's store, if the agent is strong. */
   record?: FencedStore;
   /** When another registration took the id (`clock.now`). */
   lostAt?: number;
@@ -44,7 +44,7 @@ export interface Run {
 /** Times are those of `clock.now`. Only `KnownAgents` writes the fields that are read-only. */
 export interface KnownAgent {
   readonly id: AgentId;
-  /** It outlasts the entry: a host that restarts may lose its specs, but its agents must run again. */
+  /** The spec outlasts its entry: a host that restarts may lose its specs, but its agents must run again. */
   readonly current?: Current | undefined;
   /** The last forgotten ending. A node that returns after a long time may still have the agent, and must not restart it. */
   readonly tombstone?: WrittenSpec | undefined;
@@ -56,19 +56,19 @@ export interface KnownAgent {
   epoch?: number;
   /** A run that has ended but is still registered, so that messages wait until the agent runs elsewhere. */
   leaving?: Run | undefined;
-  /** When it may restart after a failure. */
+  /** When the agent may restart after a failure. */
   backoff?: { readonly term: number; readonly until: number } | undefined;
   /** The last save by this process, while this node has a spec of the agent. */
   lastSave?: SaveName | undefined;
-  /** Its host before this node restarted. That host may be restarting too. */
+  /** The agent's host before this node restarted. That host may be restarting too. */
   awaited?: NodeId | undefined;
-  /** Since when it has needed a scheduler, and when this node last chose a host. */
+  /** Since when the agent has needed a scheduler, and when this node last chose a host. */
   unassigned?: { readonly since: number; placedAt?: number } | undefined;
-  /** Why this node could not write its next host. */
+  /** Why this node could not write the agent's next host. */
   problem?: string | undefined;
-  /** Since when it has been without a host, or its host has been unable to start it. */
+  /** Since when the agent has been without a host, or its host has been unable to start it. */
   waitingSince?: number | undefined;
-  /** Since when its stand-in on this node has been on the larger side. */
+  /** Since when the agent's stand-in on this node has been on the larger side. */
   largerSince?: number | undefined;
   /** When this node first saw the ending with this `at`, and its present `archivedAt`. */
   ending?: Pick<Spec, 'at' | 'archivedAt'> & { readonly seenAt: number; readonly changedAt: number };

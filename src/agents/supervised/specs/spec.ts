@@ -21,7 +21,7 @@ export type Ending = 'stopped' | 'done' | 'failed' | 'unwanted';
 export interface Spec extends Saved {
   readonly kind: string;
   readonly input: Value;
-  /** Names the input if it has had to make room. */
+  /** Refers to the input, if that has left the spec to make room in the feed. */
   readonly storedInput?: ValueReference | undefined;
   /** Equal to `savedAt` once the agent has ended and the validators keep its state. */
   readonly archivedAt: number;
@@ -148,6 +148,7 @@ export function originOf({ born, origin }: Spec, saves: readonly Saved[]): numbe
 /** Returns whether a host was ever chosen. Until then the spec is a request, which several callers may have made. */
 export const isPlaced = ({ spec: { term, host } }: WrittenSpec): boolean => term > 0 || host !== undefined;
 
+const hasEnded = ({ ending }: Spec): boolean => ending !== undefined;
 const isOver = ({ ending }: Spec): boolean => ending !== undefined && ending !== 'failed';
 
 /** Returns whether `a` outranks `b`. The registry resolves a conflict between two runs the same way. */
@@ -162,9 +163,9 @@ function isNewer(a: WrittenSpec, b: WrittenSpec): boolean {
   if (byClaim !== 0) return byClaim < 0;
   // All stand-ins for one run have the same claim.
   if (a.spec.term !== b.spec.term) return a.spec.term > b.spec.term;
-  const [hasEnded, otherHasEnded] = [a.spec.ending !== undefined, b.spec.ending !== undefined];
-  if (hasEnded !== otherHasEnded) return hasEnded;
-  const [host, otherHost] = [a.spec.host ?? '~', b.spec.host ?? '~'];
+  if (hasEnded(a.spec) !== hasEnded(b.spec)) return hasEnded(a.spec);
+  const host = a.spec.host ?? '~';
+  const otherHost = b.spec.host ?? '~';
   if (host !== otherHost) return host < otherHost;
   if (a.spec.at !== b.spec.at) return a.spec.at > b.spec.at;
   // Other nodes may hold copies of the host's spec. Prefer the original.
@@ -206,7 +207,7 @@ export function isSibling(other: Spec, current: Spec): boolean {
   return encodeInline(other.state ?? null).length <= maxStateBytes;
 }
 
-/** Further siblings are found when these have been resolved. */
+/** The most siblings that are kept. Further ones are found when these have been resolved. */
 const maxSiblings = 4;
 
 /** Returns a few of the siblings, none of which includes another. */

@@ -24,11 +24,11 @@ export interface DecisionInput {
   readonly isWritten: boolean;
   /** Whether the host is live, hosts the kind, and has not lost the spec in a restart. */
   readonly isHosted: boolean;
-  /** Whether its parent has ended. */
+  /** Whether the agent's parent has ended. */
   readonly isOrphan: boolean;
   /** Whether the host is unreachable but keeps the agent. Called only when a scheduler has to act. */
   readonly isLeftAlone: () => boolean;
-  /** Called only when a scheduler has to act. */
+  /** Whether this node is the agent's scheduler. Called only when a scheduler has to act. */
   readonly isScheduler: () => boolean;
 }
 

@@ -20,7 +20,7 @@ export interface RetentionParts {
   readonly unregister: (id: AgentId) => void;
 }
 
-/** As long as a removed node is remembered. Milliseconds. */
+/** The spec of an ended agent stays as long as a removed node is remembered. Milliseconds. */
 const keepEndedMs = 60 * 60_000;
 /**
  * Ended agents of each node that `agents.list()` shows, for up to an hour. Without validators they all stay listed, and

@@ -122,7 +122,7 @@ export class Scheduler {
     const { specs, retention, runs } = this.#parts;
     const { spec } = newest;
     if (host === undefined && !isPlaced(newest) && retention.isOld(spec)) {
-      specs.end(id, 'unwanted'); // Nobody waits for it any more.
+      specs.end(id, 'unwanted'); // Nobody waits for the agent any more.
       return;
     }
     const term = runs.termElsewhere(id, spec);

@@ -1,8 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { missingIn, openState, type StateShape, storedState } from '../../../../src/agents/shared/states/defaults.ts';
 import { encodeState } from '../../../../src/agents/shared/states/state-store.ts';
-import { readVersioned } from '../../../../src/agents/shared/states/versions.ts';
+import {
+  missingIn,
+  openState,
+  readVersioned,
+  type StateShape,
+  storedState,
+} from '../../../../src/agents/shared/states/stored-form.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { decodeStored } from '../../../../src/protocols/store/store.ts';
 
