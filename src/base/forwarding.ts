@@ -30,7 +30,7 @@ export const passive: unique symbol = Symbol.for('quorate.passive');
 
 export interface RunControl {
   /** Aborts when this node stops executing the run, which is after its undos. */
-  readonly tenure: { readonly over: { readonly aborted: boolean; listen(listener: () => void): void } };
+  readonly over: { readonly aborted: boolean; listen(listener: () => void): void };
   /** The code is still at work: until this resolves it gets no outcome, and does not count as stalled. */
   waitFor(reaction: Promise<void>): void;
   /** Lets the running steps end, and gives the run back. */

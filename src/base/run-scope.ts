@@ -16,7 +16,7 @@ export interface RunScope {
     };
     readonly isOfAgent: boolean;
     readonly over: { readonly aborted: boolean };
-    readonly lookahead?: { beforeEffect(): Promise<void> | undefined } | undefined;
+    beforeEffect(): Promise<void> | undefined;
   };
   readonly step?: { readonly isUndo: boolean };
 }
@@ -52,7 +52,7 @@ export function nextSlice(costMs?: number): Promise<void> | undefined {
 /** Returns a promise if an effect of the calling code must wait until a result is stored. It rejects if the run is lost. */
 export function beforeEffect(): Promise<void> | undefined {
   const place = runScope.getStore();
-  return place?.step === undefined ? place?.tenure.lookahead?.beforeEffect() : undefined;
+  return place?.step === undefined ? place?.tenure.beforeEffect() : undefined;
 }
 
 /** Like `beforeEffect`, and resolves with the value as it is now. The caller may change it meanwhile. */

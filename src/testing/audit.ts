@@ -5,7 +5,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { StateReader } from '../protocols/store/store.ts';
 import { decoded, failureIn } from '../work/workflows/failures.ts';
-import { defaultStallMs } from '../work/workflows/run/delivery.ts';
+import { defaultStallMs } from '../work/workflows/run/execution.ts';
 import type { Audit, Replayed, Replayer } from '../work/workflows/worker/dry-run.ts';
 import { later } from './later.ts';
 
@@ -15,10 +15,10 @@ export const auditWith =
   async (execution, run, first) => {
     if (!code.defines(run) || code.isForwarded(run)) return;
     await execution.written();
-    const signal = execution.tenure.over.share();
+    const signal = execution.over.share();
     // A partition that the test has made must not fail the call.
     const patiently = { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
-    const { home, client } = execution.tenure.run.store;
+    const { home, client } = execution.run.store;
     const reader: StateReader = {
       home,
       query: (query) => client.retry((within) => client.query(query, within), patiently),

@@ -27,8 +27,7 @@ interface Target {
 
 export function forwardRun(flow: Flow, worker: Worker | undefined, target: Target): Promise<unknown> {
   const control: RunControl = Reflect.get(flow, forwarded);
-  if (worker !== undefined && !control.tenure.over.aborted)
-    return new RunProxy(flow, control, worker, target).result.promise;
+  if (worker !== undefined && !control.over.aborted) return new RunProxy(flow, control, worker, target).result.promise;
   const never = new Promise<void>(() => undefined);
   control.waitFor(never);
   void control.handOver();
@@ -71,7 +70,7 @@ class RunProxy {
       onLost: () => void control.abandon(),
       onDrain: () => void control.handOver(),
     });
-    control.tenure.over.listen(() => {
+    control.over.listen(() => {
       this.#takeEager()?.drop();
       worker.send({ type: 'cancel', id: this.#id });
       worker.end(this.#id);

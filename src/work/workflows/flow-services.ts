@@ -4,7 +4,7 @@ import type { ObservedVariable } from '../../protocols/variables/variables.ts';
 import type { Homes } from '../homes/homes.ts';
 import type { Workflows } from './workflows.ts';
 
-/** What flows need of their node besides the store: `execution.tenure.run.store.services`. */
+/** What flows need of their node besides the store: `execution.run.store.services`. */
 export interface FlowServices {
   readonly homes: Homes;
   workflows(): Workflows;

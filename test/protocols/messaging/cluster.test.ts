@@ -527,7 +527,12 @@ test('a peer is told that a call comes from a run', async () => {
   b.register('agent', () => 'ok');
   const told: boolean[] = [];
   b.messaging.dispatcher.refusalOfSubject = ({ hasBegun }) => void told.push(hasBegun === true);
-  const tenure = { run: { id: 'run', subject: 'ada', store: {} }, isOfAgent: false, over: { aborted: false } };
+  const tenure = {
+    run: { id: 'run', subject: 'ada', store: {} },
+    isOfAgent: false,
+    over: { aborted: false },
+    beforeEffect: () => undefined,
+  };
   await runScope.run({ tenure }, () => a.messaging.call('agent', 1, { subject: 'ada' }));
   b.register('asked', (_, call) => Reflect.get(call, 'hasBegun') === true);
   told.push(await runScope.run({ tenure }, () => a.messaging.call<boolean>('asked', 1)));

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { durable, type Flow, type Mesh } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
-import { maxUnstored } from '../../../src/work/workflows/run/optimism.ts';
+import { maxUnstored } from '../../../src/work/workflows/run/core/state.ts';
 import { Scene } from '../../work/workflows/scene.ts';
 import { costly, seeds } from '../seeds.ts';
 

@@ -281,7 +281,7 @@ export class AgentRunner {
       },
       beforeEnd: () => {
         begun.commit = memory.prepare(draft);
-        if (begun.commit?.isLarge) execution.tenure.lookahead?.disable();
+        if (begun.commit?.isLarge) execution.tell({ type: 'effect' });
       },
       changes: () => changesIn(draft),
       sendEnd: (command) => this.#sendEnd(begun, command),
@@ -289,7 +289,7 @@ export class AgentRunner {
     });
     const begun: Begun = { execution, draft, rested: rested.promise };
     this.#executions.add(execution);
-    execution.tenure.over.listen(() => {
+    execution.over.listen(() => {
       this.#executions.delete(execution);
       rested.resolve(undefined);
     });

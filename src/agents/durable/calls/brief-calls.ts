@@ -97,7 +97,7 @@ export class BriefCalls {
       resolve();
     };
     this.#ending = promise;
-    execution.tenure.over.listen(endWait);
+    execution.over.listen(endWait);
     void rested.then((end) => end ?? endWait());
   }
 

@@ -19,7 +19,7 @@ import type { Draft } from '../../shared/instance/memory.ts';
  */
 export function withCheckedSteps(flow: MeshFlow, draft: Draft, execution: Execution): MeshFlow {
   const copy = (): unknown => attempt(() => copyPayload(draft.state), isQuorateError);
-  const progress = (): number => draft.uses + execution.delivered;
+  const progress = (): number => draft.uses + execution.state.delivered;
   const { memory } = draft;
   const explained = async (work: (context: StepContext) => unknown, context: StepContext): Promise<unknown> => {
     try {

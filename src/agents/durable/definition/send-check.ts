@@ -27,7 +27,7 @@ export function sendCheck(isStrict: (agent: AgentId) => boolean, warn: Warn): Se
     // The validators store one run for each key, however often it is started.
     const isKeyedStart = options?.idempotencyKey !== undefined && `${options.method}`.endsWith(startSuffix);
     // Only the `start` of a reference waits until the results that an action has seen are stored.
-    if (isKeyedStart && (place.tenure.lookahead === undefined || 'awaitsJournal' in options)) return;
+    if (isKeyedStart && (place.tenure.run.lead !== 'one' || 'awaitsJournal' in options)) return;
     report(outsideOfStep(place.tenure.run.workflow, options), drafts.getStore()?.memory.isStrict === true);
   };
 }

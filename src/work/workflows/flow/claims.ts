@@ -22,13 +22,12 @@ export async function sendClaim(
   wait: { readonly call: number; readonly name: string; readonly timeoutMs: number | undefined },
   claim: Claim,
 ): Promise<void> {
-  const { id, token, tenure } = execution;
+  const { id, token, run, over } = execution;
   const { call, name } = wait;
   try {
-    if (claim.check)
-      await tenure.run.store.client.retry(claim.check, { ...resendForever, signal: tenure.over.share() });
+    if (claim.check) await run.store.client.retry(claim.check, { ...resendForever, signal: over.share() });
     const command = { kind: 'journal.hold', id, token, ...wait, command: claim.command(call) };
-    const answer = await tenure.run.store.client.repeat(command, { ...resendForever, signal: tenure.over.share() });
+    const answer = await run.store.client.repeat(command, { ...resendForever, signal: over.share() });
     if (answer.ok) return await execution.readUpTo(Number(answer.value));
     if (answer.data['id'] === id && ['STALE_TOKEN', 'NOT_FOUND'].includes(answer.code))
       return execution.stop(notOwner());

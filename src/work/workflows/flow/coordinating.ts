@@ -100,16 +100,16 @@ export class Coordinator implements Coordinating {
   }
 
   get store(): Store {
-    return this.#execution.tenure.run.store;
+    return this.#execution.run.store;
   }
 
   get tenure(): Tenure {
-    return this.#execution.tenure;
+    return this.#execution;
   }
 
   /** Returns a hash that no other call of any run has. */
   hashOf(call: number, label: string): string {
-    return hash('sha256', this.#execution.keys.of(call, label), 'hex');
+    return hash('sha256', this.#execution.keyOf(call, label), 'hex');
   }
 
   /** Runs a step once the journal has the wait. The signal also aborts when the wait ends, and `run` must then resolve. */
@@ -136,14 +136,16 @@ export class Coordinator implements Coordinating {
     const step = { name, options: persistent, isChild: false, frees: frees?.call };
     execution.register(name, {
       begin: (call) => execution.perform(call, { ...step, run: ({ signal }) => run(signal) }),
-      ...{ resolve, reject, errorOf: (error) => stepFailed(execution.id, name, error) },
+      resolve,
+      reject,
+      errorOf: (error) => stepFailed(execution.id, name, error),
     });
     return promise as Promise<T>;
   }
 
   /** Returns the name under which the validators know something, and whether those of this run's home keep it. */
   #place(name: string, scope: InScope['scope']): Place {
-    const { store } = this.#execution.tenure.run;
+    const { store } = this.#execution.run;
     const isOfZone = checked(scopeArguments, { scope }).scope === 'zone';
     if (!isOfZone && !name.startsWith('zone/')) return { id: name, isHere: store.home === rootName };
     const prefix = `zone/${zoneOfRun(store, this.#execution.id)}/`;

@@ -13,10 +13,8 @@ import { kindAbove } from '../../host-rules.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from '../calls.ts';
 import { decoded, notApproved, replaysForever, stepFailed } from '../failures.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
-import type { Undo } from '../run/attempts.ts';
 import type { Execution } from '../run/execution.ts';
-import type { Call } from '../run/open-calls.ts';
-import { hasHome } from '../run/tenure.ts';
+import { type Call, hasHome, type Undo } from '../run/tenure.ts';
 import { Coordinator } from './coordinating.ts';
 import { flowFind } from './flow-find.ts';
 import { flowVariable } from './flow-variable.ts';
@@ -75,11 +73,11 @@ const childArguments = v.object({
 const maxShownBytes = 1_024;
 
 const coordinating = Symbol('coordinating');
-type OwnFlow = MeshFlow & { readonly [forwarded]: RunControl; readonly [coordinating]: Coordinator };
+type OwnFlow = MeshFlow & { readonly [forwarded]: RunControl; readonly [coordinating]: () => Coordinator };
 
 /** Returns what the library's own code needs of a flow that `flowOver` has made. */
 export function partsOfFlow(flow: MeshFlow): { readonly store: Store; readonly coordinator: Coordinator } {
-  const coordinator = (flow as OwnFlow)[coordinating];
+  const coordinator = (flow as OwnFlow)[coordinating]();
   return { store: coordinator.store, coordinator };
 }
 
@@ -89,14 +87,14 @@ export function flowOver(
   replay: () => void,
 ): OwnFlow {
   const { id } = execution;
-  const waits = new Waits(execution);
-  const coordinator = new Coordinator(execution, waits, agent);
+  const waits = lazily(() => new Waits(execution));
+  const coordinator = lazily(() => new Coordinator(execution, waits(), agent));
   let hasPerformed = false;
 
   /** A promise may reject before the code awaits it, especially when the failure is replayed from the journal. */
   function handedOut<Method extends (...given: never[]) => Promise<unknown>>(method: Method, isWait = false): Method {
     const calling = (...given: Parameters<Method>): Promise<unknown> => {
-      const waiting = isWait ? waits.collect(() => method(...given)) : undefined;
+      const waiting = isWait ? waits().collect(() => method(...given)) : undefined;
       const promise = waiting?.result ?? method(...given);
       ignorePromise(promise);
       return racePromise(promise, waiting?.begun[0]);
@@ -110,7 +108,7 @@ export function flowOver(
     const left = [...items].entries(); // The code may change its list meanwhile.
     let hasFailed = false;
     const work = async (): Promise<void> => {
-      waits.maps += 1;
+      waits().maps += 1;
       try {
         for (const [index, item] of left) {
           if (hasFailed) return;
@@ -120,7 +118,7 @@ export function flowOver(
         hasFailed = true;
         throw error;
       } finally {
-        waits.maps -= 1;
+        waits().maps -= 1;
       }
     };
     await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, work));
@@ -133,13 +131,14 @@ export function flowOver(
     subject,
     [forwarded]: execution,
     get now() {
-      return execution.now;
+      return execution.state.now;
     },
     get token() {
+      execution.requireAssignment();
       return execution.token;
     },
     get signal() {
-      return execution.signal;
+      return execution.halted.share();
     },
     step: handedOut(async <T>(name: string, run: (context: StepContext) => T | Promise<T>, given?: StepOptions<T>) => {
       checkCall('flow.step', stepArguments, given, { name, run });
@@ -160,13 +159,13 @@ export function flowOver(
       const given = checkCall('patched', patchArguments, typeof options === 'number' ? {} : options, { name });
       return execution.patched(given.name, given.retired);
     },
-    find: handedOut((criteria, options) => flowFind(flow, execution.tenure.run, criteria, options)),
-    variable: (name) => flowVariable(flow, execution.tenure.run.store.services, name),
-    lock: handedOut((name, options) => coordinator.lock(name, options), true),
-    semaphore: handedOut((name, options) => coordinator.semaphore(name, options), true),
-    arrive: handedOut((barrier, options) => coordinator.arrive(barrier, options), true),
-    propose: handedOut((name, options) => coordinator.propose(name, options), true),
-    auction: handedOut((name, options) => coordinator.auction(name, options), true),
+    find: handedOut((criteria, options) => flowFind(flow, execution.run, criteria, options)),
+    variable: (name) => flowVariable(flow, execution.run.store.services, name),
+    lock: handedOut((name, options) => coordinator().lock(name, options), true),
+    semaphore: handedOut((name, options) => coordinator().semaphore(name, options), true),
+    arrive: handedOut((barrier, options) => coordinator().arrive(barrier, options), true),
+    propose: handedOut((name, options) => coordinator().propose(name, options), true),
+    auction: handedOut((name, options) => coordinator().auction(name, options), true),
     [coordinating]: coordinator,
     map,
     all: handedOut(async (tasks, options) => {
@@ -176,7 +175,7 @@ export function flowOver(
     race: handedOut(async (contenders) => {
       checked(raceArguments, { contenders });
       execution.assertOutsideOfSteps('race');
-      return (await race(waits, contenders)) as never;
+      return (await race(waits(), contenders)) as never;
     }),
     sleep: handedOut(async (ms, options) => {
       // In `times.map(flow.sleep)`, the second argument is an index.
@@ -186,14 +185,14 @@ export function flowOver(
     }),
     event: handedOut(async (name, options = {}) => {
       const { timeoutMs, signal } = checkCall('flow.event', waitArguments, options, { name });
-      return (await waits.begin({ label: `event ${name}`, timeoutMs, signal }).outcome) as never;
+      return (await waits().begin({ label: `event ${name}`, timeoutMs, signal }).outcome) as never;
     }, true),
     approve: handedOut(async (name, given, options = {}) => {
       const { timeoutMs, signal, granted, checkQuestion } = checkCall('flow.approve', askArguments, options, { name });
       const question = encodeLarge('A question', given);
       const known = granted ? { value: { approved: true } } : undefined;
       const label = `approval ${name}`;
-      const answer = await waits.begin({ label, question, checkQuestion, known, timeoutMs, signal }).outcome;
+      const answer = await waits().begin({ label, question, checkQuestion, known, timeoutMs, signal }).outcome;
       const approval = { ...(answer as object) } as Approval;
       if (approval.approved !== true) throw notApproved(id, name, approval);
       return approval;
@@ -205,7 +204,7 @@ export function flowOver(
     continueAsNew: handedOut(async (input) => {
       execution.assertOutsideOfSteps('continueAsNew');
       const value = encodeLarge('The input of a workflow', input);
-      void execution.close(async () => ({ kind: 'continued', value, unread: await waits.withdrawAll() }));
+      void execution.close(async () => ({ kind: 'continued', value, unread: await waits().withdrawAll() }));
       return new Promise<never>(() => undefined);
     }),
     replay: handedOut(async () => {
@@ -216,6 +215,11 @@ export function flowOver(
     }),
   };
   return flow;
+}
+
+function lazily<T>(make: () => T): () => T {
+  let made: T | undefined;
+  return () => (made ??= make());
 }
 
 /** Fails now if the note of the step could not be written later. That has one more level, and a few more bytes. */
@@ -248,7 +252,7 @@ function child(execution: Execution, workflow: string, given: unknown, options: 
   const { id: chosenId, undo = false } = options;
   const name = `run ${workflow}`;
   if (chosenId !== undefined) requireSameHome(execution, chosenId);
-  const idOf = (number: number): string => chosenId ?? execution.keys.of(number, name);
+  const idOf = (number: number): string => chosenId ?? execution.keyOf(number, name);
   const input = encodeInput('The input of a workflow', given); // The code may change it before the child starts.
   const shownOf = (number: number) => ({
     child: idOf(number),
@@ -268,8 +272,8 @@ function child(execution: Execution, workflow: string, given: unknown, options: 
 }
 
 /** A parent and its child are in one journal. An agent that a spread kind has left in the root keeps its freedom. */
-function requireSameHome({ id, tenure }: Execution, childId: string): void {
-  const { store } = tenure.run;
+function requireSameHome({ id, run }: Execution, childId: string): void {
+  const { store } = run;
   // A single process has only the root, and still refuses what a site would.
   const isAway = store.home !== rootName || store.services?.homes.ruleOf(kindAbove(id)) === 'zone';
   if (unitOf(id) === unitOf(childId) || !(isAway || hasHome(store, childId))) return;

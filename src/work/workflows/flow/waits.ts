@@ -52,10 +52,10 @@ export function failOnAbort(
   const fail = (): void => void execution.write({ kind: 'failed', ...place, value: encodeAbort(signal) });
   const over = new AbortController();
   if (signal.aborted) fail();
-  else signal.addEventListener('abort', fail, { once: true, signal: firstOf(over.signal, execution.signal) });
-  execution.tenure.listeners += 1;
+  else signal.addEventListener('abort', fail, { once: true, signal: firstOf(over.signal, execution.halted.share()) });
+  execution.listeners += 1;
   const onEnded = (): void => {
-    execution.tenure.listeners -= 1;
+    execution.listeners -= 1;
     over.abort();
   };
   ignorePromise(ended.finally(onEnded));
@@ -87,9 +87,10 @@ export class Wait {
     onLost: (wait: Wait) => void,
   ) {
     const { label, timeoutMs = 0 } = terms;
-    const [outcome, signal] = [Promise.withResolvers<Value>(), Promise.withResolvers<Signal | undefined>()];
+    const outcome = Promise.withResolvers<Value>();
+    const signal = Promise.withResolvers<Signal | undefined>();
     this.label = label;
-    this.call = execution.calls.made;
+    this.call = execution.state.calls.made;
     this.#isClaim = terms.claim !== undefined;
     this.outcome = outcome.promise;
     this.signal = signal.promise;
@@ -123,7 +124,7 @@ export class Wait {
   }
 
   get isStoredAsOpen(): boolean {
-    return this.#execution.calls.waitingSince(this.call) !== undefined;
+    return this.#execution.state.calls.waitingSince(this.call) !== undefined;
   }
 
   async #begin(call: number, terms: WaitSpec, unread: Promise<Signal | undefined> | undefined): Promise<void> {
@@ -149,7 +150,7 @@ export class Wait {
     if (signal !== undefined) failOnAbort(execution, { call, name }, signal, this.signal);
     if (timeoutMs === undefined) return;
     void Promise.resolve(written).then(() => {
-      const since = execution.calls.waitingSince(call);
+      const since = execution.state.calls.waitingSince(call);
       if (since !== undefined) execution.after(call, since, timeoutMs, { kind: 'failed', call, name });
     });
   }
@@ -196,7 +197,7 @@ export class Waits {
     const unread = this.#losers.has(label) ? this.#takeUnread(label) : undefined;
     const wait = new Wait(this.#execution, terms, unread, (loser) => this.#lose(loser));
     ignorePromise(wait.outcome);
-    this.#deliveredAtBegin.set(wait, this.#execution.delivered);
+    this.#deliveredAtBegin.set(wait, this.#execution.state.delivered);
     add(this.#open, wait);
     void wait.signal.then((signal) => {
       remove(this.#open, wait);
@@ -208,7 +209,8 @@ export class Waits {
 
   /** Calls `start`, and returns its result with the waits that it began at once. */
   collect<T>(start: () => T): { readonly result: T; readonly begun: Wait[] } {
-    const [outer, found] = [this.#collector, [] as Wait[]];
+    const outer = this.#collector;
+    const found: Wait[] = [];
     this.#collector = found;
     try {
       return { result: start(), begun: found };
@@ -255,7 +257,7 @@ export class Waits {
   #warnOfOverlap(label: string): void {
     const [oldest] = this.#open.get(label) ?? [];
     if (oldest === undefined || this.#hasWarned || this.maps > 0 || !isEvent(label)) return;
-    if (this.#deliveredAtBegin.get(oldest) === this.#execution.delivered || this.#losers.get(label)?.has(oldest))
+    if (this.#deliveredAtBegin.get(oldest) === this.#execution.state.delivered || this.#losers.get(label)?.has(oldest))
       return;
     if (oldest.withdrawal !== undefined) return;
     this.#hasWarned = true;

@@ -54,7 +54,7 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
 
   /** A step would count each restart against the run, and keep a node from stopping at once. */
   function signalWhenFreed({ tenure }: Coordinator, id: string, { home }: StandInRequest): void {
-    if (tenure.run.onVerdict !== undefined) return;
+    if (tenure.run.isDry) return;
     const { client, onError } = homes.at(home).store;
     // What this node has read in a home must not take effect after the grace period of a restored one.
     const soon = { timeoutMs: graceMs / 2 };

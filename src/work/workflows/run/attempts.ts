@@ -1,71 +1,25 @@
 /** Runs the functions of one run's steps and undos: with retries and timeouts, when a slot is free and no pause holds. */
 
 import { encodeLarge } from '../../../base/encoding/codec.ts';
-import { isQuorateError, limitedForMs, type QuorateError, stopped } from '../../../base/errors.ts';
+import { isQuorateError, limitedForMs, type QuorateError } from '../../../base/errors.ts';
 import type { EagerPermit } from '../../../base/forwarding.ts';
 import { during, type Work } from '../../../base/reporting/telemetry.ts';
 import { Backoff } from '../../../base/runtime/backoff.ts';
 import { pause } from '../../../base/runtime/clock.ts';
-import type { Semaphore } from '../../../base/runtime/semaphore.ts';
-import type { Turns } from '../../../base/runtime/turns.ts';
 import { Deadline, firstOf, hasLeft, untilAborted } from '../../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../../base/thrown.ts';
-import type { Value } from '../../../base/value.ts';
 import { underLease } from '../../../protocols/store/store.ts';
-import type { StepContext, StepOptions } from '../calls.ts';
+import type { StepContext } from '../calls.ts';
 import { encodeAbort, encodeFailure, tooLate } from '../failures.ts';
+import type { Activity } from './core/parking.ts';
 import type { OwnJournal } from './own-journal.ts';
-import type { RunClock } from './run-clock.ts';
-import { inRun, type OwnedRun, type Tenure } from './tenure.ts';
+import { inRun, type Step, type Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
 
-type AttemptOptions = {
-  readonly [Name in 'timeoutMs' | 'retries' | 'backoffMs' | 'key' | 'signal']?: StepOptions<never>[Name] | undefined;
-};
-
-export interface AttemptParts extends OwnedRun {
-  /** Limits the concurrent steps of all runs of this definition on this node. */
-  readonly slots: Semaphore;
-  /** Makes the runs of this node yield to the event loop. */
-  readonly turns: Turns;
-  /** How long this node keeps its runs without renewing its lease. */
-  readonly leaseMs: number;
-  /** Returns this node's estimate of the agreed date. */
-  readonly agreedNow: () => number;
-}
-
-export interface Step {
-  readonly name: string;
-  readonly options: AttemptOptions;
-  readonly isChild: boolean;
-  readonly run: (context: StepContext) => unknown;
-  /** The call whose holding is freed together with this step's outcome. */
-  readonly frees?: number | undefined;
-  /** What the run's history shows of the step: its input, and the id of a child. */
-  readonly shown?: { readonly input?: Value; readonly child?: string } | undefined;
-}
-
-export interface Undo extends Pick<Step, 'options' | 'isChild'> {
-  readonly run: (result: Value, context: StepContext) => unknown;
-}
-
-/** The attempts that have failed, and the time of the last failure. */
-export interface Failures {
-  readonly tries: number;
-  readonly at: number;
-}
-
-export interface Job {
-  readonly options: AttemptOptions;
+export interface Job extends Pick<Step, 'name' | 'options' | 'run' | 'isChild'> {
   readonly call: number;
   readonly key: string;
-  readonly name: string;
-  readonly run: (context: StepContext) => unknown;
-  /** The job only waits for a child run. It takes no slot, because the child may need one. */
-  readonly isChild: boolean;
   readonly isUndo: boolean;
-  /** The attempts of earlier owners. */
-  readonly earlier: Failures | undefined;
   /** Called before each attempt. The attempt waits for a promise that it returns. */
   readonly onBegin: () => Promise<void> | undefined;
 }
@@ -87,20 +41,14 @@ const longestBackoffMs = 60_000;
 const maxHoldUps = 16;
 
 export class Attempts {
-  readonly #parts: AttemptParts;
-  readonly #clock: RunClock;
   readonly #journal: OwnJournal;
   readonly #tenure: Tenure;
-  /** The run is being handed over. A step that waits for a retry is left to another node. */
-  #isLeaving = false;
   /** Aborts when the run is handed over, or the tenure ends. */
   readonly #gone = new WideAbort();
   /** Aborts together with `#gone`, or earlier when the run starts to be undone. */
   readonly #halted = new WideAbort();
   /** The jobs that are running, each with the `isDetached` that `track` was given. */
   readonly #running = new Map<Promise<boolean>, boolean>();
-  /** Set while the run is paused. */
-  #pause: PromiseWithResolvers<void> | undefined;
   /** How many jobs wait for a slot, and how many hold one. */
   #queued = 0;
   #withSlot = 0;
@@ -109,17 +57,16 @@ export class Attempts {
   /** The call whose first attempt a client has begun on a reserved slot, while that call is being made. */
   #eager: number | undefined;
 
-  constructor(parts: AttemptParts, clock: RunClock, journal: OwnJournal, tenure: Tenure) {
-    this.#parts = parts;
-    this.#clock = clock;
+  constructor(tenure: Tenure, journal: OwnJournal) {
     this.#journal = journal;
     this.#tenure = tenure;
   }
 
-  /** Identifies the attempt in which the calling code runs, if that is one of this run. */
-  get current(): object | undefined {
-    const place = inRun.getStore();
-    return place?.tenure === this.#tenure ? place.step : undefined;
+  get activity(): Activity['steps'] {
+    if (this.hasSlot) return 'running';
+    if (this.isResting) return 'resting';
+    if (this.#isBackingOff) return 'retrying';
+    return this.isQueued ? 'queued' : 'running';
   }
 
   get isQueued(): boolean {
@@ -137,29 +84,19 @@ export class Attempts {
 
   /** No step runs, or is about to. */
   get isResting(): boolean {
-    return this.#pause !== undefined ? this.#withSlot === 0 : this.#steps().length === 0;
+    return this.#tenure.state.isPaused ? this.#withSlot === 0 : this.#steps().length === 0;
   }
 
   /** Every step waits for its retry. */
-  get isBackingOff(): boolean {
+  get #isBackingOff(): boolean {
     return this.#steps().length === this.#retries?.size;
   }
 
   /** The date at which a step that waits for a slot or a retry could begin. Infinite if there is none, or during a pause. */
   get nextAttemptAt(): number {
     if (this.isResting) return Number.POSITIVE_INFINITY;
-    const dates = this.isBackingOff ? this.#retries?.values() : undefined;
-    return dates?.reduce((first, date) => Math.min(first, date)) ?? this.#clock.date;
-  }
-
-  /** Blocks new steps until `resume`. */
-  hold(): void {
-    this.#pause ??= Promise.withResolvers();
-  }
-
-  resume(): void {
-    this.#pause?.resolve();
-    this.#pause = undefined;
+    const dates = this.#isBackingOff ? this.#retries?.values() : undefined;
+    return dates?.reduce((first, date) => Math.min(first, date)) ?? this.#tenure.clock.date;
   }
 
   /** Abandons the steps that wait for their turn. Undos and the waits for children go on. */
@@ -173,10 +110,8 @@ export class Attempts {
     this.halt(reason);
   }
 
-  /** Starts no more steps, and resolves when the running ones have ended. Child runs continue without this node. */
-  async drain(): Promise<void> {
-    this.#isLeaving = true;
-    this.stop(stopped());
+  /** Resolves when the running steps have ended. Child runs continue without this node. */
+  async drained(): Promise<void> {
     for (let left = this.#steps(); left.length > 0; left = this.#steps()) await Promise.all(left);
   }
 
@@ -190,7 +125,7 @@ export class Attempts {
   }
 
   /**
-   * Counts a step or an undo as running until it has settled. Resolves with false if it was abandoned. `drain` does not
+   * Counts a step or an undo as running until it has settled. Resolves with false if it was abandoned. `drained` does not
    * wait for work that `isDetached`.
    */
   track(work: Promise<void>, isDetached = false): Promise<boolean> {
@@ -199,7 +134,7 @@ export class Attempts {
       (error: unknown) => {
         this.#running.delete(running);
         const isHalted = this.#gone.aborted || (this.#halted.aborted && error === this.#halted.share().reason);
-        if (error !== abandoned && !isHalted) this.#parts.store.onError(error, `workflow run '${this.#parts.id}'`);
+        if (error !== abandoned && !isHalted) this.#tenure.warn(error);
         return false;
       },
     );
@@ -209,8 +144,7 @@ export class Attempts {
 
   /** Takes a slot for the first attempt of the next call, if that could begin now. */
   reserve(call: number): Omit<EagerPermit, 'keys'> | undefined {
-    const isHeld = this.#halted.aborted || this.#pause !== undefined || this.#journal.isBehind;
-    if (isHeld || !this.#parts.slots.tryAcquire()) return undefined;
+    if (this.#journal.isBehind || !this.#tenure.run.slots.tryAcquire()) return undefined;
     this.#withSlot += 1;
     const reserved = Promise.withResolvers<void>();
     void this.track(reserved.promise);
@@ -235,25 +169,31 @@ export class Attempts {
 
   #freeSlot(): void {
     this.#withSlot -= 1;
-    this.#parts.slots.release();
+    this.#tenure.run.slots.release();
   }
 
   /** Runs a job until it succeeds or has no attempts left. Rejects if it is abandoned. */
   async try(job: Job, unwanted: WideAbort): Promise<Tried> {
-    const { call, name, earlier } = job;
+    const { call, name } = job;
+    const { state, clock } = this.#tenure;
+    const earlier = state.calls.failuresOf(call, name);
     const { backoffMs = 1_000, signal } = job.options;
-    const { store } = this.#parts;
-    const backoff = new Backoff(store.rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
+    const { store } = this.#tenure.run;
+    let backoff: Backoff | undefined;
+    const nextBackoffMs = (): number => {
+      backoff ??= new Backoff(store.rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
+      return backoff.next();
+    };
     const needless = job.isChild || job.isUndo ? this.#gone : this.#halted;
     let waitMs = 0;
-    for (let past = Math.min(earlier?.tries ?? 0, 32); past > 0; past--) waitMs = backoff.next();
-    if (earlier !== undefined) waitMs = this.#clock.endOf(earlier.at, waitMs) - this.#clock.date;
+    for (let past = Math.min(earlier?.tries ?? 0, 32); past > 0; past--) waitMs = nextBackoffMs();
+    if (earlier !== undefined) waitMs = clock.endOf(earlier.at, waitMs) - clock.date;
     let isLimitShown = false;
     for (let attempt = (earlier?.tries ?? 0) + 1; ; ) {
       try {
         if (waitMs > 0) {
           this.#retries ??= new Map();
-          this.#retries.set(job, Math.ceil(this.#clock.date + waitMs));
+          this.#retries.set(job, Math.ceil(clock.date + waitMs));
           await pause(store.clock, waitMs, firstOf(needless.share(), signal));
         }
       } catch (error) {
@@ -265,12 +205,12 @@ export class Attempts {
       const tried = await this.#attempt(job, attempt, unwanted, needless);
       if (tried.isFinal) return tried;
       const { error, value } = tried;
-      if (error === abandoned || (this.#isLeaving && isShutdown(error))) throw error;
+      if (error === abandoned || (state.stay !== 'staying' && isShutdown(error))) throw error;
       const limitedMs = limitedForMs(error);
       if (!isRetried(job, attempt, error)) return tried;
       const counts = isCounted(error);
       if (counts) attempt += 1;
-      waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
+      waitMs = limitedMs === undefined ? nextBackoffMs() : Math.max(limitedMs, backoffMs);
       // A spent budget may hold a step for weeks. One note says so, however often the step asks.
       const showsLimit: boolean = limitedMs !== undefined && limitedMs >= noteAfterMs && !isLimitShown;
       if (counts || showsLimit) {
@@ -289,7 +229,7 @@ export class Attempts {
   ): Promise<Tried & { readonly isFinal: boolean; readonly left?: Promise<void> | undefined }> {
     const { call, key, name, run } = job;
     const { timeoutMs, signal } = job.options;
-    const { store, id, token, leaseMs, turns } = this.#parts;
+    const { store, id, token, leaseMs, turns } = this.#tenure.run;
     const { clock, telemetry } = store;
     // An eager attempt is under way, so it is seen to its end even if the run has begun to pause or to leave.
     const isEager = this.isEager(call);
@@ -339,7 +279,7 @@ export class Attempts {
       store,
       (error) => {
         blocked = error;
-        store.onError(error, `workflow run '${id}'`);
+        this.#tenure.warn(error);
       },
     );
     /** An aborted attempt keeps its slot until this resolves: when it ends, or after a grace period. */
@@ -373,9 +313,9 @@ export class Attempts {
   }
 
   #workOn(step: string, key: string): Work {
-    const { workflow, id } = this.#parts;
+    const { workflow, id } = this.#tenure.run;
     // The process that started the run may be gone, so the parent span comes from the journal.
-    const { name: traceparent } = this.#journal.entries[0] ?? {};
+    const { name: traceparent } = this.#tenure.state.entries[0] ?? {};
     const labels = { 'quorate.workflow': workflow, 'quorate.step': step };
     return {
       name: `${workflow} ${step}`,
@@ -391,19 +331,20 @@ export class Attempts {
    * that frees the slot.
    */
   async #enter({ isChild }: Job, needless: WideAbort): Promise<() => void> {
-    const { slots } = this.#parts;
+    const { slots } = this.#tenure.run;
     const leave = (): void => {
       if (!isChild) this.#freeSlot();
     };
     for (;;) {
       needless.throwIfAborted();
-      if (this.#pause !== undefined) await untilAborted(this.#pause.promise, needless.share());
+      const resumed = this.#tenure.pass('attempt');
+      if (resumed !== undefined) await untilAborted(resumed, needless.share());
       if (!isChild) {
         if (!slots.tryAcquire()) await this.#queue(needless);
         this.#withSlot += 1;
       }
       while (this.#journal.isBehind && !this.#tenure.over.aborted) await this.#journal.written();
-      if (this.#pause === undefined) return leave;
+      if (!this.#tenure.state.isPaused) return leave;
       leave();
     }
   }
@@ -411,7 +352,7 @@ export class Attempts {
   async #queue(needless: WideAbort): Promise<void> {
     this.#queued += 1;
     try {
-      await this.#parts.slots.acquire(needless.share(), this.#tenure.run.subject);
+      await this.#tenure.run.slots.acquire(needless.share(), this.#tenure.run.subject);
     } finally {
       this.#queued -= 1;
     }

@@ -18,6 +18,7 @@ import { foundSchema, runTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { abandoned } from './attempts.ts';
 import type { OwnedRun } from './tenure.ts';
+import type { WideAbort } from './wide-abort.ts';
 
 export interface Child {
   readonly id: string;
@@ -30,7 +31,7 @@ export interface Child {
   readonly subject?: string | undefined;
 }
 
-export interface ChildrenParts extends OwnedRun {
+export interface ParentRun extends OwnedRun {
   readonly startChild: (child: Child, signal: AbortSignal) => Promise<void>;
   /** Returns the children of a run, if this node executes it. */
   readonly childrenOf: (id: string) => Children | undefined;
@@ -47,12 +48,12 @@ const retryForever = { withinMs: Number.POSITIVE_INFINITY, retryUnsent: true };
 export class Children {
   /** The ids of the runs that this run waits for. */
   readonly awaited = new Set<string>();
-  readonly #parts: ChildrenParts;
-  /** Returns a signal that aborts when this node stops executing the parent. */
-  readonly #over: () => AbortSignal;
+  readonly #parent: ParentRun;
+  /** Aborts when this node stops executing the parent. */
+  readonly #over: WideAbort;
 
-  constructor(parts: ChildrenParts, over: () => AbortSignal) {
-    this.#parts = parts;
+  constructor(parent: ParentRun, over: WideAbort) {
+    this.#parent = parent;
     this.#over = over;
   }
 
@@ -61,9 +62,9 @@ export class Children {
    * those that it has, so that their undoing comes before its own.
    */
   async run(child: Child, ending: AbortSignal): Promise<Value> {
-    const { id, startChild, childrenOf } = this.#parts;
+    const { id, startChild, childrenOf } = this.#parent;
     if (child.id.length > maxNameLength) throw childIdTooLong();
-    const over = this.#over();
+    const over = this.#over.share();
     this.awaited.add(child.id);
     try {
       const { head, outcome } = await this.#persist(over, startMistakes, async () => {
@@ -83,8 +84,8 @@ export class Children {
 
   /** Has a child that is done undo its steps, and waits for that. */
   async undo(id: string): Promise<void> {
-    const { client } = this.#parts.store;
-    const signal = this.#over();
+    const { client } = this.#parent.store;
+    const signal = this.#over.share();
     await this.#persist(signal, undoMistakes, async () => {
       const answer = await client.repeat({ kind: 'journal.tell', id, what: 'undo' }, { signal, ...retryForever });
       const text = (): string => `Run '${id}' cannot be undone: it is gone, or another run has started it.`;
@@ -95,16 +96,16 @@ export class Children {
 
   /** A run that existed before under the same id is not cancelled with this one. */
   async #isOwn({ id }: Child, signal: AbortSignal): Promise<boolean> {
-    const { client } = this.#parts.store;
+    const { client } = this.#parent.store;
     const query = { kind: 'journal.get', id, details: true };
     const answer = await client.retry((within) => client.query(query, within), { signal, ...retryForever });
-    return parseReply(foundSchema, accepted(answer)).head.parent === this.#parts.id;
+    return parseReply(foundSchema, accepted(answer)).head.parent === this.#parent.id;
   }
 
   /** A child that is stuck has not ended: somebody may repair and resume it. */
   async #endOf(id: string, signal: AbortSignal): Promise<RunEnd> {
-    const { client } = this.#parts.store;
-    const end = await this.#parts.endOf(id, signal);
+    const { client } = this.#parent.store;
+    const end = await this.#parent.endOf(id, signal);
     if (end !== undefined) return end;
     return client.until({
       topic: runTopic(id),
@@ -119,7 +120,7 @@ export class Children {
   }
 
   async #persist<T>(over: AbortSignal, mistakes: readonly string[], attempt: () => Promise<T>): Promise<T> {
-    const { store, id } = this.#parts;
+    const { store, id } = this.#parent;
     for (let isTold = false; ; isTold = true) {
       try {
         return await attempt();
@@ -135,7 +136,7 @@ export class Children {
 }
 
 /** Returns `id`, and the ids of all runs that it waits for through runs of this node. */
-function withAwaited(id: string, childrenOf: ChildrenParts['childrenOf']): ReadonlySet<string> {
+function withAwaited(id: string, childrenOf: ParentRun['childrenOf']): ReadonlySet<string> {
   const found = new Set([id]);
   for (const run of found) for (const child of childrenOf(run)?.awaited ?? []) found.add(child);
   return found;

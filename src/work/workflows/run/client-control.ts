@@ -1,74 +1,85 @@
-/** What an execution does only for code that runs in a client (docs/protocol/serving-replay.md). */
+/**
+ * What an execution does only for code that runs in a client (docs/protocol/serving-replay.md).
+ *
+ * A call's name and position do not say what it works on. That matters in a language whose sets have no fixed order,
+ * so its client gives each call *marks*: a text that only it can read. They are stored in the call's `began` note.
+ */
 
-import type { ClientControl, EagerPermit, MarkedCall } from '../../../base/forwarding.ts';
-import type { StuckReason } from '../failures.ts';
+import type { ClientControl, EagerPermit, KeyForecast, MarkedCall } from '../../../base/forwarding.ts';
 import type { Attempts } from './attempts.ts';
-import type { Marks } from './marks.ts';
-import type { OpenCalls } from './open-calls.ts';
-import type { Replay } from './replay.ts';
-import type { StepKeys } from './step-keys.ts';
-
-interface ClientParts {
-  readonly calls: OpenCalls;
-  readonly keys: StepKeys;
-  readonly marks: Marks;
-  readonly replay: Replay;
-  readonly attempts: Attempts;
-  /** Returns whether the next step needs no note before it begins, and will get its number. */
-  readonly isUnhindered: () => boolean;
-  /** Returns whether an owner was lost that had come as far as the code has now. */
-  readonly wasLostHere: () => boolean;
-  readonly refuse: (why: StuckReason) => void;
-  /** Stops the run if the code may not take this patch. */
-  readonly checkPatch: (name: string, isRetired: boolean) => void;
-}
+import { mayBeginUnasked, wasLostHere } from './core/state.ts';
+import type { Jobs } from './jobs.ts';
+import type { OwnJournal } from './own-journal.ts';
+import { notesIn, shownAt } from './recall.ts';
+import type { Tenure } from './tenure.ts';
 
 export class ClientCode implements ClientControl {
   /** The call that is being made must be in the journal before it begins. */
   isNoteDue = false;
-  readonly #parts: ClientParts;
+  readonly #tenure: Tenure;
+  readonly #journal: OwnJournal;
+  readonly #attempts: Attempts;
+  readonly #unnotedMarks = new Map<number, string>();
+  /** For each call of earlier owners, the index of its first note. */
+  readonly #notes: ReadonlyMap<number, number>;
+  /** The client knows the keys of this many calls. */
+  #forecastCalls = 0;
 
-  constructor(parts: ClientParts) {
-    this.#parts = parts;
+  constructor(tenure: Tenure, journal: OwnJournal, attempts: Attempts, jobs: Jobs) {
+    this.#tenure = tenure;
+    this.#journal = journal;
+    this.#attempts = attempts;
+    this.#notes = new Map(notesIn(tenure.state.entries).reverse());
+    jobs.marks = this.#unnotedMarks;
   }
 
   get patches(): readonly string[] {
-    return this.#parts.replay.patches;
+    return [...(this.#tenure.state.patches?.recorded.keys() ?? [])];
   }
 
   get callsAhead(): number {
-    const { calls, replay, wasLostHere } = this.#parts;
-    return wasLostHere() ? Number.MAX_SAFE_INTEGER : Math.max(0, replay.highestCall + 1 - calls.made);
+    const { state } = this.#tenure;
+    return wasLostHere(state) ? Number.MAX_SAFE_INTEGER : Math.max(0, state.highestCall + 1 - state.calls.made);
   }
 
   takePatch(name: string, isRetired: boolean): void {
-    this.#parts.checkPatch(name, isRetired);
-    this.#parts.replay.patched(name, false);
+    this.#tenure.tell({ type: 'patch', name, isRetired, isTaken: true });
   }
 
-  marked(given: string, isNoteDue: boolean, call: () => void): MarkedCall | undefined {
-    const { calls, marks, refuse } = this.#parts;
+  marked(marks: string, isNoteDue: boolean, call: () => void): MarkedCall | undefined {
+    const { calls } = this.#tenure.state;
     const number = calls.made;
-    const written = calls.ahead.get(number);
-    if (written?.phase !== 'settled') marks.unwritten.set(number, given);
+    const recorded = calls.ahead.get(number);
+    if (recorded?.stage !== 'settled') this.#unnotedMarks.set(number, marks);
     this.isNoteDue = isNoteDue;
     try {
       call();
     } finally {
       this.isNoteDue = false;
-      if (calls.made === number) marks.unwritten.delete(number);
+      if (calls.made === number) this.#unnotedMarks.delete(number);
     }
-    if (written === undefined || calls.made === number) return undefined;
+    if (recorded === undefined || calls.made === number) return undefined;
+    const why = { call: number + 1, was: recorded.name, is: recorded.name, hasOtherItem: true } as const;
     return {
-      recorded: () => marks.recorded(number),
-      refuse: () => refuse({ call: number + 1, was: written.name, is: written.name, hasOtherItem: true }),
+      recorded: async () => {
+        const shown = await shownAt(this.#journal, this.#notes.get(number));
+        return typeof shown?.marks === 'string' ? shown.marks : undefined;
+      },
+      refuse: () => this.#tenure.tell({ type: 'refuse', why }),
     };
   }
 
   permitEagerStep(): EagerPermit | undefined {
-    const { calls, keys, replay, attempts, isUnhindered } = this.#parts;
-    if (calls.size > 0 || replay.ready !== undefined || replay.hasNotes || !isUnhindered()) return undefined;
-    const reserved = attempts.reserve(calls.made);
-    return reserved && { ...reserved, keys: keys.forecast(calls.made) };
+    const { state } = this.#tenure;
+    const reserved = mayBeginUnasked(state) ? this.#attempts.reserve(state.calls.made) : undefined;
+    return reserved && { ...reserved, keys: this.#forecast() };
+  }
+
+  #forecast(): KeyForecast {
+    const { calls, terms } = this.#tenure.state;
+    if (!terms.hasNamedKeys) return { key: calls.keyOf(calls.made, '') };
+    const counts = calls.countsSince(this.#forecastCalls);
+    this.#forecastCalls = calls.made;
+    return { prefix: calls.keyPrefix, counts };
   }
 }

@@ -1,230 +1,110 @@
-/**
- * Finds out whether a run is what crashes its processes, by the policy in the store's `suspects.ts`.
- *
- * A suspect notes in its journal when its code or a step begins, and a crash counts only after such a note. The
- * isolation is over when the run makes progress, or has only waited for `graceMs`.
- *
- * Invariants:
- * - Progress resets the count of the run. A step has its own, which the progress of steps beside it does not reset.
- * - A crash does not count while a suspect only waits: for a slot, a retry, a child, a time or a signal.
- */
+/** Puts a run on trial that has lost owners, and writes the notes from which `core/crashes.ts` counts its crashes. */
 
+import { delay, pause } from '../../../base/runtime/clock.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';
-import { defaultMaxCrashes, isPoison, isSuspect, type Store, type Trial } from '../../../protocols/store/store.ts';
-import type { SuspectStep } from '../failures.ts';
+import { defaultMaxCrashes, graceMs, type Trial } from '../../../protocols/store/store.ts';
+import { encodeFailure, endsItsProcesses } from '../failures.ts';
 import type { Entry } from '../journal/commands.ts';
+import type { Attempts } from './attempts.ts';
+import { type CrashCount, waitNote } from './core/crashes.ts';
 import type { OwnJournal } from './own-journal.ts';
-import type { WideAbort } from './wide-abort.ts';
-
-/** The name of a `began` note without a call: the code has done its part, and no step is running. */
-const waitNote = 'wait';
-/** The name of the note that says that the code ran in a client of the owner, and that the client is lost. */
-export const lossNote = 'lost';
-/** The crashes that count without a note. */
-const firstCrashes = 2;
-/** A poison run is replayed to find its undos. That may lose this many more processes. */
-const replayCrashes = 4;
-
-/** Entries that show that one call can get on. */
-const progress: ReadonlySet<string> = new Set(['done', 'failed', 'retrying', 'undone', 'notUndone']);
-/** Entries that show that the whole run can, or that give it a new chance. */
-const resets: ReadonlySet<string> = new Set(['failing', 'idle', 'cancel', 'pause', 'resume']);
-
-/** Counts the crashes of a run from its journal alone, so that each owner finds the same number. */
-class CrashCount {
-  /** The last process ended while it ran the code between the steps. The beginning of the undoing does not change that. */
-  isOnCode = false;
-  /** The run has failed because it was poison. */
-  hasFailedAsPoison = false;
-  /** The crashes since the run last made progress. */
-  #sinceProgress = 0;
-  /** The run has failed as poison, and no undo has begun yet. */
-  #isReplaying = false;
-  readonly #suspects = new Map<number, SuspectStep>();
-  /** What the current owner has noted: that its code runs, and which steps. */
-  #isInCode = false;
-  readonly #running = new Map<number, string>();
-  /** The highest call that any entry names: now, at the last crash, and at the one before. */
-  #highest = -1;
-  #highestAtLastCrash = -1;
-  #highestAtCrashBefore = -1;
-  /** The steps that have ended an attempt under the current owner. */
-  readonly #retried = new Set<number>();
-
-  get count(): number {
-    return Math.max(this.#sinceProgress, this.step?.crashes ?? 0);
-  }
-
-  get isPoison(): boolean {
-    return isPoison(this.count);
-  }
-
-  /** The step that has lost the most processes. */
-  get step(): SuspectStep | undefined {
-    let worst: SuspectStep | undefined;
-    for (const one of this.#suspects.values()) if (one.crashes > (worst?.crashes ?? 0)) worst = one;
-    return worst;
-  }
-
-  /** True if the code has begun, and no later note says what it has led to. */
-  get isInCode(): boolean {
-    return this.#isInCode;
-  }
-
-  /** Returns true if a step that has no outcome was open in the last two processes that were lost. */
-  isOverdue(call: number): boolean {
-    return call <= this.#highestAtCrashBefore && !this.#retried.has(call);
-  }
-
-  isRunning(call: number): boolean {
-    return this.#running.has(call);
-  }
-
-  onEntry({ kind, call, name = '', value }: Entry): void {
-    this.#highest = Math.max(this.#highest, call ?? -1);
-    if (kind === 'taken') this.#forgetNotes();
-    else if (kind === 'lost' || (kind === 'began' && call === undefined && name === lossNote)) this.#onLost();
-    // A note with a value only shows a step in the history.
-    else if (kind === 'began' && value === undefined) this.#onBegan(call, name);
-    else if (kind === 'left') {
-      // These steps were still running when their process stopped in good order.
-      for (const running of [...this.#running.keys()]) this.#onProgress(running);
-    } else if (progress.has(kind) && call !== undefined) {
-      this.#onProgress(call);
-      if (kind === 'retrying' && call <= this.#highestAtCrashBefore) this.#retried.add(call);
-    } else if (resets.has(kind)) this.#reset(kind);
-  }
-
-  #onBegan(call: number | undefined, name: string): void {
-    this.#isInCode = call === undefined && name !== waitNote;
-    if (call === undefined) return;
-    this.#running.set(call, name);
-    if (this.#isReplaying) this.#sinceProgress = 0;
-    this.#isReplaying = false;
-  }
-
-  #onLost(): void {
-    for (const [call, name] of this.#running) {
-      const crashes = (this.#suspects.get(call)?.crashes ?? Math.max(this.#sinceProgress, firstCrashes)) + 1;
-      this.#suspects.set(call, { call, name, crashes });
-    }
-    if (this.#isInCode || this.#running.size > 0 || !isSuspect(this.#sinceProgress)) {
-      this.#sinceProgress += 1;
-      this.isOnCode = this.#isInCode;
-    }
-    this.#highestAtCrashBefore = this.#highestAtLastCrash;
-    this.#highestAtLastCrash = this.#highest;
-    this.#forgetNotes();
-  }
-
-  #onProgress(call: number): void {
-    this.#suspects.delete(call);
-    this.#running.delete(call);
-    this.#sinceProgress = 0;
-    this.#isInCode = false;
-    this.isOnCode = false;
-  }
-
-  #reset(kind: string): void {
-    const failsAsPoison = kind === 'failing' && this.isPoison;
-    this.hasFailedAsPoison ||= failsAsPoison;
-    this.#isReplaying = failsAsPoison;
-    this.isOnCode &&= failsAsPoison || kind === 'cancel';
-    this.#sinceProgress = failsAsPoison ? defaultMaxCrashes - replayCrashes : 0;
-    this.#suspects.clear();
-    this.#highestAtCrashBefore = -1;
-    this.#highestAtLastCrash = -1;
-    this.#forgetNotes();
-  }
-
-  #forgetNotes(): void {
-    this.#isInCode = false;
-    this.#running.clear();
-    this.#retried.clear();
-  }
-}
+import type { Tenure } from './tenure.ts';
 
 export class CrashIsolation {
-  readonly crashes = new CrashCount();
-  readonly #store: Store;
+  readonly #tenure: Tenure;
   readonly #journal: OwnJournal;
-  /** The isolation that is under way. It has a permit once the gate has admitted the run. */
-  #current: { readonly over: AbortController; permit?: Trial } | undefined;
+  readonly #attempts: Attempts;
+  readonly #crashes: CrashCount;
+  /** Aborts when the trial is over. */
+  #over: AbortController | undefined;
+  /** Set from when the node admits the suspect until its trial is over. */
+  #trial: Trial | undefined;
   /** This owner has noted a step or a wait since the code began. The journal may not show it yet. */
   #isPastCode = false;
 
-  constructor(store: Store, journal: OwnJournal) {
-    this.#store = store;
+  constructor(tenure: Tenure, journal: OwnJournal, attempts: Attempts, crashes: CrashCount) {
+    this.#tenure = tenure;
     this.#journal = journal;
+    this.#attempts = attempts;
+    this.#crashes = crashes;
   }
 
-  get isOn(): boolean {
-    return this.#current?.permit !== undefined;
+  onEntry({ kind }: Entry): void {
+    if (!this.#crashes.isSuspect && kind !== 'began') this.end();
   }
 
-  get #isSuspect(): boolean {
-    return isSuspect(this.crashes.count);
+  /** Fails a run that crashes its processes, and waits for the turn of a suspect. The code must not begin before. */
+  async begin(): Promise<void> {
+    const { id, state } = this.#tenure;
+    const crashes = this.#crashes;
+    if (crashes.isPoison && state.failure === undefined) {
+      const error = endsItsProcesses(id, crashes.count, crashes.isOnCode ? undefined : crashes.step);
+      await this.#journal.write({ kind: 'failing', value: encodeFailure(error) });
+    }
+    if (state.failure !== undefined && crashes.barsCode(state.entries))
+      this.#tenure.tell({ type: 'poisoned', value: await this.#journal.valueAt(state.failure) });
+    else if (crashes.isSuspect) await this.#beginTrial();
   }
 
-  onEntry(entry: Entry): void {
-    this.crashes.onEntry(entry);
-    if (this.#current !== undefined && !this.#isSuspect && entry.kind !== 'began') this.end();
-  }
-
-  /** Returns a promise if the run is a suspect. It resolves when the code may run, or `over` has aborted. */
-  begin(over: WideAbort): Promise<void> | undefined {
-    return this.#isSuspect ? this.#begin(over.share()) : undefined;
-  }
-
-  async #begin(over: AbortSignal): Promise<void> {
-    const current: { readonly over: AbortController; permit?: Trial } = { over: new AbortController() };
-    const signal = firstOf(over, current.over.signal);
-    this.#current = current;
+  async #beginTrial(): Promise<void> {
+    const { run, over } = this.#tenure;
+    this.#over = new AbortController();
+    const signal = firstOf(over.share(), this.#over.signal);
     try {
-      current.permit = await this.#store.suspects.enterPatiently(this.crashes.count, defaultMaxCrashes, signal);
+      this.#trial = await run.store.suspects.enterPatiently(this.#crashes.count, defaultMaxCrashes, signal);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
-    if (signal.aborted) current.permit?.[Symbol.dispose]();
+    if (signal.aborted) this.end();
     else await this.#journal.write({ kind: 'began' });
   }
 
   /** Call it before each attempt of a step or an undo. The attempt must wait for a promise that it returns. */
   onAttempt(call: number, name: string, isUndo: boolean): Promise<void> | undefined {
-    const isOverdue = !isUndo && this.crashes.isOverdue(call);
-    if (!(this.#isSuspect || isOverdue) || this.crashes.isRunning(call)) return undefined;
+    const isOverdue = !isUndo && this.#crashes.isOverdue(call);
+    if (!(this.#crashes.isSuspect || isOverdue) || this.#crashes.isRunning(call)) return undefined;
     this.#isPastCode = true;
     return this.#journal.write({ kind: 'began', call, name });
   }
 
+  /** Call it when the code has reacted to the whole journal. A run that then only waits for its grace has passed. */
+  async onRest(): Promise<void> {
+    if (this.#trial === undefined) return;
+    const { run, state, halted } = this.#tenure;
+    const attempts = this.#attempts;
+    // A rejection that nobody handles ends the process only after this tick.
+    await pause(run.store.clock, 0);
+    if (this.#tenure.isDelivering) return;
+    if (state.phase === 'undoing' && attempts.isWithChildren) this.onChild();
+    // Without an open call, the code is still at work, even if it awaits something.
+    if (halted.aborted || state.calls.open.size === 0) return;
+    const { made } = state.calls;
+    if (attempts.isResting) this.#trial?.onRest();
+    await delay(run.store.clock, graceMs, halted.share());
+    if (this.#tenure.isDelivering || halted.aborted || state.calls.made !== made) return;
+    if (attempts.isResting) {
+      if (this.#trial !== undefined) void this.#journal.write({ kind: 'idle' });
+      this.end();
+    } else if (!attempts.hasSlot) this.#noteWait();
+  }
+
   /** Notes that the code has survived, and that its steps cannot begin yet. They may still be the cause. */
-  onQueued(): void {
-    if (this.#isPastCode || !this.crashes.isInCode) return;
+  #noteWait(): void {
+    if (this.#isPastCode || !this.#crashes.isInCode) return;
     this.#isPastCode = true;
     void this.#journal.write({ kind: 'began', name: waitNote });
   }
 
-  /** Ends the isolation while the undoing waits for a child, because the child may need the permit. */
+  /** Ends the trial while the undoing waits for a child, because the child may need a trial itself. */
   onChild(): void {
-    if (!this.isOn) return;
-    this.onQueued();
-    this.end();
-  }
-
-  /** Call it when the code has begun to wait for somebody else. */
-  onRest(): void {
-    this.#current?.permit?.onRest();
-  }
-
-  /** Notes that the run has survived its grace, and waits for somebody else. */
-  onIdle(): void {
-    if (this.isOn) void this.#journal.write({ kind: 'idle' });
+    if (this.#trial === undefined) return;
+    this.#noteWait();
     this.end();
   }
 
   end(): void {
-    this.#current?.over.abort();
-    this.#current?.permit?.[Symbol.dispose]();
-    this.#current = undefined;
+    this.#over?.abort();
+    this.#trial?.[Symbol.dispose]();
+    this.#trial = undefined;
   }
 }

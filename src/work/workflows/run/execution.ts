@@ -1,328 +1,320 @@
 /**
- * Executes one run on the node that owns it. The workflow code always runs from the start, and its calls are numbered.
- * A call whose outcome is in the journal receives that outcome. Any other call is performed, and its outcome is written
- * to the journal before the code receives it, except as `optimism.ts` and `lookahead.ts` allow. If the name or the
- * question of a call differs from the journal's entry for that number, the code has changed, and the run stops before
- * it has had any effect (`replay.ts`).
+ * The driver of one run on the node that owns it. It tells the core (`core/machine.ts`) what happens, and does what
+ * that decides: it runs the code, gives it outcomes, and starts steps, timers and writes. What a plain run never uses,
+ * such as steps, children or the isolation after a crash, is made when it is first needed.
  */
 
 import { ignorePromise, whenSettled } from '../../../base/catching.ts';
 import { encodeLarge, encodeValue } from '../../../base/encoding/codec.ts';
-import { QuorateError } from '../../../base/errors.ts';
+import { QuorateError, stopped } from '../../../base/errors.ts';
 import { HostLost, type RecalledCall, type RunControl } from '../../../base/forwarding.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { delay, pause } from '../../../base/runtime/clock.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import { pause } from '../../../base/runtime/clock.ts';
 import type { OwnContext } from '../../../base/runtime/own-context.ts';
 import type { Value } from '../../../base/value.ts';
-import { graceMs } from '../../../protocols/store/store.ts';
 import {
   calledInStep,
-  causeIn,
-  crashedTooOften,
   decoded,
   encodeFailure,
-  endsItsProcesses,
   failureIn,
   locksAbandoned,
   notAwaited,
   notOwner,
+  type RunEnd,
   type StuckReason,
   tooManyCalls,
 } from '../failures.ts';
-import { type Entry, maxCalls, type Written } from '../journal/commands.ts';
-import type { PatchConflict, PatchList } from '../patches.ts';
-import { type AttemptParts, Attempts, type Step } from './attempts.ts';
-import { Children, type ChildrenParts } from './children.ts';
+import { type Entry, type Head, isLargeValue, type Written } from '../journal/commands.ts';
+import { Attempts, noteAfterMs } from './attempts.ts';
+import { Children, type ParentRun } from './children.ts';
 import { ClientCode } from './client-control.ts';
-import { CrashIsolation, lossNote } from './crash-isolation.ts';
-import { Delivery, type DeliveryParts, isUndoing } from './delivery.ts';
-import { Jobs, type RunParts } from './jobs.ts';
-import { Lookahead } from './lookahead.ts';
-import { Marks } from './marks.ts';
-import { type Call, OpenCalls } from './open-calls.ts';
-import { Optimism, type OptimismParts } from './optimism.ts';
-import { OwnJournal, type OwnJournalParts } from './own-journal.ts';
-import { Parking } from './parking.ts';
-import { nextRecorded, recall } from './recall.ts';
-import { Replay } from './replay.ts';
+import { lossNote } from './core/crashes.ts';
+import { nextDelivery, plainEndOf, step } from './core/machine.ts';
+import type { Input, Opened, Output, Settled } from './core/messages.ts';
+import { type Activity, letsAgentSleep, type Occupation, occupationOf, parkingEntry } from './core/parking.ts';
+import { type Gate, gates, isLevel, RunState } from './core/state.ts';
+import { CrashIsolation } from './crash-isolation.ts';
+import { Jobs } from './jobs.ts';
+import { OwnJournal } from './own-journal.ts';
+import { recall } from './recall.ts';
 import { RunClock } from './run-clock.ts';
-import { type KeyScheme, StepKeys } from './step-keys.ts';
-import { inRun, Tenure } from './tenure.ts';
+import { type Call, inRun, orLost, type Step, type Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
 
-export interface ExecutionParts
-  extends AttemptParts,
-    ChildrenParts,
-    RunParts,
-    KeyScheme,
-    Pick<DeliveryParts, 'stall'>,
-    Pick<OwnJournalParts, 'sendEnd' | 'onNext'> {
+/** A run with its code, and what its host wants to hear of it. */
+export interface HostedRun extends ParentRun {
   readonly code: (execution: Execution, input: Value) => unknown;
-  readonly optimistic: boolean;
-  readonly patches: PatchList;
-  /** Set for code that has no effects between its steps. It is asked for each result. */
-  readonly mayLookAhead?: (() => boolean) | undefined;
   /** The asynchronous context in which the code and the undos start. */
   readonly context: OwnContext;
-  /** Called when the journal has ended, or continues as new. */
-  readonly onEnded: () => void;
+  /** Returns this node's estimate of the agreed date. */
+  readonly agreedNow: () => number;
+  /** Replaces `defaultStallMs`. The time begins anew if the code `isExcused` at its end. */
+  readonly stall?: { readonly ms: number; isExcused(): boolean } | undefined;
   readonly onEntry?: ((entry: Entry) => void) | undefined;
   /** Called when the code first rests. It gets the `ended` or `failing` entry if the code has ended and used nothing. */
   readonly onFirstRest?: ((end: Written | undefined) => void) | undefined;
   /** Called when the code has returned or continues as new. If it throws, the run fails. */
   readonly beforeEnd?: ((end: Written) => Promise<void> | undefined) | undefined;
+  /** Called when the journal has ended, or continues as new. */
+  readonly onEnded: () => void;
 }
 
-const maxThrownLength = 300;
+/** Time for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take time. */
+export const defaultStallMs = 30_000;
 
-export class Execution implements RunControl {
+export class Execution implements RunControl, Tenure {
   readonly id: string;
-  readonly calls = new OpenCalls();
-  readonly keys: StepKeys;
-  readonly tenure: Tenure;
-  readonly #parts: ExecutionParts;
-  /** Aborts with the end of the tenure, or earlier when the run starts to be undone. No more steps start then. */
-  readonly #ending = new WideAbort();
+  run: HostedRun;
+  readonly state: RunState<Call>;
+  readonly over = new WideAbort();
+  readonly halted = new WideAbort();
+  readonly clock: RunClock;
+  locks: Tenure['locks'];
+  listeners = 0;
+  isDelivering = false;
   readonly #journal: OwnJournal;
-  readonly #attempts: Attempts;
-  readonly #isolation: CrashIsolation;
-  readonly #jobs: Jobs;
-  readonly #replay: Replay;
-  readonly #marks: Marks;
-  readonly #clock: RunClock;
-  readonly #delivery: Delivery;
-  #children: Children | undefined;
-  #client: ClientCode | undefined;
-  #leaving: Promise<void> | undefined;
-  /** When set, the code can make no more calls, and its result does not count. */
-  #isClosed = false;
-  /** The entry for the result or error of the code, until it is written. */
-  #end: Written | undefined;
   readonly #beganAt: number;
+  /** The promise for each gate at which some work waits. */
+  #waiting: Map<Gate, PromiseWithResolvers<boolean>> | undefined;
+  /** Resolves when code that cannot react at once, as in a client, has reacted. */
+  #reaction: Promise<void> | undefined;
   /** The vacant number that the next call takes. */
   #vacant: number | undefined;
-  /** Set while the code runs before its start is stored. */
-  #tentative: PromiseWithResolvers<void> | undefined;
-  #hasRested = false;
-  #hasReadClaim = false;
+  /** The steps that the code has begun since it last received an outcome. */
+  #freshSteps: string[] | undefined;
+  #stall: Alarm | undefined;
+  #attempts: Attempts | undefined;
+  #jobs: Jobs | undefined;
+  #isolation: CrashIsolation | undefined;
+  #children: Children | undefined;
+  #client: ClientCode | undefined;
 
-  constructor(parts: ExecutionParts) {
-    this.id = parts.id;
-    this.#parts = parts;
-    const { calls } = this;
-    const keys = new StepKeys(
-      parts,
-      () => this.#claim.mark,
-      (call, name) => calls.predecessorsOf(call, name),
-    );
-    const replay = new Replay(parts.onVerdict !== undefined, parts.patches);
-    [this.keys, this.#replay] = [keys, replay];
-    this.#clock = new RunClock(parts.store, parts.agreedNow, parts.onVerdict === undefined);
-    const early: OptimismParts = {
-      calls,
-      clock: this.#clock,
-      deliver: (outcome) => this.#delivery.offerEarly(outcome),
-    };
-    const optimism = parts.optimistic ? new Optimism(early) : undefined;
-    const lookahead = parts.mayLookAhead && new Lookahead(early, parts.mayLookAhead);
-    this.tenure = new Tenure(parts, parts.sendEnd !== undefined, optimism, lookahead);
-    this.#beganAt = parts.store.clock.now();
-    const { over } = this.tenure;
-    const journal = new OwnJournal({
-      store: parts.store,
-      id: parts.id,
-      token: () => parts.token,
-      over,
-      onEntry: (entry, index) => this.#onEntry(entry, index),
-      clock: this.#clock,
-      onNews: () => void this.#delivery.deliver(),
-      sendEnd: parts.sendEnd,
-      onNext: parts.onNext,
-      lookahead,
-      isUndoing: () => this.#ending.aborted,
-      onNoRoom: (entry, error) => {
-        const { call = -1, name: was = '' } = 'call' in entry ? entry : {};
-        this.#refuse({ call: call + 1, was, cause: causeIn(error) });
-      },
-      onLost: (error) => this.stop(error),
+  constructor(run: HostedRun) {
+    this.id = run.id;
+    this.run = run;
+    this.state = new RunState(run);
+    this.clock = new RunClock(run.store, run.agreedNow, !run.isDry);
+    this.#journal = new OwnJournal(this);
+    this.#beganAt = run.store.clock.now();
+  }
+
+  // Driving the core
+
+  tell(input: Input<Call>): void {
+    for (const output of step(this.state, input)) this.#carryOut(output);
+    if (this.#waiting === undefined) return;
+    for (const [gate, { resolve }] of this.#waiting) {
+      const clearance = gates[gate](this.state);
+      if (clearance === 'wait') continue;
+      this.#waiting.delete(gate);
+      resolve(clearance === 'go');
+    }
+  }
+
+  pass(gate: Gate): Promise<boolean> | undefined {
+    const clearance = gates[gate](this.state);
+    if (clearance !== 'wait') return clearance === 'go' ? undefined : Promise.resolve(false);
+    this.#waiting ??= new Map();
+    if (!this.#waiting.has(gate)) this.#waiting.set(gate, Promise.withResolvers());
+    return this.#waiting.get(gate)?.promise;
+  }
+
+  onEntry(entry: Entry): void {
+    this.run.onEntry?.(entry);
+    this.tell({ type: 'entry', entry });
+    this.#isolation?.onEntry(entry);
+  }
+
+  #carryOut(output: Output<Call>): unknown {
+    switch (output.type) {
+      case 'runCode':
+        return this.#beginCode();
+      case 'open':
+        return this.#open(output);
+      case 'settle':
+        return this.#settle(output);
+      case 'overflow':
+        throw tooManyCalls(this.id);
+      case 'deliver':
+        return this.isDelivering || this.#deliver();
+      case 'append':
+        return this.#journal.write(output.entry);
+      case 'keep':
+        return this.#journal.keep(output.outcome);
+      case 'halt':
+        return this.#halt();
+      case 'undo':
+        return this.run.context.run(() => this.#needJobs().undoAll(output.end), undefined);
+      case 'drain':
+        return this.#needAttempts().stop(stopped());
+      case 'stuck':
+        return this.#giveUp(output.why);
+      case 'verdict':
+        return this.run.onVerdict?.(output.verdict);
+      case 'ended':
+        this.#release(hasEnded);
+        return this.run.onEnded();
+      case 'stopped':
+        return this.#release(output.reason ?? notOwner());
+    }
+  }
+
+  /** The input may have to be fetched, and the code receives nothing else before it. */
+  async #beginCode(): Promise<void> {
+    this.#reaction = Promise.resolve(this.#journal.valueAt(0)).then((input) => {
+      if (!this.isOver) void this.run.context.run(this.#runCode, this, input);
     });
-    const [attempts, isolation] = [
-      new Attempts(parts, this.#clock, journal, this.tenure),
-      new CrashIsolation(parts.store, journal),
-    ];
-    const refuse = (why: StuckReason): void => this.#refuse(why);
-    const marks = new Marks(journal);
-    this.#jobs = new Jobs(parts, { journal, attempts, isolation, calls, keys, marks, replay, refuse }, this.tenure);
-    this.#delivery = new Delivery({
-      clock: parts.store.clock,
-      turns: parts.turns,
-      stall: parts.stall,
-      journal,
-      calls,
-      replay,
-      isolation,
-      tenure: this.tenure,
-      ending: this.#ending,
-      refuse,
-      onStall: () => this.#refuseNext(),
-      onUndoing: (entry, value) => void parts.context.run(this.#undo, this, entry, value),
-      onRest: (isAtEnd) => this.#onRest(isAtEnd),
-    });
-    [this.#journal, this.#attempts, this.#isolation, this.#marks] = [journal, attempts, isolation, marks];
+    await this.#deliver();
+    this.run.onFirstRest?.(plainEndOf(this.state));
   }
 
-  get delivered(): number {
-    return this.#delivery.count;
-  }
-
-  get now(): number {
-    return this.#delivery.now;
-  }
-
-  get children(): Children {
-    this.#children ??= new Children(this.#parts, () => this.tenure.over.share());
-    return this.#children;
-  }
-
-  get client(): ClientCode {
-    this.#client ??= new ClientCode({
-      ...{ calls: this.calls, keys: this.keys, marks: this.#marks, replay: this.#replay, attempts: this.#attempts },
-      isUnhindered: () => !this.#delivery.isFrozen && this.calls.made < maxCalls && this.#isolation.crashes.count === 0,
-      wasLostHere: () => this.#replay.wasLostAfter(this.#delivery.lastOutcome),
-      refuse: (why) => this.#refuse(why),
-      checkPatch: (name, isRetired) => this.#checkPatch(name, isRetired),
-    });
-    return this.#client;
-  }
-
-  get token(): number {
-    return this.#claim.token;
-  }
-
-  /** Only the validators can choose these numbers. Code that needs them sooner is stopped, and runs again when stored. */
-  get #claim(): Pick<ExecutionParts, 'token' | 'mark'> {
-    this.#hasReadClaim = true;
-    if (this.#tentative === undefined) return this.#parts;
-    const reason = notOwner();
-    this.stop(reason);
-    throw reason;
-  }
-
-  get signal(): AbortSignal {
-    return this.#ending.share();
-  }
-
-  /** Steps wait for a slot, and none is running. So the run can move at no cost. */
-  get isQueued(): boolean {
-    return this.#attempts.isQueued;
-  }
-
-  get currentStep(): object | undefined {
-    return this.#attempts.current;
-  }
-
-  get isOver(): boolean {
-    return this.tenure.over.aborted;
-  }
-
-  /** Whether the code has received every entry of the journal. */
-  get hasRetraced(): boolean {
-    return this.now > 0 && this.delivered === this.#journal.entries.length;
-  }
-
-  /** A patch in the journal that the code has gone past without knowing it. */
-  get ignoredPatch(): string | undefined {
-    return this.hasRetraced ? this.#replay.unknownPatch(Number.POSITIVE_INFINITY) : undefined;
-  }
-
-  /** Whether the run keeps its agent awake. One that is over, or can be parked, does not. */
-  get isWorking(): boolean {
-    return !this.isOver && !this.parking.letsAgentSleep;
-  }
-
-  get parking(): Parking {
-    return new Parking({
-      attempts: this.#attempts,
-      calls: this.calls,
-      clock: this.#clock,
-      delivery: this.#delivery,
-      journal: this.#journal,
-      tenure: this.tenure,
-      awaited: this.children.awaited,
-      owesNote: this.#jobs.unnotedChildren.size > 0,
-      isEnding: this.#isClosed || this.#ending.aborted,
+  async #runCode(input: Uint8Array | undefined): Promise<void> {
+    const running = inRun.run({ tenure: this }, async () => this.run.code(this, decoded(input)));
+    await whenSettled(running);
+    await this.close(async () => {
+      const value = encodeLarge('The result of a workflow', await running);
+      if (this.#freshSteps !== undefined) this.warn(notAwaited(this.id, this.#freshSteps));
+      return { kind: 'ended', name: 'done', value };
     });
   }
 
-  /** Gives up a run that only waits. The validators assign it again when it can go on. */
-  park(): Promise<void> {
-    const { entry } = this.parking;
-    this.#attempts.stop(notOwner());
-    return this.write(entry);
+  #open(opened: Opened<Call>): void {
+    const { number, name, call } = opened;
+    // The id of a child has the run's mark, which comes with the assignment.
+    if (call.isChild && !this.state.isAssigned) {
+      void this.pass('write')?.then((isOpen) => isOpen && this.#open(opened));
+      return;
+    }
+    if (call.undo !== undefined) this.#needJobs().addUndo(number, call.undo(number));
+    if (opened.isNoteDue) {
+      const noted = this.#needJobs().note(number, name, { ...call.shown?.(number), agoMs: 0 });
+      void Promise.resolve(noted).then(() => this.tell({ type: 'noted' }));
+    }
+    if (opened.begins) call.begin(number);
   }
 
-  /** Stands in for the code of a durable method that the agent no longer has. */
-  lacksCode(method: string): Promise<never> {
-    this.#refuse({ call: 0, was: method });
-    return new Promise(() => undefined);
+  #settle({ number, call, isDone, value, index }: Settled<Call>): void {
+    this.clock.cancel(number);
+    this.#freshSteps = undefined;
+    try {
+      if (isDone) call.resolve(decoded(value), index);
+      else call.reject(call.errorOf(failureIn(value)));
+    } catch (error) {
+      // The validators never read a large value, so any member may have stored one that cannot be decoded.
+      call.reject(error as Error);
+    }
   }
+
+  /** Gives the code all that it can receive now, and lets it come to rest after each value. */
+  async #deliver(): Promise<void> {
+    const { state } = this;
+    const { turns } = this.run;
+    this.isDelivering = true;
+    for (let mayReact = true; ; ) {
+      for (; mayReact || this.#reaction !== undefined; mayReact = false) {
+        const reaction = this.#reaction;
+        this.#reaction = undefined;
+        await reaction;
+        await settled();
+      }
+      const what = nextDelivery(state);
+      if (what === undefined) break;
+      const found = what === 'value' ? this.#journal.valueAt(state.delivered) : undefined;
+      const value = found instanceof Promise ? await found : found;
+      if (what !== 'early') for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
+      this.tell({ type: 'receive', what, value });
+      mayReact = what !== 'entry';
+    }
+    this.isDelivering = false;
+    if (isLevel(state) || this.isOver) this.#stall?.cancel();
+    else this.#watchForStall();
+    if (isLevel(state)) void this.#isolation?.onRest();
+    this.tell({ type: 'rested' });
+  }
+
+  #watchForStall(): void {
+    const { store, stall } = this.run;
+    const ring = (): void => (stall?.isExcused() ? this.#watchForStall() : this.tell({ type: 'stalled' }));
+    this.#stall ??= new Alarm(store.clock, ring);
+    this.#stall.setBy(store.clock.now() + (stall?.ms ?? defaultStallMs));
+  }
+
+  #halt(): void {
+    const reason = new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id });
+    this.halted.abort(reason);
+    this.#needAttempts().halt(reason);
+    this.clock.cancelAll();
+  }
+
+  async #giveUp(found: StuckReason): Promise<void> {
+    const why: StuckReason = this.#client === undefined ? found : { ...found, isServed: true };
+    if (this.run.isDry) return this.run.onVerdict?.({ differs: why });
+    const holds = why.cause?.what === 'storage' && { holds: true as const };
+    await this.#journal.write({ kind: 'refused', value: encodeValue(why), ...holds });
+    this.stop(new Error('This run is stuck.'));
+  }
+
+  #release(reason: unknown): void {
+    this.over.abort(reason);
+    this.#journal.close();
+    this.#attempts?.stop(reason);
+    this.halted.abort(reason);
+    this.clock.cancelAll();
+    this.#isolation?.end();
+    this.#stall?.cancel();
+    if (this.locks !== undefined && this.endedAs !== 'done') void this.#abandonLocks();
+  }
+
+  async #abandonLocks(): Promise<void> {
+    await this.#attempts?.idle(); // A step that still runs may rely on its lock.
+    const names = this.locks?.abandon() ?? [];
+    if (names.length > 0 && !this.run.isDry) this.warn(locksAbandoned(this.id, names));
+  }
+
+  #needAttempts(): Attempts {
+    this.#attempts ??= new Attempts(this, this.#journal);
+    return this.#attempts;
+  }
+
+  #needJobs(): Jobs {
+    this.#jobs ??= new Jobs(this, this.#journal, this.#needAttempts(), this.#isolation);
+    return this.#jobs;
+  }
+
+  // For the host of the run
 
   /** Reads the journal, unless `entries` are all of it, and runs the code. */
   async start(entries: readonly Entry[] | undefined): Promise<void> {
-    const [journal, isolation, over] = [this.#journal, this.#isolation, this.tenure.over];
+    const journal = this.#journal;
     if (entries !== undefined) journal.learn(0, entries);
     else await journal.read(1);
-    if (this.#parts.onVerdict === undefined) {
-      // Without these outcomes, a step that blocks the event loop for longer than the lease would repeat forever.
-      this.#jobs.writeLeftovers();
-      await journal.written();
-      if (await this.#failIfPoison()) return;
-      await isolation.begin(over);
-      this.tenure.optimism?.begin(isolation.crashes.count > 0);
+    // Without these outcomes, a step that blocks the event loop for longer than the lease would repeat forever.
+    for (const outcome of journal.kept) void journal.write(outcome);
+    await journal.written();
+    const { crashes } = this.state;
+    if (crashes !== undefined && !this.run.isDry) {
+      this.#isolation = new CrashIsolation(this, journal, this.#needAttempts(), crashes);
+      await this.#isolation.begin();
     }
-    const [first] = journal.entries;
-    const input = first && (await journal.valueAt(0));
-    if (first === undefined || over.aborted) return;
-    for (const [index, entry] of journal.entries.entries()) {
-      this.#replay.learn(entry, index);
-      this.#marks.learn(entry, index);
-    }
-    // The code may be what has ended a process, before the result of its step was sent.
-    if (this.#replay.wasLostAfter(0)) this.tenure.lookahead?.disable();
-    if (this.#ending.aborted) this.#replay.finish();
-    else if (this.#refuseFor(this.#replay.conflictBefore(Number.POSITIVE_INFINITY))) return;
-    this.#delivery.begin(first);
-    void this.#parts.context.run(this.#run, this, input);
-    void this.#delivery.deliver();
+    this.tell({ type: 'loaded', isAssigned: true });
   }
 
   /** Runs the code of a run that is not stored yet. It has no effect until `confirm`, `finish` or `stop` is called. */
   lead(started: Entry): void {
-    this.#tentative = Promise.withResolvers();
-    ignorePromise(this.#tentative.promise);
-    this.#replay.prolong();
-    this.tenure.lookahead?.waitFor(this.#tentative.promise);
-    void this.start([started, { kind: 'taken', at: started.at, node: started.node }]);
+    this.#journal.learn(0, [started, { kind: 'taken', at: started.at, node: started.node }]);
+    this.tell({ type: 'loaded', isAssigned: false });
   }
 
-  /** Lets a run that was led go on, now that the validators have assigned it. */
-  confirm({ token, mark }: Pick<ExecutionParts, 'token' | 'mark'>): void {
-    Object.assign(this.#parts, { token, mark });
-    this.#endLead();
-    this.#replay.release();
-    void this.#delivery.deliver();
+  /** Lets a tentative run go on, now that the validators have assigned it. */
+  confirm({ token, mark }: Pick<HostedRun, 'token' | 'mark'>): void {
+    this.run = { ...this.run, token, mark };
+    this.tell({ type: 'assigned', mark });
   }
 
-  /** Ends a run that was led, and has been stored whole with these last entries. */
+  /** Ends a tentative run that has been stored whole, with these last entries. */
   finish(last: readonly Entry[]): void {
-    this.#endLead();
-    this.#journal.learn(this.#journal.entries.length, last, true);
-  }
-
-  #endLead(): void {
-    this.#tentative?.resolve();
-    this.#tentative = undefined;
-    this.tenure.lookahead?.waitFor(undefined);
+    this.#journal.learn(this.state.entries.length, last, true);
   }
 
   /** Reads new entries until the local journal has `length` entries. */
@@ -332,114 +324,240 @@ export class Execution implements RunControl {
 
   /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
   async drain(): Promise<void> {
-    await this.#attempts.drain();
+    this.tell({ type: 'drain' });
+    await this.#attempts?.drained();
     await this.#journal.written();
   }
 
   /** Drains, and gives the run back to the validators. */
   async handOver(to?: NodeId): Promise<void> {
     await this.drain();
-    await this.#leave(to);
+    await this.#leave({ kind: 'left', ...(to !== undefined && { to }) });
+  }
+
+  /** Gives up a run that only waits. The validators assign it again when it can go on. */
+  park(): Promise<void> {
+    const dueAt = Math.min(this.clock.nextTimerAt, this.#attempts?.nextAttemptAt ?? Infinity);
+    return this.#leave(parkingEntry(this.state, this.#activity, this.clock.date, dueAt));
   }
 
   async abandon(): Promise<void> {
     // A dry run that ends without a verdict would count as a fit.
-    if (this.#parts.onVerdict !== undefined)
-      return this.#parts.onVerdict({ end: { kind: 'failing', value: encodeFailure(new HostLost(true)) } });
-    this.#attempts.stop(notOwner());
+    if (this.run.isDry)
+      return this.run.onVerdict?.({ end: { kind: 'failing', value: encodeFailure(new HostLost(true)) } });
+    this.tell({ type: 'drain' });
     await this.#journal.written();
-    if (this.#leaving === undefined) void this.write({ kind: 'began', name: lossNote });
-    await this.#leave();
+    await this.#leave({ kind: 'began', name: lossNote }, { kind: 'left' });
   }
 
-  async #leave(to?: NodeId): Promise<void> {
-    this.#leaving ??= this.write({ kind: 'left', ...(to !== undefined && { to }) });
-    await this.#leaving;
+  async #leave(...entries: Written[]): Promise<void> {
+    this.tell({ type: 'leave', entries });
+    await this.#journal.written();
     this.stop(notOwner());
   }
 
-  waitFor(reaction: Promise<void>): void {
-    this.#delivery.waitFor(reaction);
-  }
-
-  /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
   stop(reason: unknown): void {
-    this.tenure.over.abort(reason);
-    this.#tentative?.reject(reason);
-    if (this.#tentative !== undefined) this.#replay.fail();
-    this.#journal.close();
-    this.#attempts.stop(reason);
-    this.#endSteps(reason);
-    this.#isolation.end();
-    this.#delivery.stop();
-    const { locks, endedAs, lookahead } = this.tenure;
-    lookahead?.stop(endedAs !== undefined);
-    // A step that still runs may rely on its lock.
-    if (locks !== undefined && endedAs !== 'done') void this.#attempts.idle().then(() => this.#abandonLocks());
+    this.tell({ type: 'stop', reason });
   }
 
-  #abandonLocks(): void {
-    const names = this.tenure.locks?.abandon() ?? [];
-    if (names.length > 0 && this.#parts.onVerdict === undefined) this.warn(locksAbandoned(this.id, names));
+  /**
+   * Resolves when this node stops executing the run: with its end, if this node wrote that. Returns undefined if the end
+   * may be stored already, because the id could belong to another run by now.
+   */
+  whenEnded(signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
+    if (this.#journal.hasSentEnd || this.isOver || signal?.aborted) return undefined;
+    return this.over.wait(signal).then(() => {
+      const { value } = this.state.entries.at(-1) ?? {};
+      const { id, endedAs: state } = this;
+      if (state === undefined || !this.#journal.hasSentEnd || typeof value === 'number' || isLargeValue(value)) return;
+      return { head: { id, workflow: this.run.workflow, state }, outcome: value };
+    });
   }
 
-  /** Makes a command of the journal that is no entry, in its turn. Until it has ended, the run counts as working. */
-  async send(command: () => Promise<void>): Promise<void> {
-    const sending = async (): Promise<void> => {
-      const { optimism, lookahead } = this.tenure;
-      if ((await this.#replay.ready) === false || (await (lookahead?.ready ?? optimism?.stored)) === false) return;
-      await this.#journal.written();
-      if (!this.#ending.aborted) await command();
+  get endedAs(): Head['state'] | undefined {
+    const last = this.state.entries.at(-1);
+    return last?.kind === 'ended' ? (last.name as Head['state']) : undefined;
+  }
+
+  get token(): number {
+    return this.run.token;
+  }
+
+  get isOfAgent(): boolean {
+    return this.run.sendEnd !== undefined;
+  }
+
+  get isOver(): boolean {
+    return this.state.phase === 'over';
+  }
+
+  /** Steps wait for a slot, and none is running. So the run can move at no cost. */
+  get isQueued(): boolean {
+    return this.#attempts?.isQueued === true;
+  }
+
+  /** Whether the run keeps its agent awake. One that is over, or can be parked, does not. */
+  get isWorking(): boolean {
+    return !this.isOver && !letsAgentSleep(this.state, this.#activity);
+  }
+
+  get occupation(): Occupation {
+    return occupationOf(this.state, this.#activity);
+  }
+
+  get #activity(): Activity {
+    return {
+      isBusy: this.isDelivering || this.#journal.written() !== undefined || this.#jobs?.owesNote === true,
+      steps: this.#attempts?.activity ?? 'resting',
+      awaited: this.#children?.awaited ?? new Set(),
+      holdsProcessLock: this.locks?.isHolding === true,
+      isListening: this.listeners > 0,
     };
-    await this.#attempts.track(sending());
   }
 
-  #endSteps(reason: unknown): void {
-    this.#ending.abort(reason);
-    this.#attempts.halt(reason);
-    this.calls.cancelTimers();
-    this.tenure.optimism?.end();
-    this.tenure.lookahead?.halt();
-    this.#replay.finish();
+  // For the code of the run
+
+  get children(): Children {
+    this.#children ??= new Children(this.run, this.over);
+    return this.#children;
+  }
+
+  get client(): ClientCode {
+    this.#client ??= new ClientCode(this, this.#journal, this.#needAttempts(), this.#needJobs());
+    return this.#client;
+  }
+
+  /** Identifies the attempt in which the calling code runs, if that is one of this run. */
+  get currentStep(): object | undefined {
+    const place = inRun.getStore();
+    return place?.tenure === this ? place.step : undefined;
+  }
+
+  /** Refuses a call inside a step, because a replay skips the step and would number the later calls differently. */
+  assertOutsideOfSteps(name: string): void {
+    if (this.currentStep !== undefined) throw calledInStep(this.id, name);
+  }
+
+  /** Call it before the code learns the run's token or a key. It stops a tentative run, which has neither, and throws. */
+  requireAssignment(): void {
+    this.tell({ type: 'needsAssignment' });
+    if (!this.state.isAssigned) this.over.throwIfAborted();
+  }
+
+  keyOf(call: number, name: string): string {
+    this.requireAssignment();
+    return this.state.calls.keyOf(call, name);
   }
 
   /** Numbers the next call. It is resolved or rejected once its outcome is in the journal. */
   register(name: string, call: Call): void {
     this.assertOutsideOfSteps(name);
-    const number = this.#vacant ?? this.calls.made;
-    const written = this.calls.ahead.get(number);
-    if (this.#delivery.isFrozen || this.#isClosed || this.isOver) return;
-    if (number >= maxCalls) throw tooManyCalls(this.id);
-    // Only a run that is being undone comes here with an unknown patch. The code's undos could misread later results.
-    if (this.#refuseFor(this.#replay.conflictBefore(number))) return;
-    // A step that had only begun has nothing to undo, so it does not keep the others from being undone.
-    if (written !== undefined && written.name !== name && !(written.phase === 'begun' && this.#ending.aborted)) {
-      this.#refuse({ call: number + 1, was: written.name, is: name });
-      return;
-    }
-    if (this.#vacant === undefined) {
-      this.calls.add(call);
-      this.keys.count(name);
-    } else this.calls.fill(number, call);
+    const vacant = this.#vacant;
     this.#vacant = undefined;
-    if (call.undo !== undefined) this.#jobs.undos.set(number, call.undo(number));
-    if (written !== undefined) void this.#delivery.deliver();
-    else if (!this.#ending.aborted) this.#noteFirst(number, name, call);
-    const mayHaveBegun = call.isChild || this.#attempts.isEager(number);
-    // The id of a child has the run's mark.
-    if (call.isChild && this.#tentative !== undefined) void this.#replay.hold(async () => call.begin(number));
-    else if (written?.phase !== 'settled' && (!this.#ending.aborted || mayHaveBegun)) call.begin(number);
+    const hasBegun = this.#attempts?.isEager(this.state.calls.made);
+    this.tell({ type: 'call', name, call, vacant, hasBegun, isNoteDue: this.#client?.isNoteDue });
+  }
+
+  patched(name: string, isRetired: boolean): boolean {
+    this.assertOutsideOfSteps('patched');
+    this.tell({ type: 'patch', name, isRetired, isTaken: false });
+    return this.state.patches?.answers.get(name) === true;
+  }
+
+  perform(number: number, step: Step): void {
+    if (!step.isChild) {
+      this.#freshSteps ??= [];
+      this.#freshSteps.push(step.name);
+    }
+    this.#needJobs().perform(number, step);
+  }
+
+  sleep(number: number, ms: number): void {
+    const { resumedAt } = this.state;
+    if (ms >= noteAfterMs) void this.#needJobs().note(number, 'sleep', { agoMs: 0, until: resumedAt + ms });
+    this.after(number, resumedAt, ms, { kind: 'done', call: number, name: 'sleep' });
+  }
+
+  /** Writes the outcome of a call `ms` after a date, unless the call has ended or the run has failed by then. */
+  after(number: number, since: number, ms: number, outcome: Written): void {
+    if (this.halted.aborted || !this.state.calls.open.has(number)) return;
+    this.clock.set(number, since, ms, () => void this.write(outcome));
+  }
+
+  write(entry: Written): Promise<void> | undefined {
+    this.tell({ type: 'write', entry });
+    return this.pass('write')?.then(() => this.written()) ?? this.written();
+  }
+
+  /** Returns a promise like that of `write`, if entries wait to be written. */
+  written(): Promise<void> | undefined {
+    return this.#journal.written();
+  }
+
+  /** Makes a command of the journal that is no entry, in its turn. Until it has ended, the run counts as working. */
+  async send(command: () => Promise<void>): Promise<void> {
+    const sending = async (): Promise<void> => {
+      if ((await this.pass('step')) === false || (await this.pass('firm')) === false) return;
+      await this.#journal.written();
+      if (!this.halted.aborted) await command();
+    };
+    await this.#needAttempts().track(sending());
+  }
+
+  beforeEffect(): Promise<void> | undefined {
+    // A timer that the code has started may outlive the execution.
+    if (this.isOver && this.state.isAssigned) return undefined;
+    this.tell({ type: 'effect' });
+    const passing = orLost(this.pass('effect'));
+    if (passing !== undefined) ignorePromise(passing);
+    return passing;
+  }
+
+  /** Takes no more calls, and ends the run with the entry that `last` resolves with. Only the first call counts. */
+  async close(last: () => Promise<Written>): Promise<void> {
+    if (this.state.end !== undefined) return;
+    this.tell({ type: 'closed', end: 'pending' });
+    const { store, beforeEnd } = this.run;
+    let end: Written;
+    try {
+      end = await last();
+      const checking = beforeEnd?.(end);
+      if (checking !== undefined) await checking;
+      // In a simulation, a loop that takes no time would keep the clock from ever moving.
+      if (end.kind === 'continued' && store.clock.now() === this.#beganAt) await pause(store.clock, 1);
+    } catch (error) {
+      if (!this.isOver) store.onThrown?.(error, `Run '${this.id}'`);
+      end = { kind: 'failing', value: encodeFailure(error) };
+    }
+    this.tell({ type: 'closed', end });
+  }
+
+  /** Stands in for the code of a durable method that the agent no longer has. */
+  lacksCode(method: string): Promise<never> {
+    this.tell({ type: 'refuse', why: { call: 0, was: method } });
+    return new Promise(() => undefined);
+  }
+
+  warn(error: unknown): void {
+    this.run.store.onError(error, `workflow run '${this.id}'`);
+  }
+
+  waitFor(reaction: Promise<void>): void {
+    this.#reaction = reaction;
+    this.#stall?.cancel();
+    this.#carryOut({ type: 'deliver' });
+  }
+
+  get hasNamedKeys(): boolean {
+    return this.run.hasNamedKeys;
   }
 
   get nextRecorded(): RunControl['nextRecorded'] {
-    return nextRecorded(this.calls);
+    return this.state.calls.nextRecorded;
   }
 
   async recall(last?: string): Promise<RecalledCall[]> {
-    if (this.calls.ahead.size === 0) return [];
-    const recalled = recall(this, this.#journal, last);
-    void this.#delivery.deliver();
-    return recalled;
+    return this.state.calls.ahead.size === 0 ? [] : recall(this, this.#journal, last);
   }
 
   inPlaceOf<T>(vacant: RecalledCall | undefined, call: () => T): T {
@@ -450,219 +568,10 @@ export class Execution implements RunControl {
       this.#vacant = undefined;
     }
   }
-
-  get hasNamedKeys(): boolean {
-    return this.#parts.hasNamedKeys;
-  }
-
-  patched(name: string, isRetired: boolean): boolean {
-    this.assertOutsideOfSteps('patched');
-    this.#checkPatch(name, isRetired);
-    // A lost owner may have begun a step of the old path unrecorded. Before one of the new path, it stores the patch.
-    const wasPassed = this.calls.ahead.size > 0 || this.#replay.wasLostAfter(this.#delivery.lastOutcome);
-    return this.#replay.patched(name, wasPassed && !isRetired);
-  }
-
-  #checkPatch(name: string, isRetired: boolean): void {
-    this.#refuseFor(this.#replay.conflictOver(name, isRetired, this.calls.ahead.size > 0));
-  }
-
-  /** Stops the run if there is a conflict, and returns whether there is one. */
-  #refuseFor(conflict: PatchConflict | undefined): boolean {
-    if (conflict === undefined) return false;
-    const was = this.nextRecorded?.name ?? '';
-    this.#refuse({ call: this.calls.made + 1, was, conflict, patch: conflict.name });
-    return true;
-  }
-
-  /** Stores a call before it begins, if it is the first on the new path of a patch, or its marks are due. */
-  #noteFirst(number: number, name: string, { shown }: Call): void {
-    const notes = this.#replay.takeNotes();
-    if (notes === undefined && !this.#client?.isNoteDue) return;
-    for (const note of notes ?? []) void this.#replay.hold(() => this.write(note));
-    const noted = Promise.resolve(this.#jobs.note(number, name, { ...shown?.(number), agoMs: 0 }));
-    this.#replay.awaitNotes(noted.then(() => !this.#delivery.isFrozen || this.#ending.aborted));
-  }
-
-  /** Refuses a call inside a step, because a replay skips the step and would number the later calls differently. */
-  assertOutsideOfSteps(name: string): void {
-    if (this.currentStep !== undefined) throw calledInStep(this.id, name);
-  }
-
-  perform(number: number, step: Step): void {
-    if (!step.isChild) this.calls.freshSteps.push(step.name);
-    this.#jobs.perform(number, step, this.#ending);
-  }
-
-  sleep(number: number, ms: number): void {
-    this.#jobs.noteSleep(number, ms, this.#delivery.resumedAt + ms);
-    this.after(number, this.#delivery.resumedAt, ms, { kind: 'done', call: number, name: 'sleep' });
-  }
-
-  /** Writes the outcome of a call `ms` after a date, unless the call or the run is ending by then. */
-  after(number: number, since: number, ms: number, outcome: Written): void {
-    if (this.#ending.aborted || !this.calls.has(number)) return;
-    const timer = this.#clock.after(since, ms, () => void this.write(outcome));
-    this.calls.setTimer(number, timer);
-  }
-
-  /** Resolves when this entry and all earlier ones are in the journal. */
-  write(entry: Written): Promise<void> {
-    this.tenure.hasSentEnd ||= entry.kind === 'ended';
-    return 'call' in entry || this.#tentative
-      ? this.#replay.hold(() => this.#journal.write(entry))
-      : this.#journal.write(entry);
-  }
-
-  /** Returns a promise like that of `write`, if entries wait to be written. */
-  written(): Promise<void> | undefined {
-    return this.#journal.written();
-  }
-
-  warn(error: QuorateError): void {
-    this.#parts.store.onError(error, `workflow run '${this.id}'`);
-  }
-
-  /** Takes no more calls, and ends the run with the entry that `last` resolves with. Only the first call counts. */
-  async close(last: () => Written | Promise<Written>): Promise<void> {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    try {
-      const end = await last();
-      const checking = this.#parts.beforeEnd?.(end);
-      if (checking !== undefined) await checking;
-      // In a simulation, a loop that takes no time would keep the clock from ever moving.
-      const { clock } = this.#parts.store;
-      if (end.kind === 'continued' && clock.now() === this.#beganAt) await pause(clock, 1);
-      this.#end = end;
-    } catch (error) {
-      if (!this.isOver) this.#parts.store.onThrown?.(error, `Run '${this.id}'`);
-      this.#end = { kind: 'failing', value: encodeFailure(error) };
-    }
-    void this.#delivery.deliver();
-  }
-
-  async #run(input: Uint8Array | undefined): Promise<void> {
-    const running = inRun.run({ tenure: this.tenure }, async () => this.#parts.code(this, decoded(input)));
-    await whenSettled(running);
-    await this.close(async () => {
-      const value = encodeLarge('The result of a workflow', await running);
-      if (this.calls.freshSteps.length > 0) this.warn(notAwaited(this.id, this.calls.freshSteps));
-      return { kind: 'ended', name: 'done', value };
-    });
-  }
-
-  #refuseNext(): void {
-    const next = this.#delivery.unclaimed;
-    if (next === undefined) return;
-    const end = this.#end;
-    const threw = end?.kind === 'failing' && { threw: failureIn(end.value).message.slice(0, maxThrownLength) };
-    this.#refuse({ call: (next.call ?? 0) + 1, was: next.name ?? '', ...threw });
-  }
-
-  #onRest(isAtEnd: boolean): void {
-    if (isAtEnd && this.#isolation.isOn) void this.#noteIfWaiting();
-    const { onVerdict, onFirstRest } = this.#parts;
-    if (!this.#hasRested) onFirstRest?.(this.#hasUsedNothing ? this.#end : undefined);
-    this.#hasRested = true;
-    if (this.#delivery.isFrozen || this.isOver || this.#tentative !== undefined) return;
-    if (this.#end === undefined) {
-      if (isAtEnd && this.calls.size > 0 && !this.#isClosed) onVerdict?.({});
-    } else if (!isAtEnd) this.#refuseNext();
-    else if (onVerdict !== undefined) onVerdict({ end: this.#end });
-    else if (!this.#ending.aborted && !this.tenure.lookahead?.holdsBack(this.#end)) {
-      void this.write(this.#end);
-      this.#end = undefined;
-    }
-  }
-
-  get #hasUsedNothing(): boolean {
-    const hasUsedRun = this.calls.made > 0 || this.#hasReadClaim || this.#end?.kind === 'continued';
-    return !hasUsedRun && !this.#delivery.isFrozen && this.tenure.lookahead?.isOn === true;
-  }
-
-  async #noteIfWaiting(): Promise<void> {
-    const { clock } = this.#parts.store;
-    const [attempts, isolation, calls] = [this.#attempts, this.#isolation, this.calls];
-    // A rejection that nobody handles ends the process only after this tick.
-    await pause(clock, 0);
-    if (this.#delivery.isBusy) return;
-    if (this.#ending.aborted) {
-      if (this.#delivery.isFrozen && attempts.isWithChildren) isolation.onChild();
-      return;
-    }
-    // Without an open call, the code is still at work, even if it awaits something.
-    if (calls.size === 0) return;
-    const { made } = calls;
-    if (attempts.isResting) isolation.onRest();
-    await delay(clock, graceMs, this.signal);
-    if (this.#delivery.isBusy || this.#ending.aborted || calls.made !== made) return;
-    if (attempts.isResting) isolation.onIdle();
-    else if (!attempts.hasSlot) isolation.onQueued();
-  }
-
-  /** Undoes the steps of a run that has failed or was cancelled, and then ends the run. */
-  async #undo({ kind }: Entry, value: Uint8Array | undefined, unreached?: Error): Promise<void> {
-    if (!(await this.#jobs.undoAll(this.calls.made, unreached))) return;
-    await this.write({ kind: 'ended', name: kind === 'cancel' ? 'cancelled' : 'failed', value });
-  }
-
-  /** Fails a run that crashes its processes. Returns true if the run was ended without running its code for undos. */
-  async #failIfPoison(): Promise<boolean> {
-    const { crashes } = this.#isolation;
-    const { entries } = this.#journal;
-    if (crashes.isPoison && !this.#ending.aborted) {
-      const error = endsItsProcesses(this.id, crashes.count, crashes.isOnCode ? undefined : crashes.step);
-      await this.write({ kind: 'failing', value: encodeFailure(error) });
-    }
-    const isNeedless = crashes.hasFailedAsPoison && !entries.some(({ kind }) => kind === 'done');
-    if (!isNeedless && !(crashes.isPoison && crashes.isOnCode)) return false;
-    const index = entries.findIndex(isUndoing);
-    const entry = entries[index];
-    if (entry !== undefined)
-      await this.#undo(entry, await this.#journal.valueAt(index), crashedTooOften(crashes.count));
-    return true;
-  }
-
-  /** Marks the run as stuck until it is resumed. */
-  #refuse(found: StuckReason): void {
-    if (this.#delivery.isFrozen) return;
-    this.#delivery.freeze();
-    this.#replay.fail();
-    const patch = found.cause === undefined ? this.#replay.unknownPatch(found.call - 1) : undefined;
-    const why = { ...(patch !== undefined && { patch }), ...found, ...(this.#client && { isServed: true as const }) };
-    if (this.#parts.onVerdict !== undefined) this.#parts.onVerdict({ differs: why });
-    // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
-    else if (this.#ending.aborted) void this.#delivery.deliver();
-    else {
-      const holds = why.cause?.what === 'storage' && { holds: true as const };
-      const refusal = { kind: 'refused', value: encodeValue(why), ...holds } as const;
-      void this.write(refusal).then(() => this.stop(new Error('This run is stuck.')));
-    }
-  }
-
-  /** Applies the immediate effects of an entry, regardless of how far delivery to the code has come. */
-  #onEntry(entry: Entry, index: number): void {
-    const { kind } = entry;
-    this.#parts.onEntry?.(entry);
-    this.calls.onEntry(entry, index);
-    this.#isolation.onEntry(entry);
-    this.#jobs.onEntry(entry);
-    this.tenure.optimism?.onEntry(entry);
-    // A run that is ending needs no more code to match.
-    if (isUndoing(entry) || kind === 'ended') this.#parts.onVerdict?.({});
-    if (kind === 'pause') this.#attempts.hold();
-    else if (kind === 'resume') this.#attempts.resume();
-    else if (isUndoing(entry)) {
-      this.#endSteps(new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id }));
-      if (kind === 'cancel') this.#attempts.resume();
-    } else if (kind === 'ended' || kind === 'continued') {
-      if (kind === 'ended') this.tenure.onEnded(entry);
-      this.stop(hasEnded);
-      this.#parts.onEnded();
-    }
-  }
 }
+
+/** Resolves when the microtask queue has drained. Must be called from a microtask. */
+const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 
 /** All runs share this error, because creating its stack would take a good part of a short run's time. */
 const hasEnded = new Error('This run has ended here.');

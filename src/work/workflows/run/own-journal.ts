@@ -1,15 +1,16 @@
 /**
- * The owner's copy of a run's journal, and the entries that wait to be appended. Other nodes also add entries: signals,
- * approvals and cancellations. The copy has every entry, but only some values: the others are read when needed.
+ * Reads a run's journal for its owner, and holds what waits to be appended. Other nodes also add entries: signals,
+ * approvals and cancellations. The core gets every entry, but only some values: the others are read when needed.
  */
 
+import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, type QuorateError } from '../../../base/errors.ts';
 import { outsideOfRuns } from '../../../base/run-scope.ts';
 import { delay } from '../../../base/runtime/clock.ts';
-import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts';
+import { maxValueBytes } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import { type ErrorMessages, isRetryable, parseReply, type Sent, type Store } from '../../../protocols/store/store.ts';
-import { isUnstorable, notOwner } from '../failures.ts';
+import { type ErrorMessages, isRetryable, parseReply } from '../../../protocols/store/store.ts';
+import { causeIn, isUnstorable, notOwner } from '../failures.ts';
 import {
   alwaysFits,
   appendedSchema,
@@ -19,37 +20,10 @@ import {
   isLargeValue,
   isNote,
   maxBatchBytes,
-  type NextCall,
   type Written,
 } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
-import type { Lookahead } from './lookahead.ts';
-import type { RunClock } from './run-clock.ts';
-import type { WideAbort } from './wide-abort.ts';
-
-export interface OwnJournalParts {
-  readonly store: Store;
-  readonly id: string;
-  /** It is 0 for a reader that does not own the run. */
-  readonly token: () => number;
-  /** Aborts all pending reads and writes. */
-  readonly over: WideAbort;
-  /** Called for each new entry, in order. */
-  readonly onEntry: (entry: Entry, index: number) => void;
-  readonly clock: Pick<RunClock, 'hear'>;
-  /** Called after each batch of new entries. */
-  readonly onNews: () => void;
-  /** May send the command that ends the run well, as part of another. Without an answer, it is sent as usual. */
-  readonly sendEnd?: ((command: Sent) => Promise<Answer | undefined> | undefined) | undefined;
-  /** If set, the end of the run claims the next call of its agent. The command was sent at `sentAt`, and ran at `date`. */
-  readonly onNext?: ((next: NextCall, date: number, sentAt: number) => void) | undefined;
-  readonly lookahead?: Pick<Lookahead, 'outcome' | 'reacted'> | undefined;
-  readonly isUndoing: () => boolean;
-  /** Called when this entry has found no room for some time. It is dropped, with all that wait behind it. */
-  readonly onNoRoom: (entry: Written, error: QuorateError) => void;
-  /** Called when writing has become impossible: another node owns the run, or the run has ended. */
-  readonly onLost: (error: unknown) => void;
-}
+import type { Outcomes, Tenure } from './tenure.ts';
 
 /**
  * Delay before a rejected read or write is retried, in milliseconds. Space may be free by then, or a validator healthy.
@@ -59,8 +33,6 @@ const refusedMs = 5_000;
 const maxRoomRetries = 2;
 /** A read takes only the outline of entries while this many bytes of values wait for the code. */
 const maxHeldBytes = 1 << 20;
-/** Values up to this size stay in memory after the code has received them. They are smaller than their entry. */
-const maxKeptBytes = 128;
 /** No step starts while this many bytes wait to be written. */
 const maxQueuedBytes = 16 << 20;
 
@@ -69,6 +41,8 @@ const isNotOwner = (error: unknown): boolean => isQuorateError(error) && notOwne
 const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
   typeof value === 'object' ? value.length : 0;
 const isSmall = (entry: Written): boolean => bytesOf(entry) <= maxValueBytes;
+/** Only a result that the code has received already brings its own date. */
+const isEarly = (entry: Written): boolean => 'at' in entry;
 const endsWell = (entry: Written): boolean =>
   entry.kind === 'continued' || (entry.kind === 'ended' && entry.name === 'done');
 
@@ -78,30 +52,48 @@ const refusalsOf = (id: string): ErrorMessages => ({
 });
 
 export class OwnJournal {
-  readonly entries: Entry[] = [];
-  readonly #parts: OwnJournalParts;
+  /** The run's last entry is on its way to the validators. */
+  hasSentEnd = false;
+  readonly #tenure: Tenure;
+  readonly #entries: readonly Entry[];
+  #outcomes: Outcomes | undefined;
   #queue: Written[] = [];
   #queuedBytes = 0;
-  /** The size of the values in `entries` that `release` would drop. */
-  #heldBytes = 0;
   /** The last page that was read for its values. */
-  #page: { readonly from: number; readonly entries: readonly Entry[] } = { from: 0, entries: [] };
+  #page: { readonly from: number; readonly entries: readonly Entry[] } | undefined;
   #writing: PromiseWithResolvers<void> | undefined;
   #reading: Promise<void> | undefined;
 
-  constructor(parts: OwnJournalParts) {
-    this.#parts = parts;
+  constructor(tenure: Tenure) {
+    this.#tenure = tenure;
+    this.#entries = tenure.state.entries;
+  }
+
+  /** The outcomes that this node keeps for the run until they are stored, also from earlier executions. */
+  get kept(): Iterable<Written> {
+    return this.#needOutcomes().values();
+  }
+
+  keep(outcome: Written): void {
+    this.#needOutcomes().set(outcomeKeyOf(outcome), outcome);
+  }
+
+  #needOutcomes(): Outcomes {
+    const { outcomesOf, mark } = this.#tenure.run;
+    this.#outcomes ??= outcomesOf(this.#entries[0]?.at ?? 0, mark);
+    return this.#outcomes;
   }
 
   /** Resolves when this entry and all earlier ones are in the journal or dropped, or `over` has aborted. */
   write(entry: Written): Promise<void> {
+    this.hasSentEnd ||= entry.kind === 'ended';
     this.#queue.push(entry);
     this.#queuedBytes += bytesOf(entry);
     if (this.#writing === undefined) {
       this.#writing = Promise.withResolvers();
       const { resolve } = this.#writing;
       // In the scope of the run, the command with a result would wait for that very result.
-      void (this.#parts.lookahead ? outsideOfRuns(() => this.#flush(resolve)) : this.#flush(resolve));
+      void (this.#tenure.run.lead === 'one' ? outsideOfRuns(() => this.#flush(resolve)) : this.#flush(resolve));
     }
     return this.#writing.promise;
   }
@@ -122,7 +114,7 @@ export class OwnJournal {
 
   /** Resolves when the local copy has `length` entries, or `over` has aborted. */
   async read(length: number): Promise<void> {
-    while (this.entries.length < length && !this.#parts.over.aborted) {
+    while (this.#entries.length < length && !this.#tenure.over.aborted) {
       this.#reading ??= this.#persist((within) => this.#readOn(within)).finally(() => {
         this.#reading = undefined;
       });
@@ -132,11 +124,11 @@ export class OwnJournal {
 
   /** Returns the encoded value of an entry, as a promise if it must be fetched. That gives undefined if `over` aborts. */
   valueAt(index: number): Uint8Array | undefined | Promise<Uint8Array | undefined> {
-    const { value } = this.entries[index] as Entry;
+    const { value } = this.#entries[index] as Entry;
     if (typeof value !== 'number' && !isLargeValue(value)) return value;
     return this.#persist(async (within) => {
       const stored = typeof value === 'number' ? await this.#reread(index, within) : (value as Uint8Array);
-      return this.#parts.store.client.load(stored, within).catch((error: unknown) => {
+      return this.#tenure.run.store.client.load(stored, within).catch((error: unknown) => {
         // No retry can mend this value. Its bytes cannot be decoded, so they fail the call.
         if (isQuorateError(error, 'UNSUPPORTED_VALUE')) return stored;
         throw error;
@@ -144,18 +136,9 @@ export class OwnJournal {
     });
   }
 
-  /** Drops the value of an entry from memory. */
-  release(index: number): void {
-    const entry = this.entries[index] as Entry;
-    const bytes = bytesOf(entry);
-    if (bytes <= maxKeptBytes) return;
-    this.entries[index] = { ...entry, value: bytes };
-    this.#heldBytes -= bytes;
-  }
-
   async #readOn(within: OrderingOptions): Promise<void> {
-    for (let from: number | undefined = this.entries.length; from !== undefined; ) {
-      const isOutline = this.#heldBytes > maxHeldBytes;
+    for (let from: number | undefined = this.#entries.length; from !== undefined; ) {
+      const isOutline = this.#tenure.state.heldBytes > maxHeldBytes;
       const page = await this.#readPage(isOutline ? 'journal.outline' : 'journal.read', from, within);
       this.learn(from, page.entries);
       from = page.next;
@@ -163,12 +146,12 @@ export class OwnJournal {
   }
 
   async #reread(index: number, within: OrderingOptions): Promise<Uint8Array> {
-    if (this.#page.entries[index - this.#page.from] === undefined) {
+    if (this.#page?.entries[index - this.#page.from] === undefined) {
       this.#page = { from: index, entries: (await this.#readPage('journal.read', index, within)).entries };
     }
     const { at, value } = this.#page.entries[index - this.#page.from] ?? {};
     // The run has ended, and its results are dropped. By now, its id may even belong to another run.
-    if (typeof value !== 'object' || at !== this.entries[index]?.at) throw notOwner();
+    if (typeof value !== 'object' || at !== this.#entries[index]?.at) throw notOwner();
     return value;
   }
 
@@ -177,22 +160,22 @@ export class OwnJournal {
     after: number,
     within: OrderingOptions,
   ): Promise<{ readonly entries: readonly Entry[]; readonly next?: number | undefined }> {
-    const { store, id, token } = this.#parts;
-    const query = { kind, id, after, details: true, ...(token() > 0 && { token: token() }) };
+    const { store, id, token } = this.#tenure.run;
+    const query = { kind, id, after, details: true, ...(token > 0 && { token }) };
     return parseReply(entriesSchema, accepted(await store.client.query(query, within)));
   }
 
   /** Repeats a read until it succeeds. Returns undefined if `over` has aborted, as it does when the run is lost. */
   async #persist<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T | undefined> {
-    const { store, id, over, onLost } = this.#parts;
-    const signal = over.share();
+    const { store } = this.#tenure.run;
+    const signal = this.#tenure.over.share();
     for (let isTold = false; !signal.aborted; isTold = true) {
       try {
         return await store.client.retry(attempt, { signal, withinMs: Number.POSITIVE_INFINITY, retryUnsent: true });
       } catch (error) {
         if (signal.aborted) break;
-        if (isNotOwner(error)) onLost(error);
-        else if (!isTold) store.onError(error, `workflow run '${id}'`);
+        if (isNotOwner(error)) this.#tenure.tell({ type: 'stop', reason: error });
+        else if (!isTold) this.#tenure.warn(error);
         await delay(store.clock, refusedMs, signal);
       }
     }
@@ -200,15 +183,16 @@ export class OwnJournal {
   }
 
   async #flush(done: () => void): Promise<void> {
-    const { store, id, over, onLost, lookahead } = this.#parts;
+    const { run, over } = this.#tenure;
     await undefined; // Batches the entries that are written in the same tick.
     let refusals = 0;
     let mayShare = true;
     while (this.#queue.length > 0 && !over.aborted) {
-      if (lookahead?.reacted !== undefined) await lookahead.reacted;
+      const passing = this.#tenure.pass('send');
+      if (passing !== undefined) await passing;
       if (over.aborted) break;
       const batch = this.#nextBatch();
-      const upToResult = batch.indexOf(lookahead?.outcome as Written) + 1 || batch.length;
+      const upToResult = (run.lead === 'one' && batch.findIndex(isEarly) + 1) || batch.length;
       if (!mayShare) batch.length = upToResult;
       try {
         await this.#append(batch);
@@ -217,16 +201,16 @@ export class OwnJournal {
       } catch (error) {
         if (over.aborted) break;
         if (isNotOwner(error)) {
-          onLost(error);
+          this.#tenure.tell({ type: 'stop', reason: error });
           break;
         }
         // The result of a step may fit without what has followed from it.
         mayShare = false;
         if (upToResult < batch.length) continue;
-        if (refusals === 0) store.onError(error, `workflow run '${id}'`);
+        if (refusals === 0) this.#tenure.warn(error);
         refusals += 1;
         if (isUnstorable(error) && this.#givesUp(error, refusals)) continue;
-        await delay(store.clock, refusedMs, over.share());
+        await delay(run.store.clock, refusedMs, over.share());
       }
     }
     this.#writing = undefined;
@@ -236,16 +220,17 @@ export class OwnJournal {
   /** Drops the entries that need room, if the run can end without them or has waited enough. Returns whether it did. */
   #givesUp(error: QuorateError, refusals: number): boolean {
     // The end of a durable call carries its agent's state, and that of an optimistic run builds on the results before it.
-    const hasLoad = this.#parts.sendEnd !== undefined || this.#queue.some((entry) => 'at' in entry);
+    const hasLoad = this.#tenure.isOfAgent || this.#queue.some(isEarly);
     const needsRoom = (entry: Written): boolean =>
       !alwaysFits(entry) || !isSmall(entry) || (hasLoad && endsWell(entry));
     const first = this.#queue.find(needsRoom);
     const rest = this.#queue.filter((entry) => !needsRoom(entry));
-    const isEnding = rest.some((entry) => !isNote(entry)) || this.#parts.isUndoing();
+    const isEnding = rest.some((entry) => !isNote(entry)) || this.#tenure.halted.aborted;
     if (first === undefined || (!isEnding && refusals <= maxRoomRetries)) return false;
     this.#queue = rest;
     this.#queuedBytes = rest.reduce((sum, entry) => sum + bytesOf(entry), 0);
-    if (!isEnding) this.#parts.onNoRoom(first, error);
+    const { call = -1, name: was = '' } = 'call' in first ? first : {};
+    if (!isEnding) this.#tenure.tell({ type: 'refuse', why: { call: call + 1, was, cause: causeIn(error) } });
     return true;
   }
 
@@ -259,10 +244,10 @@ export class OwnJournal {
   }
 
   async #append(entries: readonly Written[]): Promise<void> {
-    const { store, id, token, over } = this.#parts;
-    const { sendEnd, onNext, clock } = this.#parts;
+    const { run, over, clock } = this.#tenure;
+    const { store, id, token, sendEnd, onNext } = run;
     const claim = onNext !== undefined && entries.some(({ kind }) => kind === 'ended');
-    const command = { kind: 'journal.append', id, token: token(), entries, ...(claim && { claim }) };
+    const command = { kind: 'journal.append', id, token, entries, ...(claim && { claim }) };
     const sentAt = store.clock.now();
     let answer = sendEnd && entries.some(endsWell) ? await sendEnd(command) : undefined;
     try {
@@ -287,18 +272,68 @@ export class OwnJournal {
       this.learn(from, stored, true);
     }
     if (next !== undefined) onNext?.(next, at, sentAt);
-    if (this.entries.length < length) await this.read(length);
+    if (this.#entries.length < length) await this.read(length);
   }
 
   /** Adds the entries from this index on, except those that the copy has. */
   learn(from: number, entries: readonly Entry[], areOwn = false): void {
-    if (from > this.entries.length) return; // Earlier entries are missing; a read will fetch them.
-    for (const entry of entries.slice(this.entries.length - from)) {
-      this.entries.push(entry);
-      if (!areOwn) this.#parts.clock.hear(entry.at);
-      if (bytesOf(entry) > maxKeptBytes) this.#heldBytes += bytesOf(entry);
-      this.#parts.onEntry(entry, this.entries.length - 1);
+    if (from > this.#entries.length) return; // Earlier entries are missing; a read will fetch them.
+    for (const entry of entries.slice(this.#entries.length - from)) {
+      if (!areOwn) this.#tenure.clock.hear(entry.at);
+      if (outcomeKinds.has(entry.kind)) this.#needOutcomes().delete(outcomeKeyOf(entry));
+      else if (entry.kind === 'ended' || entry.kind === 'continued')
+        for (const outcome of this.#outcomes?.values() ?? []) this.#outcomes?.delete(outcomeKeyOf(outcome));
+      this.#tenure.onEntry(entry);
     }
-    this.#parts.onNews();
+  }
+}
+
+const outcomeKinds: ReadonlySet<string> = new Set(['done', 'failed', 'undone', 'notUndone']);
+
+/** A step and its undo have separate keys. */
+const outcomeKeyOf = ({ kind, call }: Pick<Entry, 'kind' | 'call'>): string =>
+  `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;
+
+/** The limit has room for the largest result and many small ones. Above it, the oldest outcomes are dropped. */
+const maxUnwrittenBytes = maxLargeValueBytes + (16 << 20);
+const costOf = ({ value }: Written): number => 1_024 + (value?.length ?? 0);
+
+/**
+ * The outcomes of steps that ran on this node and are not in a journal yet. They outlive the execution of their run,
+ * because this node may lose the run and get it back.
+ */
+export class UnwrittenOutcomes {
+  /** The outcomes of each run that has any, the oldest run first. */
+  readonly #runs = new Map<string, Map<string, Written>>();
+  #bytes = 0;
+
+  of(run: string): Outcomes {
+    return {
+      values: () => this.#runs.get(run)?.values() ?? [],
+      set: (key, outcome) => this.#set(run, key, outcome),
+      delete: (key) => this.#delete(run, key),
+    };
+  }
+
+  #set(run: string, key: string, outcome: Written): void {
+    this.#delete(run, key);
+    this.#runs.set(run, (this.#runs.get(run) ?? new Map<string, Written>()).set(key, outcome));
+    this.#bytes += costOf(outcome);
+    if (this.#bytes <= maxUnwrittenBytes) return;
+    for (const [oldest, outcomes] of this.#runs) {
+      for (const first of outcomes.keys()) {
+        if (this.#bytes <= maxUnwrittenBytes) return;
+        this.#delete(oldest, first);
+      }
+    }
+  }
+
+  #delete(run: string, key: string): void {
+    const outcomes = this.#runs.get(run);
+    const outcome = outcomes?.get(key);
+    if (outcomes === undefined || outcome === undefined) return;
+    this.#bytes -= costOf(outcome);
+    outcomes.delete(key);
+    if (outcomes.size === 0) this.#runs.delete(run);
   }
 }

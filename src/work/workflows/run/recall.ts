@@ -3,37 +3,36 @@
  * retracing them. A call that had not ended stays vacant, until the code makes another in its place.
  */
 
-import type { RecalledCall, RunControl } from '../../../base/forwarding.ts';
+import type { RecalledCall } from '../../../base/forwarding.ts';
 import { decoded, stepFailed } from '../failures.ts';
-import type { OpenCalls } from './open-calls.ts';
+import type { Entry } from '../journal/commands.ts';
 import type { OwnJournal } from './own-journal.ts';
-import type { StepKeys } from './step-keys.ts';
+import type { Call, Tenure } from './tenure.ts';
 
-export function nextRecorded({ ahead, made }: OpenCalls): RunControl['nextRecorded'] {
-  const number = ahead.has(made) ? made : ahead.keys().reduce((a, b) => Math.min(a, b), Infinity);
-  const call = ahead.get(number);
-  return call && { name: call.name, isAfterGap: number > made };
-}
+/** Another node may have written the note, so its fields can be anything. */
+type Noted = { readonly input?: unknown; readonly marks?: unknown } | null | undefined;
 
-export function recall(
-  { calls, keys, id }: { readonly calls: OpenCalls; readonly keys: StepKeys; readonly id: string },
-  journal: OwnJournal,
-  last: string | undefined,
-): Promise<RecalledCall[]> {
-  const notes = new Map<number | undefined, number>();
-  for (const [index, { kind, call, value }] of journal.entries.entries())
-    if (kind === 'began' && value !== undefined) notes.set(call, index);
+/** Returns the notes that show calls in the run's history. */
+export const notesIn = (entries: readonly Entry[]): [call: number, index: number][] =>
+  entries.flatMap(({ kind, call, value }, index) =>
+    kind === 'began' && call !== undefined && value !== undefined ? [[call, index]] : [],
+  );
+
+export const shownAt = async (journal: OwnJournal, index: number | undefined): Promise<Noted> =>
+  index === undefined ? undefined : (decoded(await journal.valueAt(index)) as Noted);
+
+export function recall(tenure: Tenure, journal: OwnJournal, last: string | undefined): Promise<RecalledCall[]> {
+  const { calls, entries } = tenure.state;
+  const notes = new Map(notesIn(entries));
 
   async function read(number: number): Promise<RecalledCall> {
-    const { name, phase } = calls.ahead.get(number) ?? {};
+    const { name, stage } = calls.ahead.get(number) ?? {};
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-    keys.count(name ?? '');
-    if (phase !== 'settled') calls.skip();
-    else calls.add({ begin() {}, resolve, reject, errorOf: (failure) => stepFailed(id, name ?? '', failure) });
-    const [outcome] = await Promise.allSettled(phase === 'settled' ? [promise] : []);
-    const note = notes.get(number);
-    const shown = note === undefined ? undefined : decoded(await journal.valueAt(note));
-    return { number, name, input: Object(shown).input, outcome };
+    const errorOf: Call['errorOf'] = (failure) => stepFailed(tenure.id, name ?? '', failure);
+    tenure.tell({ type: 'recall', call: { begin() {}, resolve, reject, errorOf } });
+    const [outcome] = await Promise.allSettled(stage === 'settled' ? [promise] : []);
+    const shown = await shownAt(journal, notes.get(number));
+    return { number, name, input: shown?.input, outcome };
   }
 
   const recalled: Promise<RecalledCall>[] = [];

@@ -26,7 +26,8 @@ export class RunClock {
   readonly #store: Store;
   readonly #nodeEstimate: () => number;
   readonly #isLive: boolean;
-  readonly #delays = new Set<Delay>();
+  /** The timer of each call that has one. */
+  #delays: Map<number, Delay> | undefined;
   /** The date less the monotonic clock. */
   #offsetMs = Number.NEGATIVE_INFINITY;
   #setBack: SetBack | undefined;
@@ -85,27 +86,31 @@ export class RunClock {
 
   /** The date of the earliest timer, or `forEver`. */
   get nextTimerAt(): number {
-    return this.#delays.values().reduce((at, { since, ms }) => Math.min(at, Math.ceil(this.endOf(since, ms))), forEver);
+    const delays = [...(this.#delays?.values() ?? [])];
+    return delays.reduce((at, { since, ms }) => Math.min(at, Math.ceil(this.endOf(since, ms))), forEver);
   }
 
   /** Calls `onEnd` when `ms` have passed since a date. The timer must be cancelled even then. */
-  after(since: number, ms: number, onEnd: () => void): Timer {
+  set(call: number, since: number, ms: number, onEnd: () => void): void {
     const delay: Delay = { since, ms, onEnd };
-    this.#delays.add(delay);
+    this.#delays ??= new Map();
+    this.#delays.set(call, delay);
     this.#arm(delay);
-    return {
-      cancel: () => {
-        delay.timer?.cancel();
-        this.#delays.delete(delay);
-        if (this.#delays.size > 0) return;
-        this.#unsubscribe?.();
-        this.#unsubscribe = undefined;
-      },
-    };
+  }
+
+  cancel(call: number): void {
+    this.#delays?.get(call)?.timer?.cancel();
+    if (!this.#delays?.delete(call) || this.#delays.size > 0) return;
+    this.#unsubscribe?.();
+    this.#unsubscribe = undefined;
+  }
+
+  cancelAll(): void {
+    for (const call of this.#delays?.keys() ?? []) this.cancel(call);
   }
 
   #armAll(): void {
-    for (const delay of this.#delays) this.#arm(delay);
+    for (const delay of this.#delays?.values() ?? []) this.#arm(delay);
   }
 
   #arm(delay: Delay): void {
@@ -122,7 +127,7 @@ export class RunClock {
   async #ask(): Promise<void> {
     const { clock, client, onError } = this.#store;
     const attempt = async (): Promise<void> => {
-      if (this.#delays.size === 0 || !(await client.supports('dates'))) return;
+      if (this.#delays?.size === 0 || !(await client.supports('dates'))) return;
       const sentAt = clock.now();
       this.hear(parseReply(v.number(), accepted(await client.submit({ kind: 'date' }))), sentAt);
     };

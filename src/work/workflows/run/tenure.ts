@@ -1,18 +1,26 @@
-/** The time in which one node executes one run, and how it ends. The run's code and its steps can find it. */
+/** The time in which one node executes one run, as the run's code, its steps and the parts of its driver see it. */
 
 import type { AsyncLocalStorage } from 'node:async_hooks';
 import { invalid } from '../../../base/checks/arguments.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import { type RunScope, runScope } from '../../../base/run-scope.ts';
-import type { HeldLock, Store } from '../../../protocols/store/store.ts';
+import type { Semaphore } from '../../../base/runtime/semaphore.ts';
+import type { Turns } from '../../../base/runtime/turns.ts';
+import type { Thrown } from '../../../base/thrown.ts';
+import type { Value } from '../../../base/value.ts';
+import type { Answer } from '../../../protocols/store/declare.ts';
+import type { HeldLock, Sent, Store } from '../../../protocols/store/store.ts';
 import { zoneIn } from '../../homes/names.ts';
 import { kindAbove } from '../../host-rules.ts';
-import { notOwner, type RunEnd, type StuckReason } from '../failures.ts';
+import type { StepContext, StepOptions } from '../calls.ts';
+import { notOwner } from '../failures.ts';
 import type { FlowServices } from '../flow-services.ts';
-import { type Entry, type Head, isLargeValue, type Written } from '../journal/commands.ts';
-import type { Lookahead } from './lookahead.ts';
-import type { Optimism } from './optimism.ts';
-import { WideAbort } from './wide-abort.ts';
+import type { Entry, Head, NextCall, Written } from '../journal/commands.ts';
+import type { CallTerms } from './core/calls.ts';
+import type { Input, Verdict } from './core/messages.ts';
+import type { Gate, RunState, RunTerms } from './core/state.ts';
+import type { RunClock } from './run-clock.ts';
+import type { WideAbort } from './wide-abort.ts';
 
 /** Where the calling code runs. Each attempt of a step has its own object. */
 export interface PlaceInRun extends RunScope {
@@ -30,19 +38,11 @@ export interface PlaceInRun extends RunScope {
 export const inRun = runScope as AsyncLocalStorage<PlaceInRun>;
 
 /** Returns a promise if the calling code has seen results that are not stored yet. No other run may hear of those. */
-export function untilStored(): Promise<void> | undefined {
-  return inRun.getStore()?.tenure.optimism?.stored?.then((isStored) => {
-    if (!isStored) throw notOwner();
-  });
-}
+export const untilStored = (): Promise<void> | undefined => orLost(inRun.getStore()?.tenure.pass('firm'));
 
-/** What a dry run has found. `end` is the entry with which the code would end the run, if it has got that far. */
-export interface Verdict {
-  readonly differs?: StuckReason | undefined;
-  readonly end?: Written | undefined;
-  /** The code needs an effect to go on, so only a real execution can tell whether it fits. */
-  readonly isUnknown?: true;
-}
+/** Makes the wait at a gate reject if that gate never opens. */
+export const orLost = (passing: Promise<boolean> | undefined): Promise<void> | undefined =>
+  passing?.then((isOpen) => (isOpen ? undefined : Promise.reject(notOwner())));
 
 /** The fencing token of a dry run, and of its agent. Real tokens begin at 1. */
 export const dryToken = 0;
@@ -61,66 +61,98 @@ export const hasHome = ({ services }: RunStore, name: string): boolean =>
   services?.homes.ruleOf(kindAbove(name)) !== undefined;
 
 /** A run that the validators have assigned to this node, with the token that fences its writes. */
-export interface OwnedRun extends Pick<Head, 'id' | 'workflow'> {
+export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {
   readonly store: RunStore;
   readonly token: number;
   readonly subject?: string | undefined;
-  /** Set for a dry run, which only replays the journal: it begins no step, and writes nothing (`dry-run.ts`). */
+  /** Limits the concurrent steps of all runs of this definition on this node. */
+  readonly slots: Semaphore;
+  /** Makes the runs of this node yield to the event loop. */
+  readonly turns: Turns;
+  readonly slowSteps: { watch(onSlow: () => void): void; forget(onSlow: () => void): boolean };
+  /** How long this node keeps its runs without renewing its lease. */
+  readonly leaseMs: number;
+  /** Returns this run's outcomes that are not in the journal yet. The arguments tell apart runs that reuse an id. */
+  readonly outcomesOf: (startedAt: number, mark: number | undefined) => Outcomes;
+  /** Asked for each result. If it returns false, that result is stored before the code receives it. */
+  readonly mayLookAhead?: (() => boolean) | undefined;
+  /** May send the command that ends the run well, as part of another. Without an answer, it is sent as usual. */
+  readonly sendEnd?: ((command: Sent) => Promise<Answer | undefined> | undefined) | undefined;
+  /** If set, the end of the run claims the next call of its agent. The command was sent at `sentAt`, and ran at `date`. */
+  readonly onNext?: ((next: NextCall, date: number, sentAt: number) => void) | undefined;
+  /** Receives what a dry run finds (`dry-run.ts`). */
   readonly onVerdict?: ((verdict: Verdict) => void) | undefined;
   /** A dry run throws here when its code is about to send a message outside of a step. */
   readonly onSend?: (() => void) | undefined;
 }
 
-export class Tenure {
+/** The outcomes of one run, by a key of their call. */
+export interface Outcomes {
+  values(): Iterable<Written>;
+  set(key: string, outcome: Written): void;
+  delete(key: string): void;
+}
+
+export interface Tenure {
+  readonly id: string;
   readonly run: OwnedRun;
+  readonly state: Readonly<RunState>;
+  readonly clock: RunClock;
   /** Whether the run is a durable call. */
   readonly isOfAgent: boolean;
-  readonly optimism: Optimism | undefined;
-  readonly lookahead: Lookahead | undefined;
   /** Aborts when this node stops executing the run. */
-  readonly over = new WideAbort();
-  /** The run's last entry is on its way to the validators. */
-  hasSentEnd = false;
+  readonly over: WideAbort;
+  /** Aborts with `over`, or earlier when the run fails or is cancelled. */
+  readonly halted: WideAbort;
   /** The final state of the run. It is undefined if the run goes on, here or elsewhere. */
-  endedAs: Head['state'] | undefined;
+  readonly endedAs: Head['state'] | undefined;
+  /** Whether the code is receiving outcomes, or reacting to one. */
+  readonly isDelivering: boolean;
   /** Set once the code has asked for a lock of the process (`process-locks.ts`). */
   locks: { readonly isHolding: boolean; add(lock: HeldLock): void; abandon(): string[] } | undefined;
   /** How many things the code listens to that its journal would not wake it for, such as abort signals. */
-  listeners = 0;
-  /** The run's result or error, if this node wrote it. */
-  #end: RunEnd | undefined;
+  listeners: number;
+  /** Gives the core an input, and carries out its outputs. */
+  tell(input: Input<Call>): void;
+  /** Returns a promise unless the gate is open. That resolves with true when it opens, or with false if it never will. */
+  pass(gate: Gate): Promise<boolean> | undefined;
+  /** Writes an entry that the code has caused. Resolves when it and all earlier ones are in the journal, or dropped. */
+  write(entry: Written): Promise<void> | undefined;
+  /** Returns a promise if a command that the code sends between steps must wait. It rejects if the run is lost. */
+  beforeEffect(): Promise<void> | undefined;
+  onEntry(entry: Entry): void;
+  warn(error: unknown): void;
+}
 
-  constructor(run: OwnedRun, isOfAgent: boolean, optimism?: Optimism, lookahead?: Lookahead) {
-    this.lookahead = lookahead;
-    this.optimism = optimism;
-    this.run = run;
-    this.isOfAgent = isOfAgent;
-  }
+/** A call whose outcome the code has not received yet. */
+export interface Call extends CallTerms {
+  /** Performs the call and writes its outcome. Not called if the journal has the outcome. */
+  readonly begin: (number: number) => void;
+  /** Gives the code its result. `index` is the position of the outcome in the journal. */
+  readonly resolve: (value: Value, index: number) => void;
+  readonly reject: (error: Error) => void;
+  readonly errorOf: (failure: Thrown) => Error;
+  readonly undo?: ((number: number) => Undo) | undefined;
+  /** Returns what the run's history shows of the call. */
+  readonly shown?: ((number: number) => Step['shown']) | undefined;
+}
 
-  onEnded({ name, value }: Entry): void {
-    const { id, workflow } = this.run;
-    this.endedAs = name as Head['state'];
-    if (this.hasSentEnd && typeof value !== 'number' && !isLargeValue(value))
-      this.#end = { head: { id, workflow, state: this.endedAs }, outcome: value };
-  }
+type AttemptOptions = {
+  readonly [Name in 'timeoutMs' | 'retries' | 'backoffMs' | 'key' | 'signal']?: StepOptions<never>[Name] | undefined;
+};
 
-  /**
-   * Resolves when this node stops executing the run: with its end, if this node wrote that. Returns undefined if the end
-   * may be stored already, because the id could belong to another run by now.
-   */
-  whenEnded(signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
-    if (this.hasSentEnd || this.over.aborted || signal?.aborted) return undefined;
-    return new Promise((resolve, reject) => {
-      const onOver = (): void => {
-        signal?.removeEventListener('abort', onAbort);
-        resolve(this.#end);
-      };
-      const onAbort = (): void => {
-        this.over.unlisten(onOver);
-        reject(signal?.reason);
-      };
-      this.over.listen(onOver);
-      signal?.addEventListener('abort', onAbort, { once: true });
-    });
-  }
+export interface Step {
+  readonly name: string;
+  readonly options: AttemptOptions;
+  /** The step only waits for a child run. It takes no slot, because the child may need one. */
+  readonly isChild: boolean;
+  readonly run: (context: StepContext) => unknown;
+  /** The call whose holding is freed together with this step's outcome. */
+  readonly frees?: number | undefined;
+  /** What the run's history shows of the step: its input, and the id of a child. */
+  readonly shown?: { readonly input?: Value; readonly child?: string } | undefined;
+}
+
+export interface Undo extends Pick<Step, 'options' | 'isChild'> {
+  readonly run: (result: Value, context: StepContext) => unknown;
 }

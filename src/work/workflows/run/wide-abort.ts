@@ -37,6 +37,22 @@ export class WideAbort {
     this.#listeners?.delete(listener);
   }
 
+  /** Resolves at the abort. Rejects if `signal` aborts first. */
+  wait(signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const onOwn = (): void => {
+        signal?.removeEventListener('abort', onOther);
+        resolve();
+      };
+      const onOther = (): void => {
+        this.unlisten(onOwn);
+        reject(signal?.reason);
+      };
+      signal?.addEventListener('abort', onOther, { once: true });
+      this.listen(onOwn);
+    });
+  }
+
   throwIfAborted(): void {
     if (this.aborted) throw this.#reason;
   }

@@ -16,9 +16,11 @@ import { flowOver } from '../flow/flow.ts';
 import { openRunsSchema } from '../journal/commands.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import type { PatchList } from '../patches.ts';
+import type { Verdict } from '../run/core/messages.ts';
+import { isLevel } from '../run/core/state.ts';
 import { Execution } from '../run/execution.ts';
 import { SlowSteps } from '../run/jobs.ts';
-import { dryToken, type Verdict } from '../run/tenure.ts';
+import { dryToken } from '../run/tenure.ts';
 
 export type OpenRun = v.InferOutput<typeof openRunsSchema>['runs'][number];
 export type RunToReplay = Pick<OpenRun, 'id' | 'workflow' | 'version' | 'subject' | 'agent' | 'hasBegun'>;
@@ -99,10 +101,25 @@ export async function dryRun(
   const over = new AbortController();
   const never = (): Promise<never> => new Promise(() => undefined);
   const execution: Execution = new Execution({
-    ...{ store, id: run.id, workflow: run.workflow, token: dryToken, mark: undefined, hasNamedKeys: true },
-    ...{ slots: new Semaphore(1), turns: new Turns(clock), slowSteps: new SlowSteps(clock, over.signal) },
-    ...{ optimistic: false, leaseMs: 0, context, agreedNow: () => 0, outcomesOf: () => new Map() },
-    ...{ startChild: never, childrenOf: () => undefined, endOf: () => undefined, onEnded: () => undefined },
+    store,
+    id: run.id,
+    workflow: run.workflow,
+    token: dryToken,
+    mark: undefined,
+    hasNamedKeys: true,
+    slots: new Semaphore(1),
+    turns: new Turns(clock),
+    slowSteps: new SlowSteps(clock, over.signal),
+    lead: 'none',
+    isDry: true,
+    leaseMs: 0,
+    context,
+    agreedNow: () => 0,
+    outcomesOf: () => new Map(),
+    startChild: never,
+    childrenOf: () => undefined,
+    endOf: () => undefined,
+    onEnded: () => undefined,
     code: (self, input) => code(flowOver(self, run, never), input as never, self),
     patches,
     stall: { ms: stallMs, isExcused: () => client.reads > 0 },
@@ -113,14 +130,16 @@ export async function dryRun(
     },
     onVerdict: (found) => (isFinished && !found.differs && !found.end ? undefined : verdict.resolve(found)),
   });
+  const { state } = execution;
   // Code that has retraced the journal, and then awaits something else, has no verdict of its own.
-  const stopLooking = every(clock, stallMs, () => execution.hasRetraced && client.reads === 0 && verdict.resolve({}));
-  execution.tenure.over.listen(() => verdict.resolve({})); // The run has ended meanwhile.
+  const stopLooking = every(clock, stallMs, () => isLevel(state) && client.reads === 0 && verdict.resolve({}));
+  execution.over.listen(() => verdict.resolve({})); // The run has ended meanwhile.
   void execution.start(undefined);
   try {
     // Many dry runs share the given signal, and Node.js 22 warns of many listeners.
     const found = await untilAborted(Promise.race([verdict.promise, client.failed]), AbortSignal.any([signal]));
-    return { ...found, problem: problemIn(run, found), ignoredPatch: execution.ignoredPatch };
+    const ignoredPatch = isLevel(state) ? state.patches?.unknownBefore(Infinity) : undefined;
+    return { ...found, problem: problemIn(run, found), ignoredPatch };
   } finally {
     stopLooking();
     over.abort();

@@ -18,8 +18,8 @@ import {
   ownedSchema,
 } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
+import type { KeyScheme } from '../run/core/calls.ts';
 import type { Execution } from '../run/execution.ts';
-import type { KeyScheme } from '../run/step-keys.ts';
 
 export interface Assignment extends KeyScheme {
   readonly workflow: string;

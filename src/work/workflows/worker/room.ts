@@ -57,7 +57,7 @@ export class Room {
   enter(execution: Execution): void {
     this.#stays.set(execution, { firstCalls: undefined, delivered: undefined });
     this.#enteredAt = this.#parts.store.clock.now();
-    execution.tenure.over.listen(() => {
+    execution.over.listen(() => {
       this.#stays.delete(execution);
       if (this.#stays.size > 0) return;
       this.#pinned = 0;
@@ -79,8 +79,8 @@ export class Room {
     const yielding: Execution[] = [];
     this.#pinned = 0;
     for (const [execution, stay] of this.#stays) {
-      const { delivered, calls } = execution;
-      const { occupation } = execution.parking;
+      const { delivered, calls } = execution.state;
+      const { occupation } = execution;
       const isStill = stay.delivered === delivered;
       stay.delivered = delivered;
       if (occupation === 'working') continue;

@@ -8,13 +8,13 @@ import { Turns } from '../../../base/runtime/turns.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import { isExpected, type Store } from '../../../protocols/store/store.ts';
-import { notOwner, type RunEnd } from '../failures.ts';
+import type { RunEnd } from '../failures.ts';
 import { flowOver } from '../flow/flow.ts';
 import type { Written } from '../journal/commands.ts';
 import type { Child } from '../run/children.ts';
-import { Execution, type ExecutionParts } from '../run/execution.ts';
+import { Execution, type HostedRun } from '../run/execution.ts';
 import { SlowSteps } from '../run/jobs.ts';
-import { UnwrittenOutcomes } from '../run/unwritten-outcomes.ts';
+import { UnwrittenOutcomes } from '../run/own-journal.ts';
 import type { WorkflowOptions } from '../workflows.ts';
 import { type Definition, Definitions } from './definitions.ts';
 import type { Audit } from './dry-run.ts';
@@ -42,7 +42,7 @@ export interface WorkerParts {
 
 /** What differs between the runs of workflows and those of durable methods. */
 type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches'> &
-  Pick<ExecutionParts, 'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead' | 'onFirstRest' | 'onNext'> & {
+  Pick<HostedRun, 'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead' | 'onFirstRest' | 'onNext'> & {
     /** Called when the code has returned or continues as new. If it throws, the run fails. */
     readonly beforeEnd?: () => void;
     /** Returns what a durable call would commit. */
@@ -199,9 +199,9 @@ export class WorkflowWorker {
     };
   }
 
-  /** See `Tenure.whenEnded`. Returns undefined if this node does not execute the run. */
+  /** See `Execution.whenEnded`. Returns undefined if this node does not execute the run. */
   endOf(id: string, signal: AbortSignal | undefined): Promise<RunEnd | undefined> | undefined {
-    return this.#find(id)?.tenure.whenEnded(signal);
+    return this.#find(id)?.whenEnded(signal);
   }
 
   #find(id: string): Execution | undefined {
@@ -265,7 +265,6 @@ export class WorkflowWorker {
 
   async #park(execution: Execution): Promise<void> {
     await execution.park();
-    execution.stop(notOwner());
     this.#owned?.forget(execution);
   }
 
@@ -326,7 +325,8 @@ export class WorkflowWorker {
       token,
       subject,
       slots,
-      optimistic,
+      lead: hosting.mayLookAhead !== undefined ? 'one' : optimistic ? 'many' : 'none',
+      isDry: false,
       patches: hosting.patches,
       mayLookAhead: hosting.mayLookAhead,
       leaseMs,
@@ -335,7 +335,7 @@ export class WorkflowWorker {
       hasNamedKeys,
       turns: this.#turns,
       slowSteps: this.#slowSteps,
-      outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
+      outcomesOf: (startedAt, mark) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
       code: (self, input) =>
         code(
           // A replay gives the run a new token, so that what its code writes begins again too.

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { UnwrittenOutcomes } from '../../../../src/work/workflows/run/unwritten-outcomes.ts';
+import { UnwrittenOutcomes } from '../../../../src/work/workflows/run/own-journal.ts';
 
 it('drops the oldest outcome only when those that are still unwritten exceed 80 MiB', () => {
   const all = new UnwrittenOutcomes();
