@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 
 /**
  * The import rules (see the map in ARCHITECTURE.md):
@@ -41,21 +41,67 @@ function above(folder) {
 /** What a mesh is made of. The folders above `node` reach it through the public interface. */
 const internals = layers('crdt', 'p2p', 'protocols', 'work', 'agents', 'migrate', 'node');
 
-/** The parts of `src/protocols`, in the order of the map in ARCHITECTURE.md. A part may use its row and those below. */
-const rows = [
-  ['documents'],
-  ['variables'],
-  ['infrastructure'],
-  ['coordination'],
-  ['store'],
-  ['registry'],
-  ['sharing'],
-  ['messaging'],
-  ['pbft'],
-  ['membership'],
-  ['replication'],
+/**
+ * The parts of a folder, from the top, as in the map in ARCHITECTURE.md. A part may import only the rows below its own.
+ * Every subfolder must be listed. A file that is not listed assembles the parts, and stands above them all.
+ */
+const orders = {
+  protocols: [
+    ['documents'],
+    ['variables'],
+    ['infrastructure'],
+    ['coordination'],
+    ['store'],
+    ['registry'],
+    ['sharing'],
+    ['messaging'],
+    ['pbft'],
+    ['membership'],
+    ['replication'],
+  ],
+  'work/workflows': [
+    ['worker', 'proxies'],
+    ['flow'],
+    ['handles'],
+    ['run'],
+    ['failures.ts', 'flow-services.ts'],
+    ['journal', 'workflows.ts'],
+    ['mesh-flow.ts'],
+    ['calls.ts', 'step.ts', 'patches.ts'],
+  ],
+  agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],
+  'agents/durable': [['definition', 'deploys', 'views'], ['sleep'], ['calls', 'search']],
+  'agents/supervised': [['supervisor'], ['runs', 'resumption'], ['placement'], ['specs'], ['saves']],
+  'agents/shared': [
+    ['instance'],
+    ['kinds', 'guard'],
+    ['homes'],
+    ['documents', 'lists'],
+    ['policy'],
+    ['states', 'hosts'],
+    ['placement', 'alarms'],
+  ],
+};
+const partsOf = (folder, ...parts) => `^src/${folder}/(${parts.join('|').replaceAll('.', '\\.')})(/|$)`;
+
+const rulesOfOrder = ([folder, rows]) => [
+  rule(
+    'parts-are-listed',
+    `Give this folder a row in the order of src/${folder}, in .dependency-cruiser.mjs.`,
+    {},
+    { path: `^src/${folder}/[^/]+/`, pathNot: partsOf(folder, ...rows.flat()) },
+  ),
+  ...rows.flatMap((row, at) =>
+    row.map((part) =>
+      rule(
+        `${basename(folder)}-in-order`,
+        'Move what both need into a lower part, or let the code that assembles them pass it in.',
+        { path: partsOf(folder, part) },
+        { path: layers(folder), pathNot: partsOf(folder, part, ...rows.slice(at + 1).flat()) },
+      ),
+    ),
+  ),
 ];
-const partsOf = (...rows) => `^src/protocols/(${rows.flat().join('|')})/`;
 
 /** Files whose types are public. The options files also hold their schemas, which their types do not expose. */
 const publicTypes = entries
@@ -98,20 +144,11 @@ export default {
       'migrations-stand-on-agents': ['migrate', 'The node hands the migrations what they need of it.'],
       'mesh-knows-no-faces': ['node', 'The composition root must work without a command line.'],
     }).map(([name, [folder, comment]]) => rule(name, comment, { path: layers(folder) }, { path: above(folder) })),
-    ...rows
-      .slice(1)
-      .map((row, higher) =>
-        rule(
-          'protocols-in-order',
-          'Move what both need into the lower part, into crdt, or into a leaf.',
-          { path: partsOf(row) },
-          { path: partsOf(...rows.slice(0, higher + 1)) },
-        ),
-      ),
+    ...Object.entries(orders).flatMap(rulesOfOrder),
     rule(
       'store-has-one-interface',
       'Import store.ts to use the store, and declare.ts to add tables and commands to it.',
-      { path: layers('agents', 'work', 'protocols'), pathNot: partsOf('store') },
+      { path: layers('agents', 'work', 'protocols'), pathNot: layers('protocols/store') },
       {
         path: '^src/protocols/store/[^/]+/',
         // `mesh.coordination` hands these on to users.
@@ -122,7 +159,7 @@ export default {
       'agents-use-public-coordination',
       'Agents use locks and votes as applications do. Only the list of reducers needs more.',
       { path: layers('agents'), pathNot: '^src/agents/reducers\\.ts$' },
-      { path: partsOf('coordination'), pathNot: '/coordination\\.ts$' },
+      { path: layers('protocols/coordination'), pathNot: '/coordination\\.ts$' },
     ),
     rule(
       'pbft-core-is-pure',

@@ -1,7 +1,7 @@
 /** The import rules are worth something only if they fail; each is shown a violation of its own. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, posix } from 'node:path';
 import { cruise, type ICruiseResult } from 'dependency-cruiser';
 import extractDepcruiseConfig from 'dependency-cruiser/config-utl/extract-depcruise-config';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -65,10 +65,10 @@ describe('import rules', () => {
 
   it('refuse folders that need each other', async () => {
     const files = {
-      'src/protocols/x/a/one.ts': ['../b/one.ts'],
-      'src/protocols/x/a/two.ts': [],
-      'src/protocols/x/b/one.ts': [],
-      'src/protocols/x/b/two.ts': ['../a/two.ts'],
+      'src/protocols/replication/a/one.ts': ['../b/one.ts'],
+      'src/protocols/replication/a/two.ts': [],
+      'src/protocols/replication/b/one.ts': [],
+      'src/protocols/replication/b/two.ts': ['../a/two.ts'],
     };
     expect(await brokenRules(files)).toEqual(['no-cycles-of-folders']);
   });
@@ -79,7 +79,7 @@ describe('import rules', () => {
     ['only-entries-at-the-top', 'src/cli/a.ts', '../loose.ts', 'src/loose.ts'],
     ['storage-keeps-bytes', 'src/storage/a.ts', '../crdt/other.ts', 'src/crdt/other.ts'],
     ['p2p-moves-bytes', 'src/p2p/a.ts', '../storage/other.ts', 'src/storage/other.ts'],
-    ['protocols-know-no-faces', 'src/protocols/x/a.ts', '../../agents/a.ts', 'src/agents/a.ts'],
+    ['protocols-know-no-faces', 'src/protocols/replication/a.ts', '../../agents/a.ts', 'src/agents/a.ts'],
     ['work-knows-no-agents', 'src/work/a.ts', '../agents/a.ts', 'src/agents/a.ts'],
     ['store-has-one-interface', 'src/work/a.ts', '../protocols/store/x/a.ts', 'src/protocols/store/x/a.ts'],
     [
@@ -94,14 +94,14 @@ describe('import rules', () => {
     ['faces-use-the-public-api', 'src/integrations/a.ts', '../node/a.ts', 'src/node/a.ts'],
     ['crdt-is-pure', 'src/crdt/a.ts', '../p2p/other.ts', 'src/p2p/other.ts'],
     ['p2p-moves-bytes', 'src/p2p/a.ts', '../crdt/other.ts', 'src/crdt/other.ts'],
-    ['p2p-moves-bytes', 'src/p2p/a.ts', '../protocols/x/x.ts', 'src/protocols/x/x.ts'],
-    ['protocols-know-no-faces', 'src/protocols/x/a.ts', '../../node/mesh.ts', 'src/node/mesh.ts'],
+    ['p2p-moves-bytes', 'src/p2p/a.ts', '../protocols/replication/x.ts', 'src/protocols/replication/x.ts'],
+    ['protocols-know-no-faces', 'src/protocols/replication/a.ts', '../../node/mesh.ts', 'src/node/mesh.ts'],
     ['protocols-in-order', 'src/protocols/messaging/a.ts', '../variables/a.ts', 'src/protocols/variables/a.ts'],
     ['protocols-in-order', 'src/protocols/membership/a.ts', '../sharing/a.ts', 'src/protocols/sharing/a.ts'],
     ['pbft-core-is-pure', 'src/protocols/pbft/a.ts', '../../p2p/other.ts', 'src/p2p/other.ts'],
-    ['pbft-core-is-pure', 'src/protocols/pbft/a.ts', '../x/x.ts', 'src/protocols/x/x.ts'],
+    ['pbft-core-is-pure', 'src/protocols/pbft/a.ts', '../replication/x.ts', 'src/protocols/replication/x.ts'],
     ['mesh-knows-no-faces', 'src/node/mesh.ts', '../control/a.ts', 'src/control/a.ts'],
-    ['faces-use-the-public-api', 'src/cli/a.ts', '../protocols/x/x.ts', 'src/protocols/x/x.ts'],
+    ['faces-use-the-public-api', 'src/cli/a.ts', '../protocols/replication/x.ts', 'src/protocols/replication/x.ts'],
     ['control-attaches-to-a-mesh', 'src/control/a.ts', '../p2p/a.ts', 'src/p2p/a.ts'],
     ['examples-use-the-package', 'examples/a.ts', '../src/node/mesh.ts', 'src/node/mesh.ts'],
     ['browser-takes-places', 'src/crdt/a.ts', '../browser/a.ts', 'src/browser/a.ts'],
@@ -110,6 +110,36 @@ describe('import rules', () => {
   ])('%s: %s may not import %s', async (name, from, to, target) => {
     expect(await brokenRules({ [from]: [to], [target]: [] })).toEqual([name]);
   });
+
+  const brokenBy = (from: string, to: string): Promise<string[]> =>
+    brokenRules({ [`src/${from}.ts`]: [`./${posix.relative(dirname(from), to)}.ts`], [`src/${to}.ts`]: [] });
+
+  it.each([
+    ['agents', 'shared/a', 'api/a'],
+    ['agents', 'durable/a', 'shared/a'],
+    ['agents', 'supervised/a', 'shared/a'],
+    ['agents', 'teams/a', 'durable/a'],
+    ['agents', 'a', 'teams/a'],
+    ['agents/shared', 'instance/a', 'states/a'],
+    ['agents/durable', 'sleep/a', 'calls/a'],
+    ['agents/supervised', 'runs/a', 'specs/a'],
+    ['work/workflows', 'worker/a', 'run/a'],
+    ['work/workflows', 'run/a', 'journal/rows/a'],
+    ['work/workflows', 'run/a', 'failures'],
+  ])('in %s, put %s above %s', async (folder, high, low) => {
+    expect(await brokenBy(`${folder}/${high}`, `${folder}/${low}`)).toEqual([]);
+    expect(await brokenBy(`${folder}/${low}`, `${folder}/${high}`)).toEqual([`${posix.basename(folder)}-in-order`]);
+  });
+
+  it('keep durable and supervised agents apart', async () => {
+    expect(await brokenBy('agents/durable/a', 'agents/supervised/a')).toEqual(['agents-in-order']);
+    expect(await brokenBy('agents/supervised/a', 'agents/durable/a')).toEqual(['agents-in-order']);
+  });
+
+  it.each(['protocols', 'work/workflows', 'agents', 'agents/shared', 'agents/durable', 'agents/supervised'])(
+    'refuse a folder that has no place in the order of %s',
+    async (folder) => expect(await brokenBy('node/a', `${folder}/new/a`)).toEqual(['parts-are-listed']),
+  );
 
   it('let the client import types of the mesh, and no code', async () => {
     const files = { 'src/client/a.ts': ['../agents/a.ts'], 'src/agents/a.ts': [] };
