@@ -1,5 +1,6 @@
 /** Actions, queries and cancellation. */
 import assert from 'node:assert/strict';
+import type { Move } from '../member.ts';
 import type { Clauses } from '../scene.ts';
 
 export const actions: Clauses = {
@@ -40,6 +41,24 @@ export const actions: Clauses = {
     await interlude(ada);
     assert.deepEqual(await pay(), [5]);
     assert.equal(await ada.total(), 5);
+  },
+
+  async 'Actions that are called together each take effect once, with their own outcome'({ stage, ada, interlude }) {
+    const call = (idempotencyKey: string, last: Move): Promise<unknown> =>
+      stage.ask(async (mesh) => {
+        const calling = ada.on(mesh).act([['add', 1], last], { idempotencyKey });
+        return calling.catch((error: Error) =>
+          error.message.includes('declined') ? 'declined' : Promise.reject(error),
+        );
+      });
+    const callAll = (): Promise<unknown[]> =>
+      Promise.all([call('a', ['total']), call('b', ['fail', 'declined']), call('c', ['total'])]);
+    await call('first', ['total']);
+    const outcomes = await callAll();
+    assert.deepEqual(outcomes.flat().sort(), [2, 3, 'declined']);
+    await interlude(ada);
+    assert.deepEqual(await callAll(), outcomes);
+    assert.deepEqual(await ada.read(), { total: 3, added: [1, 1, 1], alarms: [] });
   },
 
   async 'A call of another agent in a step takes effect once'({ ada, bo, interlude }) {

@@ -14,7 +14,7 @@ import { day, Journals, nodes, type Owned } from './journals.ts';
 
 const agent = 'account/ada';
 const input = encodeValue(1);
-const verbs = ['call', 'call', 'end', 'end', 'child', 'cancel', 'move', 'lose', 'delete', 'repeat'] as const;
+const verbs = ['call', 'call', 'end', 'end', 'record', 'child', 'cancel', 'move', 'lose', 'delete', 'repeat'] as const;
 const scripts = fc.array(fc.tuple(fc.constantFrom(...verbs), fc.nat(3)), { maxLength: 40, size: 'max' });
 
 it('calls end in order and once, each with its change of the list, and a deletion leaves no run', () => {
@@ -47,13 +47,31 @@ it('calls end in order and once, each with its change of the list, and a deletio
         if (first === undefined) return;
         const [kept, items] = [Math.max(0, list.length - number), [1, 2, 3].map((at) => `${first[0]}.${at}`)];
         const entries = [{ kind: 'ended', name: 'done', value: input }];
-        const ends = { kind: 'journal.append', id: first[0], token: first[3], entries, commits: true };
+        const ends = { kind: 'journal.append', id: first[0], token: first[3], entries, commits: true, claim: true };
         saves = [fencedAfter(saves, msToStamp(day + writes.length))];
         const [save, lists] = [{ ...saves[0], state: input }, [['log', kept, 3, encodeValue(items)]]];
         const write = { kind: 'states.write', id: agent, token, save, need: 'open', lists, ends };
-        say(write);
+        const [, , , next] = say(write) as [number, number, number, Owned | 'none'];
+        expect(next === 'none' ? undefined : next.slice(0, 5)).toEqual(owned(holder)[0]?.slice(0, 5));
         writes.push([holder, write as Value]);
         [queue, list] = [queue.slice(1), [...list.slice(0, kept), ...items]];
+      },
+      record(flaw) {
+        const ids = [`call ${++count}`, `call ${flaw === 1 ? count : ++count}`];
+        const at = journals.time + (flaw === 2 ? day : 0);
+        const start = { kind: 'journal.start', workflow: 'account.pay', input, agent: [agent, token, 1], at };
+        const calls = ids.map((id) => ({ start: { ...start, id }, state: 'done', value: input }));
+        const ends = { kind: 'journal.record', calls };
+        saves = [fencedAfter(saves, msToStamp(day + writes.length))];
+        const save = { ...saves[0], state: input };
+        const lists = [['log', list.length, 2, encodeValue(ids)]];
+        const write = { kind: 'states.write', id: agent, token, save, need: 'open', lists, ends } as Value;
+        const isValid = flaw % 3 === 0 && queue.length === 0;
+        expect(journals.say(holder, write)[0]).toBe(isValid ? at : 'CONFLICT');
+        expect(ids.map((id) => journals.ids().has(id))).toEqual([isValid, isValid]);
+        if (!isValid) return;
+        writes.push([holder, write], [holder, ends]);
+        list = [...list, ...ids];
       },
       child(_, first) {
         const parent = first && [first[0], first[3]];

@@ -46,6 +46,10 @@ export class Journals {
     this.machine = machine;
   }
 
+  get time(): number {
+    return this.#time;
+  }
+
   /** `[value]`, or code and data. */
   say(client: number, command: Value, afterMs = 0): readonly Value[] {
     this.#time += afterMs;
