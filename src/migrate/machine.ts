@@ -12,6 +12,7 @@ import {
 } from '../protocols/coordination/primitives/state-machines/reducer.ts';
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { Members } from '../protocols/membership/membership.ts';
+import type { CommandContext } from '../protocols/pbft/application.ts';
 import { newestFormat } from '../protocols/store/machine/formats.ts';
 import { CoordinationMachine, type MachineStorage, type Reducers } from '../protocols/store/machine/machine.ts';
 import type { RowTree } from '../storage/tree/row-tree.ts';
@@ -26,10 +27,11 @@ export class UpgradingMachine extends CoordinationMachine {
     this.#freshReducers = freshReducers;
   }
 
-  protected override convertIfAgreed(validators: readonly NodeId[]): void {
-    const machines = this.inMemory('machines');
-    const declared = machines instanceof StateMachinesReducer ? declaredFormat(machines, validators, this.format) : 0;
+  override apply(command: Uint8Array, context: CommandContext): Uint8Array {
+    const answer = super.apply(command, context);
+    const declared = this.format < newestFormat ? this.declaredFormat(context.validators) : 0;
     if (declared > this.format) this.convert(declared, this.reducersFor(declared), converters);
+    return answer;
   }
 
   /** A restored group has one founder, so it need not wait. Before format 7, clients wait for the declaration. */
@@ -48,6 +50,12 @@ export class UpgradingMachine extends CoordinationMachine {
 
   protected override reducersFor(format: number): Reducers {
     return inFormat(format, this.#freshReducers());
+  }
+
+  /** Returns the newest format that the validators have agreed on, or 0. */
+  protected declaredFormat(validators: readonly NodeId[]): number {
+    const machines = this.inMemory('machines');
+    return machines instanceof StateMachinesReducer ? declaredFormat(machines, validators, this.format) : 0;
   }
 }
 

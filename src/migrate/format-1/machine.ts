@@ -77,8 +77,8 @@ export class MigratingMachine extends UpgradingMachine {
     return this.#isOld ? inFormat1(this.#freshReducers()) : super.reducersFor(format);
   }
 
-  protected override convertIfAgreed(validators: readonly NodeId[]): void {
-    if (!this.#isOld) super.convertIfAgreed(validators);
+  protected override declaredFormat(validators: readonly NodeId[]): number {
+    return this.#isOld ? 0 : super.declaredFormat(validators);
   }
 
   #load(isOld: boolean, snapshot: Uint8Array): void {

@@ -145,18 +145,12 @@ export class CoordinationMachine implements Application {
     this.#rows.advance(seq);
     this.#rows.deliverAnswers();
     sequencer.worked = 0; // Do not charge this client for expired deadlines.
-    let answer: Uint8Array;
     try {
-      answer = encodeAnswer(this.#run(command, client));
+      return encodeAnswer(this.#run(command, client));
     } finally {
       this.#rows.deliverAnswers();
     }
-    if (this.format < newestFormat) this.convertIfAgreed?.(validators);
-    return answer;
   }
-
-  /** Converts the state if the validators have agreed to. It follows each command until the format is the newest. */
-  protected convertIfAgreed?(validators: readonly NodeId[]): void;
 
   readonly #toMemory = (command: { readonly kind: string }, client: NodeId, claimant?: Claimant): Answer => {
     const parsed = routed(command.kind, command);
