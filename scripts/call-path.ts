@@ -1,6 +1,6 @@
 /**
  * Lists the source files that one warm durable call runs through, from a client to a validator's disk and back.
- * A file counts if each of several calls runs one of its functions, which leaves out the work of timers.
+ * A file counts if each of several calls runs one of its functions. It fails if there are more than `maxFiles`.
  * `--functions` also lists those functions, each with its line and the number of times that one call runs it.
  */
 import { once } from 'node:events';
@@ -11,6 +11,25 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+
+const maxFiles = 180;
+
+/** The call that is being observed. It holds timers back for a limited time, in case it needs one of them. */
+let observed: { readonly holdsUntil: number } | undefined;
+
+// On a slow machine, periodic work would fall into every call. So a call runs only the timers that it has set itself.
+for (const name of ['setTimeout', 'setInterval'] as const) {
+  const set = globalThis[name];
+  const setHeld = (fire: (...given: unknown[]) => void, ms?: number, ...given: unknown[]): NodeJS.Timeout => {
+    const setter = observed;
+    const timer: NodeJS.Timeout = set(() => {
+      if (observed !== undefined && observed !== setter && performance.now() < observed.holdsUntil) timer.refresh();
+      else fire(...given);
+    }, ms);
+    return timer;
+  };
+  Object.assign(globalThis, { [name]: setHeld });
+}
 
 const inspector = new Session();
 inspector.connect();
@@ -64,11 +83,15 @@ async function takeEntered(): Promise<Entered[]> {
 }
 
 const calls: Map<string, Entered[]>[] = [];
-while (calls.length < 12) {
+// The first call wakes the agent.
+await client.call('account/ada', 1, { method: 'topUp' });
+while (calls.length < 8) {
+  observed = { holdsUntil: performance.now() + 5_000 };
   await client.call('account/ada', 1, { method: 'topUp' });
   await pause(20);
   calls.push(Map.groupBy(await takeEntered(), ({ file }) => file));
 }
+observed = undefined;
 const files = calls.map((call) => new Set(call.keys())).reduce((common, next) => common.intersection(next));
 
 for (const file of [...files].sort()) {
@@ -83,6 +106,12 @@ for (const file of [...files].sort()) {
   }
 }
 console.log(`${files.size} files`);
+if (files.size > maxFiles) {
+  console.error(
+    `A warm call may enter at most ${maxFiles} files. Take work off its path; --functions shows what it does.`,
+  );
+  process.exitCode = 1;
+}
 await client.close();
 await mesh.stop();
 server.close();
