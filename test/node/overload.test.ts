@@ -6,7 +6,7 @@ import { Host } from '../../src/agents/durable/sleep/host.ts';
 import { MeshWaker } from '../../src/agents/durable/sleep/waker.ts';
 import { chatAgent } from '../../src/ai-sdk.ts';
 import { surroundings } from '../../src/base/forwarding.ts';
-import { maxWaiting } from '../../src/base/load/backlog.ts';
+import { maxWaiting } from '../../src/base/load/admission.ts';
 import { LoadControl } from '../../src/base/load/load-control.ts';
 import { type Clock, realClock, realRng, seededRng } from '../../src/base/runtime/clock.ts';
 import { createMesh, defineAgent, type Mesh } from '../../src/index.ts';
@@ -14,7 +14,7 @@ import { assemble } from '../../src/node/assemble.ts';
 import { startNode } from '../../src/node/mesh.ts';
 import { localPlatform } from '../../src/node/modes/local.ts';
 import { resolveOptions } from '../../src/node/resolve-options.ts';
-import { crowd } from '../../src/protocols/messaging/result-waits.ts';
+import { crowd } from '../../src/protocols/messaging/durable-calls.ts';
 import { LocalOrdering } from '../../src/protocols/store/client/local-ordering.ts';
 
 const list = defineAgent({

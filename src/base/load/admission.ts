@@ -1,5 +1,5 @@
 /**
- * Decides when new work may begin on a node, and when more of it is refused. Pure.
+ * Decides when new work may begin on a node, and when more of it is refused. It has no timers.
  *
  * Intuition: the cost of work is unknown, and comes long after its start. So the only signal is whether running work
  * *is behind*: much of it waits for the processor. Then almost nothing begins. Otherwise work begins at a rate that
@@ -10,7 +10,95 @@
  * - Running work holds no permit, and the rate is never zero. So no wait depends on the end of other work.
  * - Below `maxWaiting`, only a long queue that has stood for seconds refuses. A burst or a blocked loop makes none.
  */
-import { type Backlog, leastRefusing, leastStandingMs, memoryMs, rateOf, trickle, waitMsOf } from './backlog.ts';
+import type { Clock } from '../runtime/clock.ts';
+
+export interface Backlog {
+  readonly waiting: number;
+  /** How long work that arrives now would wait. */
+  readonly waitMs: number;
+  /** For how long the queue has been long. */
+  readonly standingMs: number;
+}
+
+/** The bound of a queue. A burst of half as many calls must fit with ease. */
+export const maxWaiting = 100_000;
+/** A queue that is shorter or younger refuses nothing. */
+const leastRefusing = 256;
+export const leastStandingMs = 2_000;
+/** The time constant of a measured rate. */
+const memoryMs = 3_000;
+/** The starts in a second of a queue that hardly moves. */
+const trickle = 2;
+/** The wait may take this part of a caller's patience. The work needs the rest. */
+const waitShare = 0.8;
+const longestRetryMs = 30_000;
+
+/** `recent` counts the starts so far, each of which fades with `memoryMs`. */
+const rateOf = (recent: number): number => (1_000 * recent) / memoryMs;
+
+const waitMsOf = (waiting: number, recent: number): number => (1_000 * waiting) / Math.max(trickle, rateOf(recent));
+
+/** The backlog of work that must pass two queues. */
+export const inSeries = (first: Backlog, second: Backlog | undefined): Backlog =>
+  second === undefined
+    ? first
+    : {
+        waiting: first.waiting + second.waiting,
+        waitMs: first.waitMs + second.waitMs,
+        standingMs: Math.max(first.standingMs, second.standingMs),
+      };
+
+/** Returns undefined if a caller with so much patience may queue, and otherwise when it should come back. */
+export function retryAfterMsOf({ waiting, waitMs, standingMs }: Backlog, patienceMs: number): number | undefined {
+  const isStanding = waiting >= leastRefusing && standingMs >= Math.max(leastStandingMs, patienceMs / 4);
+  const isRefused = waiting >= maxWaiting || (isStanding && waitMs > waitShare * patienceMs);
+  return isRefused ? Math.ceil(Math.min(waitMs, longestRetryMs)) : undefined;
+}
+
+/** Measures a queue that moves by itself. */
+export class BacklogMeter {
+  readonly #clock: Pick<Clock, 'now'>;
+  #waiting = 0;
+  /** As in `rateOf`, at `#servedAt`. */
+  #recent = 0;
+  #servedAt = Number.NEGATIVE_INFINITY;
+  #longSince = 0;
+
+  constructor(clock: Pick<Clock, 'now'>) {
+    this.#clock = clock;
+  }
+
+  get waiting(): number {
+    return this.#waiting;
+  }
+
+  /** Undefined unless the queue is long. */
+  get backlog(): Backlog | undefined {
+    const waiting = this.#waiting;
+    if (waiting < leastRefusing) return undefined;
+    const now = this.#clock.now();
+    return { waiting, waitMs: waitMsOf(waiting, this.#recentAt(now)), standingMs: now - this.#longSince };
+  }
+
+  onJoined(): void {
+    if (++this.#waiting === leastRefusing) this.#longSince = this.#clock.now();
+  }
+
+  onDropped(): void {
+    this.#waiting -= 1;
+  }
+
+  onServed(): void {
+    const now = this.#clock.now();
+    this.#waiting -= 1;
+    this.#recent = this.#recentAt(now) + 1;
+    this.#servedAt = now;
+  }
+
+  #recentAt(now: number): number {
+    return this.#recent * Math.exp((this.#servedAt - now) / memoryMs);
+  }
+}
 
 /** Begins the work. Returns false if it is no longer wanted, and so has cost nothing. */
 export type Begin = () => boolean;

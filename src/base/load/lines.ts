@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../runtime/clock.ts';
 import { Semaphore } from '../runtime/semaphore.ts';
-import { type Backlog, BacklogMeter } from './backlog.ts';
+import { type Backlog, BacklogMeter } from './admission.ts';
 
 interface Line {
   readonly slots: Semaphore;

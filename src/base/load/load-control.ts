@@ -2,8 +2,16 @@
 import { OwnContext } from '../runtime/own-context.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { Slices, type SlicesParts, turnBudget } from '../runtime/slices.ts';
-import { Admission, type Begin } from './admission.ts';
-import { type Backlog, BacklogMeter, inSeries, leastStandingMs, maxWaiting, retryAfterMsOf } from './backlog.ts';
+import {
+  Admission,
+  type Backlog,
+  BacklogMeter,
+  type Begin,
+  inSeries,
+  leastStandingMs,
+  maxWaiting,
+  retryAfterMsOf,
+} from './admission.ts';
 import { Lines } from './lines.ts';
 
 export interface Overload {

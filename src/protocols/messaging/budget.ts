@@ -7,19 +7,13 @@ import { TokenBucket } from '../../base/runtime/token-bucket.ts';
 
 export class RetryBudget {
   readonly #bucket: TokenBucket;
-  /** Serves as the bucket's clock: each call advances it by one millisecond. */
-  #calls = 0;
 
   constructor(ratio: number, burst: number) {
     this.#bucket = new TokenBucket({ rate: 1_000 * ratio, capacity: burst, tokens: burst, now: 0 });
   }
 
-  onCall(): void {
-    this.#calls += 1;
-  }
-
-  /** Takes a token for one retry. Returns false if the budget is exhausted. */
-  take(): boolean {
-    return this.#bucket.take(1, this.#calls);
+  /** Takes a token for one retry, or returns false. The number of calls so far serves as the bucket's clock. */
+  take(calls: number): boolean {
+    return this.#bucket.take(1, calls);
   }
 }

@@ -13,7 +13,14 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import type { AgentId } from '../../base/value.ts';
 import { AgentQueues, type AgentQueuesOptions } from './agent-queues.ts';
-import { answerDurably, type DurableRuns, durableNameIn, isBindingKey, isOnlyStart } from './durable-calls.ts';
+import {
+  answerDurably,
+  type DurableRuns,
+  durableNameIn,
+  isBindingKey,
+  isOnlyStart,
+  ResultWaits,
+} from './durable-calls.ts';
 import type { AgentQueue, Invocation } from './invocation.ts';
 import { KeyedRuns, type RunHost } from './keyed-runs.ts';
 import type { AgentLimits } from './limits.ts';
@@ -22,7 +29,6 @@ import { findMethod } from './methods.ts';
 import { handlerFailed, invalidMessage, noSuchMethod, rejected, streamedReply, unknownOutcome } from './outcome.ts';
 import type { SendOn } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
-import { ResultWaits } from './result-waits.ts';
 import type { WaitingCalls } from './waiting-calls.ts';
 
 export interface DispatcherCounters {

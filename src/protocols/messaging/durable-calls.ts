@@ -3,14 +3,15 @@
  * validators queue and deduplicate them. The method `NAME.start` answers with the id of the run once that is stored.
  */
 import { isGeneratedKey, startSuffix } from '../../base/access/owned-ids.ts';
+import { whenSettled } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import { senderOf } from './caller.ts';
 import type { Invocation } from './invocation.ts';
 import type { AgentHandler, MethodHandler } from './messaging.ts';
 import { durableCodeOf, findMethod } from './methods.ts';
 import { readTicket } from './receipts.ts';
-import type { ResultWaits } from './result-waits.ts';
 import { laneOf, type WaitingCalls } from './waiting-calls.ts';
 
 /** Reports whether a key deduplicates calls of any method. An `offeredKey` counts only for durable methods. */
@@ -118,6 +119,43 @@ export async function answerDurably(
 
 /** The numbers of an outbox are unique only for their author. */
 function keyOf({ idempotencyKey, callerNode }: Invocation): string | undefined {
-  const ticket = readTicket(idempotencyKey);
+  const ticket = isBindingKey(idempotencyKey) ? readTicket(idempotencyKey) : undefined;
   return ticket === undefined ? idempotencyKey : `${ticket.owner ?? senderOf(callerNode)} ${ticket.number}`;
+}
+
+/** A quarter of the topics of which validators notify one node. */
+export const crowd = 1_024;
+
+async function turnAfter(before: Promise<unknown>, isQueued: (() => Promise<boolean>) | undefined): Promise<void> {
+  if (isQueued === undefined || (await isQueued())) await whenSettled(before);
+}
+
+/**
+ * Bounds the cost of waiting for the results of durable calls. Each wait subscribes to its run and polls it, so
+ * tens of thousands would leave no time to run them. In such a crowd, a wait begins when the one before it in its lane
+ * has ended. The calls of a lane end in order, so only a cancellation, or the repeat of a queued call, is then answered
+ * later.
+ */
+export class ResultWaits {
+  readonly #last = new Map<string, Promise<unknown>>();
+  #count = 0;
+
+  /** In a crowd, `isQueued` is asked once. Unless the run is queued behind others, the wait begins at once. */
+  async inTurn(
+    lane: string,
+    signal: AbortSignal,
+    wait: () => Promise<unknown>,
+    isQueued?: () => Promise<boolean>,
+  ): Promise<unknown> {
+    const before = this.#count < crowd ? undefined : this.#last.get(lane);
+    const result = before === undefined ? wait() : untilAborted(turnAfter(before, isQueued), signal).then(wait);
+    this.#last.set(lane, result);
+    this.#count += 1;
+    try {
+      return await result;
+    } finally {
+      this.#count -= 1;
+      if (this.#last.get(lane) === result) this.#last.delete(lane);
+    }
+  }
 }

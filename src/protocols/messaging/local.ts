@@ -304,7 +304,7 @@ export class LocalMessaging implements Messaging {
     if (lookedUpAt === undefined && this.#needsLookup(target)) {
       return this.#afterLookup(target, options, (at) => this.#callNow(scope, target, message, options, at));
     }
-    this.router.budget.onCall();
+    this.router.calls += 1;
     const beganAt = lookedUpAt ?? this.clock.now();
     const latest = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
     if (isDirect) {

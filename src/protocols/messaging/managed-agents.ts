@@ -7,7 +7,6 @@ import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
-import { kindOfReplicas } from '../../crdt/registry/record.ts';
 import type { KindRules } from './limits.ts';
 import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
@@ -50,8 +49,6 @@ export interface ManagedAgentsHost {
   readonly checkOpen: (outgoing: Outgoing) => void;
 }
 
-export type ReplicaCriteria = { readonly kind: string; readonly id: readonly AgentId[] };
-
 /** Delay before a message is resent, in milliseconds. */
 export const resendMs = 50;
 
@@ -62,14 +59,6 @@ export class ManagedAgents {
 
   constructor(host: ManagedAgentsHost) {
     this.#host = host;
-  }
-
-  /** Returns the criteria that an id stands for, if it is that of any replica of a kind. */
-  replicas(target: AgentId | Criteria): ReplicaCriteria | undefined {
-    const kind = typeof target === 'string' ? kindOfReplicas(target) : undefined;
-    const id = kind === undefined ? undefined : this.manager?.replicasOf(kind);
-    if (kind === undefined || !id?.length || this.#host.isRegistered(target as AgentId)) return undefined;
-    return { kind, id };
   }
 
   /** Returns a promise that resolves when the agent runs again, or undefined if there is no need to wait. */

@@ -13,6 +13,7 @@ import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { ResolveOptions } from '../../crdt/registry/queries.ts';
+import { kindOfReplicas } from '../../crdt/registry/record.ts';
 import { admit, fallbacksOf, isPersonal, tryFallbacks } from './admission.ts';
 import { RetryBudget } from './budget.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
@@ -24,7 +25,7 @@ import type { Invocation } from './invocation.ts';
 import type { MessagingLimits } from './limits.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
-import { ManagedAgents, type ReplicaCriteria } from './managed-agents.ts';
+import { ManagedAgents } from './managed-agents.ts';
 import { invitesRetry, isUndelivered, notDelivered, rejected } from './outcome.ts';
 import { checkAgentId, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
 import type { KeyedCall } from './repeats.ts';
@@ -55,6 +56,8 @@ export interface RouterHost extends Runtime {
   callRemote(record: Located, ...message: Parameters<SendOn>): void;
   streamRemote<Item>(record: Located, outgoing: Outgoing, options: StreamOptions): AsyncIterator<Item>;
 }
+
+type ReplicaCriteria = { readonly kind: string; readonly id: readonly AgentId[] };
 
 /** A message as the caller submitted it, before an agent is chosen. */
 interface Request {
@@ -94,8 +97,8 @@ class Progress {
 
 export class Router {
   stopped = false;
+  calls = 0;
   retries = 0;
-  readonly budget: RetryBudget;
   /** The policy admits each attempt. Calls pay nothing for it while it is undefined. */
   policy: CallPolicy | undefined;
   /** Handles messages to agents that the mesh keeps running. */
@@ -103,6 +106,7 @@ export class Router {
   /** Handles messages to agents that may be asleep. */
   readonly sendQueues: SendQueues;
   readonly #host: RouterHost;
+  readonly #budget: RetryBudget;
   readonly #self: NodeId;
   readonly #clock: Clock;
   readonly #registry: AgentLocator;
@@ -116,7 +120,7 @@ export class Router {
     this.#clock = host.clock;
     this.#registry = host.registry;
     this.#dispatcher = host.dispatcher;
-    this.budget = new RetryBudget(host.limits.retryRatio, host.limits.retryBurst);
+    this.#budget = new RetryBudget(host.limits.retryRatio, host.limits.retryBurst);
     const waiting = {
       clock: host.clock,
       timeoutFor: (agent: AgentId) => this.timeoutFor(agent, undefined),
@@ -193,7 +197,11 @@ export class Router {
 
   /** Returns the criteria that the target stands for, if it means any replica of a kind. */
   replicas(target: AgentId | Criteria): ReplicaCriteria | undefined {
-    return this.stopped ? undefined : this.managed.replicas(target);
+    if (this.stopped || typeof target !== 'string') return undefined;
+    const kind = kindOfReplicas(target);
+    if (kind === undefined) return undefined;
+    const id = this.managed.manager?.replicasOf(kind);
+    return id?.length && this.#registry.lookup(target) === undefined ? { kind, id } : undefined;
   }
 
   async sendCast(outgoing: Outgoing): Promise<void> {
@@ -470,7 +478,7 @@ export class Router {
           continue;
         }
         const hasKey = isBindingKey(options?.idempotencyKey);
-        if (attempt >= retries || !invitesRetry(error, hasKey) || !this.budget.take()) throw lastError;
+        if (attempt >= retries || !invitesRetry(error, hasKey) || !this.#budget.take(this.calls)) throw lastError;
         this.retries += 1;
         if (mayMove) {
           failed.push(agent);

@@ -6,8 +6,7 @@
  */
 import { whenSettled } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';
-import { type Begin, patienceMsOf, userPatienceMs } from '../../base/load/admission.ts';
-import type { BacklogMeter } from '../../base/load/backlog.ts';
+import { type BacklogMeter, type Begin, patienceMsOf, userPatienceMs } from '../../base/load/admission.ts';
 import type { LoadControl } from '../../base/load/load-control.ts';
 import { overloaded } from '../../base/load/overloaded.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { Admission, userPatienceMs } from '../../../src/base/load/admission.ts';
-import { maxWaiting, retryAfterMsOf } from '../../../src/base/load/backlog.ts';
+import { Admission, maxWaiting, retryAfterMsOf, userPatienceMs } from '../../../src/base/load/admission.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { seeds } from '../../simulation/seeds.ts';
 

@@ -5,9 +5,8 @@ describe('the retry budget', () => {
   test('lets a tenth of the calls be retried, after a first burst', () => {
     const budget = new RetryBudget(0.1, 10);
     let retries = 0;
-    for (let call = 0; call < 1_000; call++) {
-      budget.onCall();
-      while (budget.take()) retries += 1;
+    for (let calls = 1; calls <= 1_000; calls++) {
+      while (budget.take(calls)) retries += 1;
     }
     expect(retries).toBeGreaterThanOrEqual(109);
     expect(retries).toBeLessThanOrEqual(110);
@@ -15,9 +14,8 @@ describe('the retry budget', () => {
 
   test('saves up no more than the burst', () => {
     const budget = new RetryBudget(0.1, 10);
-    for (let call = 0; call < 10_000; call++) budget.onCall();
     let retries = 0;
-    while (budget.take()) retries += 1;
+    while (budget.take(10_000)) retries += 1;
     expect(retries).toBe(10);
   });
 });

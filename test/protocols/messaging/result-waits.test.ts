@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { crowd, ResultWaits } from '../../../src/protocols/messaging/result-waits.ts';
+import { crowd, ResultWaits } from '../../../src/protocols/messaging/durable-calls.ts';
 
 it('begins one wait of each lane at a time in a crowd, however the one before has ended', async () => {
   const waits = new ResultWaits();
