@@ -11,8 +11,8 @@
  *   leadership, or for the result of a task or workflow, has no limit.
  * - **Repeating.** `retries` counts the attempts after the first, for calls and steps. `attempts` counts all of them,
  *   for tasks.
- * - **Scope.** `scope` says which nodes share something: `'cluster'` (default), `'zone'`, or `'node'` where no
- *   validators are involved.
+ * - **Scope.** `scope` says which nodes share something: `'cluster'` (default), or else `'home'` where validators
+ *   decide, and `'zone'` or `'node'` where none are involved.
  * - **Consistency.** `consistency: 'strong'` asks the validators to grant an agent's id. Variables have
  *   `sync: 'strong'`.
  * - **Loops.** Every `watch`, and `work` and `worker` of a queue, ends without an error when its `signal` aborts or the

@@ -24,7 +24,7 @@ export const ledger = defineAgent({
 /** `till/north` lives in the shop `north`. */
 export const till = defineAgent({
   name: 'till',
-  home: 'zone',
+  home: 'byKey',
   state: { sales: 0 },
   actions: {
     async sell({ state, flow, agents, key: shop }, item: string) {
@@ -44,7 +44,7 @@ export const till = defineAgent({
 /** An agent runs one action at a time. So this one waits for the office, and the till stays free. */
 export const courier = defineAgent({
   name: 'courier',
-  home: 'zone',
+  home: 'byKey',
   state: { reported: 0 },
   actions: {
     async report({ state, flow, agents }, sale: Sale) {

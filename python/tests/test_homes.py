@@ -24,7 +24,7 @@ async def test_a_site_keeps_its_agents_threads_and_sessions_without_the_root(cha
 
     office, at_office, at_shop = chain
 
-    @at_shop.agent("till", home="zone", initial_state={"sold": 0})
+    @at_shop.agent("till", home="byKey", initial_state={"sold": 0})
     class Till(quorate.Agent):
         async def sell(self):
             self.state["sold"] += 1
@@ -33,13 +33,13 @@ async def test_a_site_keeps_its_agents_threads_and_sessions_without_the_root(cha
 
     async def chat(mesh, thread):
         builder = StateGraph(MessagesState).add_node("echo", lambda _: {"messages": ["yes"]}).add_edge(START, "echo")
-        graph = builder.compile(checkpointer=MeshSaver(mesh, home="zone"))
+        graph = builder.compile(checkpointer=MeshSaver(mesh, home="byKey"))
         return len((await graph.ainvoke({"messages": ["hi"]}, {"configurable": {"thread_id": thread}}))["messages"])
 
     item = {"role": "user", "content": "hi"}
     assert await chat(at_shop, "shop/ada") == 2
     assert await chat(at_office, "shop/ada") == 4
-    await MeshSession(at_office, "shop/ada", home="zone").add_items([item])
+    await MeshSession(at_office, "shop/ada", home="byKey").add_items([item])
     with pytest.raises(quorate.QuorateError, match="no home 'shopp'"):
         await chat(at_office, "shopp/ada")
     with pytest.raises(quorate.InvalidArgumentError, match="cannot read all threads"):

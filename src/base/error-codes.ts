@@ -295,7 +295,7 @@ export type ErrorCode =
    * time.
    *
    * What to do: Check that `bootstrap` leads to a running mesh. If the mesh is new, start the hosts in `waitingFor`. If
-   * all nodes are in `hybrid` mode, use `scope: 'zone'`, or start a node with `mode: 'cluster'`. See
+   * all nodes are in `hybrid` mode, use `scope: 'home'`, or start a node with `mode: 'cluster'`. See
    * docs/operations/deploy.md.
    * Data: the nodes that were `asked`, and `afterMs`. A node that may create the mesh lists the addresses that it is
    * `waitingFor`.

@@ -30,7 +30,7 @@ export interface OperationContext {
   /** The caller's principal, if it has a grant. */
   readonly client?: Principal | undefined;
   /** The value of `--scope`, for an operation that has it. */
-  readonly scope?: 'cluster' | 'zone' | undefined;
+  readonly scope?: 'cluster' | 'home' | 'zone' | undefined;
 }
 
 /** The context for formatting a reply: the id of the queried node, and the names of nodes. */

@@ -21,9 +21,9 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * - `local`: One process, with no network and nothing on disk.
    * - `cluster`: A member of a mesh of one or more processes.
    * - `hybrid`: A member that also works offline, such as a robot, a shop or a laptop. It starts immediately and
-   *   coordinates its own zone (`scope: 'zone'`) locally. It joins the other members whenever they are reachable.
+   *   coordinates its own home (`scope: 'home'`) locally. It joins the other members whenever they are reachable.
    *
-   * In `hybrid` mode, everything in `mesh.coordination` takes `scope: 'zone'`, except claims and state machines. A
+   * In `hybrid` mode, everything in `mesh.coordination` takes `scope: 'home'`, except claims and state machines. A
    * strong id that begins with `zone/<zone>/` is decided in that zone. While the node is offline, `agents.team` waits
    * for two minutes, and `agents.start` of a strong kind for one. In the other modes, the mesh's validators decide for
    * every zone.
@@ -49,8 +49,8 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   readonly zone?: string;
   /**
    * The region or shard that this node belongs to: 1 to 64 characters of `a-z A-Z 0-9 . _ -`. The nodes of a home have
-   * up to three validators of their own, and run the agents that live there. They remain members of the whole mesh. If
-   * the home has the name of the node's zone, its validators also decide `scope: 'zone'`.
+   * up to three validators of their own, and run the agents that live there. They remain members of the whole mesh.
+   * The home's validators also decide `scope: 'home'`.
    * @defaultValue none. In `hybrid` mode, the home is always the zone
    */
   readonly home?: string;
@@ -68,7 +68,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * Which agents, variables and rate limits of other nodes this node keeps track of.
    * - `all`: Those of every node.
    * - `zone`: Only those of its own zone. It looks up the rest on demand, which lets a small device join a large mesh.
-   *   This needs `mode: 'hybrid'`. See docs/operations/offline.md.
+   *   This needs `mode: 'hybrid'`. See docs/guide/homes.md.
    *
    * A node with `zone` differs in these ways:
    * - `lookup`, `query`, `resolve`, `count`, `tools` and `watch` see its zone, and the last 32 other nodes on which a

@@ -1,5 +1,6 @@
 /** What a serving client may do, and what its loss means. python/tests/test_serving.py has the rest. */
 import { afterAll, expect, it } from 'vitest';
+import { httpHandler } from '../../src/http.ts';
 import { servedMesh } from './serving.ts';
 
 const { mesh, serve } = await servedMesh();
@@ -63,6 +64,7 @@ it('coordinates only within its grant, and as its own run', async () => {
     { type: 'arrive', name: 'gate', options: {} },
     { type: 'arrive', name: 'door', options: { scope: 'zone' } },
     { type: 'lock', name: 'queue', options: { scope: 'zone' } },
+    { type: 'lock', name: 'queue', options: { scope: 'home' } },
     ...['lock', 'semaphore'].map((type) => ({ type, name: 'gpu', options: {} })),
     ...['get', 'suggest', 'report'].map((type) => ({ type, name: 'heat', score: 1 })),
   ];
@@ -75,6 +77,17 @@ it('coordinates only within its grant, and as its own run', async () => {
   expect(await errorOf({ type: 'release', lock: 0 })).toBe('INVALID_ARGUMENT');
   const asAda = { type: 'arrive', name: 'door', options: { participants: people, as: 'subject:ada' } };
   expect(await errorOf(asAda)).toBe('NOT_PERMITTED');
+});
+
+it.each([
+  ['cluster', 204],
+  ['home', 403],
+  ['zone', 403],
+])('gets, with the scope %s and a plain name, the status %i', async (scope, status) => {
+  const headers = { authorization: `Bearer ${await mesh.access.grant({ subject: 'ada', locks: ['safe'] })}` };
+  const body = JSON.stringify({ name: 'safe', scope });
+  const answer = await httpHandler(mesh, {})(new Request('http://api/v1/lock/show', { method: 'POST', headers, body }));
+  expect(answer.status).toBe(status);
 });
 
 it('is exempt from the default limits, and not from chosen ones', async () => {

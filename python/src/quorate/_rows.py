@@ -69,8 +69,8 @@ class Rows(Map[Any]):
 
 
 def check_home(home: object) -> None:
-    if home not in (None, "zone"):
-        raise InvalidArgumentError(f"home cannot be {home!r}. Pass 'zone', and name the home in each id.")
+    if home not in (None, "byKey", "zone"):
+        raise InvalidArgumentError(f"home cannot be {home!r}. Pass 'byKey', and name the home in each id.")
 
 
 def rows_in_home(mesh: Mesh | sync.Mesh, name: str, id: str) -> Rows:

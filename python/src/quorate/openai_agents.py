@@ -36,7 +36,7 @@ class MeshSession:
     Args:
         session_id: Any text.
         name: The map that holds the sessions, and that a grant must name.
-        home: With `"zone"`, the session is kept in the home that begins its id, as in `shop-7/ada`. Its map is
+        home: With `"byKey"`, the session is kept in the home that begins its id, as in `shop-7/ada`. Its map is
             `zone/HOME/NAME`.
         session_settings: Its `limit` is the default of `get_items`.
     """
@@ -47,7 +47,7 @@ class MeshSession:
         session_id: str,
         *,
         name: str = "openai-agents.python.sessions",
-        home: Literal["zone"] | None = None,
+        home: Literal["byKey", "zone"] | None = None,
         session_settings: SessionSettings | None = None,
     ) -> None:
         if not isinstance(session_id, str) or not session_id:

@@ -227,7 +227,7 @@ export interface Agents {
    *   and lists. A range counts among those while at most 1,000 agents lie in it. Other conditions, such as `neq`, only
    *   filter what the rest selects. So a page may end early, after some 20,000 agents: go on until `next` is undefined.
    * - It asks only the homes that can have matches, as `prefix`, `home` and the criteria `id`, `kind` and `capabilities`
-   *   tell. For a kind with `home: 'zone'`, a `zone` that names a home selects that one. The page names those that did
+   *   tell. For a kind with `home: 'byKey'`, a `zone` that names a home selects that one. The page names those that did
    *   not answer in `absent`. An agent of a home that is awake on another node looks like a sleeping one with a `node`.
    *
    * @example

@@ -58,10 +58,11 @@ export interface AgentKindOptions<State = Value, View = unknown>
   readonly hosts?: readonly string[] | 'any';
   /**
    * Where the agents live, with their calls, alarms, streams and documents. It needs `idleMs`.
-   * - `zone`: in the home that the key's first segment names, as in `shop-7/3`. They go on while it is cut off.
+   * - `byKey`: in the home that the key's first segment names, as in `shop-7/3`. They go on while it is cut off.
    * - `spread`: in one of the homes that host the kind, chosen when the key's first segment is first used.
    *
    * @remarks
+   * - `zone` is another spelling of `byKey`. A deploy may change from one to the other.
    * - Only its host has such an agent in its `registry`. Use `find` and `all` to look for it.
    * - While its home cannot be reached, a durable call waits: until its timeout, or in a step for as long as it takes.
    *   Other messages fail at once with `NOT_DELIVERED`. Only a kind of `defineAgent` tells its callers which is which,
@@ -70,7 +71,7 @@ export interface AgentKindOptions<State = Value, View = unknown>
    *
    * @defaultValue with the validators of the whole mesh
    */
-  readonly home?: 'zone' | 'spread';
+  readonly home?: 'byKey' | 'spread' | 'zone';
   /**
    * The order of an agent's durable calls. With `arrival`, they run as they were stored. With `turns`, subjects take
    * turns, so that the many calls of one user do not hold up the others. The calls of one subject still keep their order,

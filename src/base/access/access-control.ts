@@ -21,7 +21,7 @@ export interface Access extends Subjects {
    * and a stolen disk cannot forge one. A node in the `hosts` of a kind accepts only the tokens of those hosts.
    *
    * **A home signs for its own names,** once any kind has a `home`. Those begin with `zone/HOME/`, or are the agents
-   * `KIND/HOME/…` of a kind with `home: 'zone'`, and their runs, streams and documents. If a grant has only names of this
+   * `KIND/HOME/…` of a kind with `home: 'byKey'`, and their runs, streams and documents. If a grant has only names of this
    * node's home, that home's validators store the key. Then granting and checking need no link to the rest of the mesh.
    * Other nodes accept such a token while they can reach the home. Any other grant needs
    * the validators of the whole mesh, and without them rejects with an error that names what lies outside.

@@ -29,8 +29,8 @@ function ruleOf({ name, route = name, access }: Operation): AccessRule<Input<Fie
 /** Returns the input that the operation gets for this client, or throws `NOT_PERMITTED`. */
 export function admit(operation: Operation, given: Input<Fields>, client: Principal): Input<Fields> {
   const rule = ruleOf(operation);
-  if (given['scope'] === 'zone')
-    throw notGranted("A client with a grant cannot set scope. Use the full name, 'zone/ZONE/NAME'.");
+  if (given['scope'] === 'home' || given['scope'] === 'zone')
+    throw notGranted("A client with a grant cannot set scope. Use the full name, 'zone/HOME/NAME'.");
   const input = rule.confine?.(given, client) ?? given;
   for (const need of rule.needs(input)) demand(client, need);
   return input;

@@ -89,8 +89,8 @@ export const addingTask = {
 /** The id of a lease is a secret of its holder. Its queue is not, and must be granted. */
 export const onLease = {
   needs({ lease }: { readonly lease: string }): [Need] {
-    const { queue, scope } = readLeaseId(lease);
+    const { queue, scope = 'cluster' } = readLeaseId(lease);
     if (queue === undefined) return [{ verb: 'hold', resource: 'locks', name: undefined }];
-    return [{ verb: 'work', resource: 'tasks', name: scope === 'zone' ? allNames : queue }];
+    return [{ verb: 'work', resource: 'tasks', name: scope === 'cluster' ? queue : allNames }];
   },
 };

@@ -15,7 +15,7 @@ const subject = v.object({
   name: v.string(),
   token: v.number(),
   queue: v.optional(v.string()),
-  scope: v.optional(v.picklist(['cluster', 'zone'])),
+  scope: v.optional(v.picklist(['cluster', 'home', 'zone'])),
 });
 /** What a lease is for. A client can change this part of the id, so it gives no right to anything. */
 export type Subject = v.InferOutput<typeof subject>;

@@ -14,8 +14,9 @@ type Withdrawable = <T>(call: number, wait: Promise<T>) => Promise<T | undefined
 
 /** A vote or auction without an id gets one that belongs to its run, and so needs no grant. */
 function needsOf(made: MeshCall, run: string): readonly Need[] {
-  // The flow refuses the scope unless the run's id names a zone.
-  const prefix = 'options' in made && made.options.scope === 'zone' ? `zone/${run.split('/')[1]}/` : '';
+  // The flow refuses the scope unless the run's id names a home.
+  const isInHome = 'options' in made && (made.options.scope === 'home' || made.options.scope === 'zone');
+  const prefix = isInHome ? `zone/${run.split('/')[1]}/` : '';
   switch (made.type) {
     case 'find':
       return [{ verb: 'read', resource: 'agents', name: undefined }];

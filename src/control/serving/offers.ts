@@ -43,7 +43,7 @@ export const offerSchema = v.variant('type', [
     ...ofAgents,
     idleMs: v.number(),
     keepMs: number,
-    home: v.exactOptional(v.picklist(['zone', 'spread'])),
+    home: v.exactOptional(v.picklist(['byKey', 'spread', 'zone'])),
     stateVersion: number,
     patches,
     initialState: v.exactOptional(fields),

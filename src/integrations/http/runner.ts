@@ -51,7 +51,7 @@ class Context implements OperationContext {
 export class Runner {
   readonly #mesh: Mesh;
   readonly #settings: KeySettings;
-  /** The idempotency keys, by the home that keeps them. Those of `scope: 'zone'` are under undefined. */
+  /** The idempotency keys, by the home that keeps them. Those of this node's zone are under undefined. */
   readonly #keys = new Map<string | undefined, IdempotencyKeys>();
   #facts: Facts | undefined;
   /** Gathering begins with the first operation that asks, as most handlers never need it. */
@@ -120,7 +120,7 @@ export class Runner {
   }
 
   async *#once(request: KeyedRequest, client: Principal | undefined): Replies {
-    const home = request.input['scope'] === 'zone' ? undefined : await this.#homeOf(request, client);
+    const home = await this.#homeOf(request, client);
     const keys = this.#keys.get(home) ?? this.#keysIn(home);
     this.#keys.set(home, keys);
     yield* keys.once(request);
@@ -133,7 +133,14 @@ export class Runner {
   }
 
   /** A key is kept with what its request changes. So it needs no link to the root, and its answer stays in that home. */
-  async #homeOf({ operation: { access }, input }: KeyedRequest, client: Principal | undefined): Promise<string> {
+  async #homeOf(
+    { operation: { access }, input }: KeyedRequest,
+    client: Principal | undefined,
+  ): Promise<string | undefined> {
+    if (input['scope'] === 'home' || input['scope'] === 'zone') {
+      const { mode, home, zone } = this.#mesh.status();
+      return input['scope'] === 'home' && mode !== 'local' && home !== zone ? home : undefined;
+    }
     if (client?.home !== undefined) return client.home;
     const [need] = typeof access === 'object' ? access.needs(input) : [];
     if (input['inHome'] === true && this.#mesh.status().mode !== 'local') return need?.name?.split('/')[1] ?? '';

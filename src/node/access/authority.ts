@@ -154,7 +154,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const token = await this.#sign(homeKeys, sub, expiresInMs, grant).catch((error: unknown) => {
       if (own === undefined || homeKeys !== undefined) throw error;
       const what = beyond === undefined ? 'nothing of' : `${beyond}, which lies outside`;
-      const text = `No token was granted. It would open ${what} the home '${own.name}', so it needs the validators of the whole mesh. Without them, grant only names that begin with 'zone/${own.name}/', or with 'KIND/${own.name}/' for a kind with home: 'zone'.`;
+      const text = `No token was granted. It would open ${what} the home '${own.name}', so it needs the validators of the whole mesh. Without them, grant only names that begin with 'zone/${own.name}/', or with 'KIND/${own.name}/' for a kind with home: 'byKey'.`;
       throw withoutRoot(error, text);
     });
     if (token.length <= tokens.maxTokenLength) return token;

@@ -19,7 +19,7 @@ export interface MeshHomes {
   /**
    * Resolves with the name of the home that keeps an agent, or a run, stream or document of it. That is the root while
    * a `spread` key is unused, unless `settle` gives it its home now, for good.
-   * Rejects with `NO_VALIDATORS` if the key of a `zone` agent names no home.
+   * Rejects with `NO_VALIDATORS` if the key of a `byKey` agent names no home.
    */
   of(id: string, options?: OrderingOptions & { readonly settle?: boolean | undefined }): Promise<string>;
   /**
@@ -47,7 +47,7 @@ export interface MeshHomes {
 export interface HomeGroup {
   /** As `coordination.validators`. Only a validator of this home can vote for a change. */
   readonly validators: Validators;
-  /** The maps and locks of this home. Their names should begin with `zone/HOME/`, as `scope: 'zone'` makes them there. */
+  /** The maps and locks of this home. Their names should begin with `zone/HOME/`, as `scope: 'home'` makes them there. */
   readonly coordination: Pick<Coordination, 'map' | 'lock'>;
   /** As `coordination.storage`. */
   storage(options?: OrderingOptions): Promise<StorageUsage>;

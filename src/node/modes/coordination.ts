@@ -81,7 +81,7 @@ export function clusterCoordination<Custom>(
       onAnnounced: (listener) => onAnnouncement(parts.entries, listener),
     },
     coordination: {
-      ...scoped({ zone, ofCluster: root.coordination, ofZone: ofZone?.coordination, rng, homeOf, checkZone }),
+      ...scoped({ zone, home, ofCluster: root.coordination, ofZone: ofZone?.coordination, rng, homeOf, checkZone }),
       ...(own && {
         status: () => ({
           ...root.coordination.status(),

@@ -64,9 +64,10 @@ export function localCoordination<Custom>(
   const alone = foundingGroup([identity.id], 0);
   const registryNames = new RegistryNames(parts.names, () => ({ id: group, epoch: 0, groupAt: () => alone }));
   const root = { name: store.home, store, coordination: parts.coordination };
+  const { zone, home } = assembly.options;
   return {
     ...parts,
-    coordination: scoped({ zone: assembly.options.zone, ofCluster: parts.coordination, rng: assembly.rng }),
+    coordination: scoped({ zone, home, ofCluster: parts.coordination, rng: assembly.rng }),
     groups: {
       root,
       own: undefined,

@@ -53,8 +53,7 @@ export interface Coordination extends PrimitiveMethods {
   /** Lists the validators, reports their health, and changes them. */
   readonly validators: Validators;
   /**
-   * Asks the validators how much of their quota is in use, and by what. In `hybrid` mode, `scope: 'zone'` asks those of
-   * this node's zone.
+   * Asks the validators how much of their quota is in use, and by what. `scope: 'home'` asks those of this node's home.
    */
   storage(options?: OrderingOptions & InScope): Promise<StorageUsage>;
   /** Returns this node's local view of coordination, without contacting other nodes. */

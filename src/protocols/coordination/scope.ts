@@ -1,5 +1,5 @@
 /**
- * Scopes: an object is agreed on either in the whole mesh or in one zone.
+ * Scopes: an object is agreed on either in the whole mesh or in one home or zone.
  *
  * Intuition: a zone's objects are named `zone/<zone>/<name>`. In a single process and in a cluster, the same validators
  * serve all zones, so only the names differ. A zone that is also a home, as that of a hybrid node, has its own
@@ -16,6 +16,8 @@ import { scopedMethods } from './primitives.ts';
 
 export interface Scopes {
   readonly zone: string;
+  /** A node without a home has its zone in place of one. */
+  readonly home?: string | undefined;
   readonly ofCluster: Coordination;
   /** Undefined if one group of validators serves all zones. */
   readonly ofZone?: Coordination | undefined;
@@ -27,21 +29,23 @@ export interface Scopes {
 }
 
 /** Returns a `Coordination` that routes each call to the validators of its scope. */
-export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, homeOf, checkZone }: Scopes): Coordination {
-  const prefix = `zone/${zone}/`;
+export function scoped(scopes: Scopes): Coordination {
+  const { zone, ofCluster, ofZone = ofCluster, rng, homeOf, checkZone } = scopes;
+  const prefixes = { cluster: '', home: `zone/${scopes.home ?? zone}/`, zone: `zone/${zone}/` };
   const ownerOf = (name: unknown): Coordination => {
     if (typeof name !== 'string' || !name.startsWith('zone/')) return ofCluster;
-    if (name.startsWith(prefix)) return ofZone;
+    if (name.startsWith(prefixes.zone)) return ofZone;
     const home = homeOf?.(zoneIn(name));
     if (home === undefined) checkZone?.(name, zoneIn(name));
     return home ?? ofCluster;
   };
-  const all = [...new Set([ofCluster, ofZone])];
+  const all = [...new Set([ofCluster, ownerOf(prefixes.home)])];
+  const listed = [...new Set([ofCluster, ofZone])];
   return {
     ...ofCluster,
-    ...scopedMethods({ prefix, newId: () => newId({ rng }), all, ownerOf }),
-    [latest]: async (options) => (await Promise.all(all.map((one) => one[latest]?.(options) ?? []))).flat(),
-    storage: (options) => (options?.scope === 'zone' ? ofZone : ofCluster).storage(options),
+    ...scopedMethods({ prefixes, newId: () => newId({ rng }), all, ownerOf }),
+    [latest]: async (options) => (await Promise.all(listed.map((one) => one[latest]?.(options) ?? []))).flat(),
+    storage: (options) => ownerOf(prefixes[options?.scope ?? 'cluster']).storage(options),
   };
 }
 

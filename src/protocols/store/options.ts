@@ -28,9 +28,10 @@ export interface ReadOptions extends OrderingOptions {
 /** The option that selects where a lock, counter or other named object applies. */
 export interface InScope {
   /**
-   * `cluster`: one object for the whole mesh. `zone`: one object for each zone, such as a shop or a robot. In `hybrid`
-   * mode, a zone's object also works while the rest of the mesh is unreachable. Its full name is `zone/<zone>/<name>`,
-   * and you can also access it by that name. Default `cluster`.
+   * - `cluster` (default): one object for the whole mesh.
+   * - `home`: one object for each home, which works while the rest of the mesh is unreachable. Its full name is
+   *   `zone/<home>/<name>`, and you can also access it by that name. A node without a home uses the name of its zone.
+   * - `zone`: the same, unless this node's `zone` and `home` differ. It then has the zone's name, and is not in the home.
    */
-  readonly scope?: 'zone' | 'cluster' | undefined;
+  readonly scope?: 'home' | 'zone' | 'cluster' | undefined;
 }

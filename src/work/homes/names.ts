@@ -12,6 +12,8 @@
  */
 export type HomeRule = 'zone' | 'spread';
 
+export const ruleOfOption = (option: HomeRule | 'byKey'): HomeRule => (option === 'byKey' ? 'zone' : option);
+
 /** Returns the option that asks for a rule, for messages. */
 export const homeOption = (rule: HomeRule): string => `home: '${rule === 'zone' ? 'byKey' : rule}'`;
 

@@ -15,7 +15,7 @@ import type { Flow, WaitOptions } from './calls.ts';
  * The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have.
  *
  * Locks, barriers, votes and auctions are those of the whole mesh, wherever the run lives. In the calls of a kind with
- * `home: 'zone'`, `scope: 'zone'` takes those of its home, which also work while that is cut off. Otherwise the call
+ * `home: 'byKey'`, `scope: 'home'` takes those of its home, which also work while that is cut off. Otherwise the call
  * waits for the link, and the deadline of a vote or auction begins only then.
  */
 export interface MeshFlow extends Flow {
@@ -28,7 +28,7 @@ export interface MeshFlow extends Flow {
    *
    * @remarks
    * It also waits while a home that may have matches does not answer, because the journal would keep a partial answer
-   * for good. `partial` leaves such homes out. `scope: 'zone'` searches only the agents of the caller's home.
+   * for good. `partial` leaves such homes out. `scope: 'home'` searches only the agents of the caller's home.
    *
    * @example
    * const team = await flow.find({ capabilities: 'review', custom: { language: 'ts' } });

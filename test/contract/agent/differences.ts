@@ -9,10 +9,11 @@ export interface Setting extends KindOptions {
 }
 
 const kinds = {
-  "with `home: 'zone'`, in a mesh": ({ home, isAlone }) => home === 'zone' && !isAlone,
+  "with `home: 'byKey'`, in a mesh": ({ home, isAlone }) => home === 'zone' && !isAlone,
   'with `hosts`': ({ hosts }) => hosts !== undefined,
-  "with `home: 'zone'`, or spread in a mesh": ({ home, isAlone }) => home === 'zone' || (home === 'spread' && !isAlone),
-  "without `home: 'zone'`": ({ home }) => home !== 'zone',
+  "with `home: 'byKey'`, or spread in a mesh": ({ home, isAlone }) =>
+    home === 'zone' || (home === 'spread' && !isAlone),
+  "without `home: 'byKey'`": ({ home }) => home !== 'zone',
 } satisfies Record<string, (setting: Setting) => boolean>;
 
 export interface Difference {
@@ -41,22 +42,22 @@ export const differences: readonly Difference[] = [
   },
   {
     clause: 'A child runs on any node that defines its workflow',
-    kind: "with `home: 'zone'`, in a mesh",
+    kind: "with `home: 'byKey'`, in a mesh",
     instead: 'It waits until a node of its home defines it',
     failure: /is waiting: .*errand/,
     patienceMs: 20_000,
   },
   {
     clause: 'A child can have any id',
-    kind: "with `home: 'zone'`, or spread in a mesh",
+    kind: "with `home: 'byKey'`, or spread in a mesh",
     instead: "Its id must begin like the agent's",
     failure: /must begin with/,
   },
   {
-    clause: "A call can use `scope: 'zone'`",
-    kind: "without `home: 'zone'`",
-    instead: 'The agent has no zone, so the call fails',
-    failure: /only in the calls of a kind with home: 'zone'/,
+    clause: "A call can use `scope: 'home'`",
+    kind: "without `home: 'byKey'`",
+    instead: 'The key names no home, so the call fails',
+    failure: /only in the calls of a kind with home: 'byKey'/,
   },
 ];
 

@@ -36,9 +36,7 @@ async function hold(by: ControlClient, name: string): Promise<{ token: number; s
   return { token: (first.value as { token: number }).token, stream };
 }
 
-describe('what is of the zone', () => {
-  const scope = 'zone';
-
+describe.each(['zone', 'home'] as const)('what is of the %s', (scope) => {
   it('is agreed on apart from what is of the mesh', async () => {
     expect(await client.request('counter', { name: 'x', add: 1 })).toBe(1);
     expect(await client.request('counter', { name: 'x', add: 5, scope })).toBe(5);

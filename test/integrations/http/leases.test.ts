@@ -78,8 +78,8 @@ it.each([
   expect(await api.ask('leases/renew', { lease: short.lease })).toMatchObject(lost('expired'));
 });
 
-it('keeps the leases of the zone apart, and needs no scope to end them', async () => {
-  const ofZone = { name: 'door', scope: 'zone' };
+it.each(['zone', 'home'])('keeps the leases of the %s apart, and needs no scope to end them', async (scope) => {
+  const ofZone = { name: 'door', scope };
   const { lease, token } = (await api.ask('lock/acquire', { ...ofZone, leaseMs })).body;
   expect((await api.ask('lock/show', ofZone)).body).toMatchObject({ holders: [{ token }] });
   expect(await api.ask('lock/show', { name: 'door' })).toMatchObject({ status: 204 });

@@ -54,5 +54,5 @@ it('need no home in one process, and refuse a rule that they lack', async () => 
   const saver = new MeshSaver(mesh, home);
   await put(saver, 'shop/ada');
   expect(await threadsOf(saver)).toEqual(['shop/ada']);
-  expect(() => new MeshSaver(mesh, { home: 'spread' as never })).toThrow("must be 'zone'");
+  expect(() => new MeshSaver(mesh, { home: 'spread' as never })).toThrow("must be 'byKey'");
 });

@@ -26,6 +26,15 @@ describe.each(rules)('home: %s', (home) => {
     expect([await selling, await script.homes.of('till/eu/1')]).toEqual([1, '']);
   });
 
+  it('in a definition that is refused as a duplicate changes nothing', async () => {
+    await using sim = await threeNodes();
+    const [office] = sim.nodes;
+    office.agents.host(till());
+    expect(() => office.agents.host(till({ home }))).toThrow('already');
+    await sim.advance(3_000);
+    expect(await office.homes.unset('till')).toBe(false);
+  });
+
   it('in a handle lets a call wait for the first host', async () => {
     await using sim = await threeNodes();
     const [office, eu] = sim.nodes;

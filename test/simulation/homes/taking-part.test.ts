@@ -153,7 +153,7 @@ describe('a lock of the mesh that a run in a home takes', () => {
     const run = await all.till('1').act.start('take');
     await all.sim.advance(60_000);
     expect((await run.status()).delay).toMatchObject({
-      message: expect.stringMatching(/ask the mesh for gpu.*scope: 'zone'/),
+      message: expect.stringMatching(/ask the mesh for gpu.*scope: 'home'/),
     });
     all.sim.heal();
     expect(await run.result()).toBe('gpu');
@@ -184,7 +184,7 @@ describe('a site that is cut off', () => {
     await expect(shop.coordination.lock('drawer', { scope, wait: false })).rejects.toMatchObject({ code: 'TIMED_OUT' });
     await run.signal('go');
     expect(await run.result({ timeoutMs: 5_000 })).toEqual([true, 2, 1]);
-    await expect(all.clerk('1').act('chair')).rejects.toThrow("only in the calls of a kind with home: 'zone'");
+    await expect(all.clerk('1').act('chair')).rejects.toThrow("only in the calls of a kind with home: 'byKey'");
   });
 });
 
@@ -217,7 +217,7 @@ describe.each(['clerk', 'till'] as const)('what a %s opens in the whole mesh', (
 
 it.each(['clerk', 'till'] as const)('a %s cannot take the lock of another zone', async (kind) => {
   await using all = await chain({ take: (flow) => flow.lock('zone/depot/gate') });
-  await expect(all[kind]('1').act('take')).rejects.toThrow(kind === 'till' ? 'another zone' : 'has no zone');
+  await expect(all[kind]('1').act('take')).rejects.toThrow(kind === 'till' ? 'another zone' : 'has no home');
 });
 
 it("a site's own vote and auction take in an agent of the office", async () => {

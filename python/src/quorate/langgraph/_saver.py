@@ -73,7 +73,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
 
     Args:
         name: The map that holds the threads, and that a grant must name.
-        home: With `"zone"`, each thread is kept in the home that begins its id, as in `shop-7/ada`, and goes on there
+        home: With `"byKey"`, each thread is kept in the home that begins its id, as in `shop-7/ada`, and goes on there
             while that is cut off. Its map is `zone/HOME/NAME`. Listing needs a thread then, and `delete_for_runs` is
             refused. Threads that were stored without this option stay with a checkpointer that lacks it.
         serde: Default: LangGraph's serializer, without pickle.
@@ -84,7 +84,7 @@ class MeshSaver(BaseCheckpointSaver[int]):
         mesh: Mesh | sync.Mesh,
         *,
         name: str = "langgraph.python.checkpoints",
-        home: Literal["zone"] | None = None,
+        home: Literal["byKey", "zone"] | None = None,
         serde: SerializerProtocol | None = None,
     ) -> None:
         super().__init__(serde=serde)

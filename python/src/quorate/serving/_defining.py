@@ -20,7 +20,7 @@ class AgentOptions(TypedDict, total=False):
     concurrency: int | None
     idle: Duration | None
     keep: Duration | None
-    home: Literal["zone", "spread"] | None
+    home: Literal["byKey", "spread", "zone"] | None
     initial_state: object
     publish: Sequence[str]
     metadata: Sequence[str]
@@ -78,7 +78,7 @@ def agent(
         concurrency: How many calls run at once in each process, or how many queries for each key. Default 64.
         idle: When an agent for a key falls asleep. Default: 30 seconds.
         keep: How long an ended action and its idempotency key are kept, at least a minute. Default: a week.
-        home: Where the agents live. With `"zone"` it is the home that begins the key, as in `shop-7/3`, and with
+        home: Where the agents live. With `"byKey"` it is the home that begins the key, as in `shop-7/3`, and with
             `"spread"` one that is chosen at first use. It is served in the home of the host's node.
         initial_state: Default: the defaults of the state's class, or an empty dict.
         publish: The fields of the state that watchers may see.
@@ -136,8 +136,8 @@ def check_name(name: object) -> None:
 def check_agent(name: str, options: AgentOptions, *lists: Sequence[str]) -> None:
     check_name(name)
     refuse_unknown("agent", options, AgentOptions)
-    if (home := options.get("home")) not in (None, "zone", "spread"):
-        raise ValueError(f"home cannot be {home!r}. Pass 'zone' or 'spread', and name the home in the key.")
+    if (home := options.get("home")) not in (None, "byKey", "spread", "zone"):
+        raise ValueError(f"home cannot be {home!r}. Pass 'byKey' or 'spread', and name the home in the key.")
     for names in (*lists, *map(options.get, ("capabilities", "publish", "metadata"))):
         if isinstance(names, str):
             raise TypeError(f"An option that takes several names got '{names}'. Put the name into a list.")

@@ -29,7 +29,7 @@ from ._work import Work, invoke
 
 _MISFIT = "quorate.misfit"
 
-Scope = Literal["cluster", "zone"]
+Scope = Literal["cluster", "home", "zone"]
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -55,8 +55,8 @@ class Flow:
     Awaiting the network outside a step fails the run. So does waiting for a lock, semaphore, queue or event that other
     runs or steps share. Cancelling a wait withdraws it, but a step or child continues.
 
-    Locks, barriers, votes, auctions and searches are those of the whole mesh. In a kind with `home="zone"`,
-    `scope="zone"` takes those of its home, which work while that is cut off. A grant names them `zone/HOME/NAME`.
+    Locks, barriers, votes, auctions and searches are those of the whole mesh. In a kind with `home="byKey"`,
+    `scope="home"` takes those of its home, which work while that is cut off. A grant names them `zone/HOME/NAME`.
 
     Sort a set before you make steps of it, because its order differs between processes. To catch that mistake, the
     journal has short hashes of what each step works on: its arguments, its closure, and the variables of the loops

@@ -10,6 +10,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import { ofDefinition } from '../../../base/forwarding.ts';
 import type { AgentHandler, CallContext, MethodHandler } from '../../../protocols/messaging/messaging.ts';
 import { callNames } from '../../../protocols/messaging/outgoing.ts';
+import { ruleOfOption } from '../../../work/homes/names.ts';
 import type { Flow } from '../../../work/workflows/calls.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import { type AgentDefinition, type Agents, definitionMark } from '../../api/agents.ts';
@@ -95,7 +96,11 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
 /** Returns what a caller knows of a kind from its definition, before it has heard of a host. */
 export function factsOf(definition: AgentDefinition): KindFacts {
   const { actions, home, timeoutMs } = definition[definitionMark] as Defined & Omit<KindFacts, 'actions'>;
-  return { ...withoutUndefined({ home, timeoutMs }), actions: Object.keys(actions), mayBeDurable: true };
+  return {
+    ...withoutUndefined({ home: home && ruleOfOption(home), timeoutMs }),
+    actions: Object.keys(actions),
+    mayBeDurable: true,
+  };
 }
 
 /** Returns the arguments of `agents.define`. The methods get `agents` in their context. Throws `INVALID_ARGUMENT`. */

@@ -5,7 +5,7 @@ import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import { done } from '../../../protocols/store/declare.ts';
 import { isRetryable, parseReply, type StateReader, type Store } from '../../../protocols/store/store.ts';
 import { reportAbsent } from '../../../work/homes/listing.ts';
-import { rootName } from '../../../work/homes/names.ts';
+import { homeOption, rootName } from '../../../work/homes/names.ts';
 import { standInWorkflow } from '../../../work/workflows/flow/stand-in-requests.ts';
 import { foundSchema, listSchema } from '../../../work/workflows/journal/commands.ts';
 import { ignoresPatch } from '../../../work/workflows/patches.ts';
@@ -63,7 +63,7 @@ export async function check(
       if (config.home === undefined) continue;
       const answer = await root.query({ kind: 'homes.check', of: name, rule: config.home });
       if (answer.ok) continue;
-      const message = `Hosts with home: '${config.home}' would run no agents of the kind '${name}'. ${whyRefused(answer)}`;
+      const message = `Hosts with ${homeOption(config.home)} would run no agents of the kind '${name}'. ${whyRefused(answer)}`;
       report({ id: name, name, message });
     }
   }

@@ -16,6 +16,7 @@ import { isPlainObject } from '../../../crdt/registry/record.ts';
 import { fieldNames } from '../../../crdt/registry/record-fields.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { metadataProblems } from '../../../protocols/registry/metadata.ts';
+import { ruleOfOption } from '../../../work/homes/names.ts';
 import { patchList } from '../../../work/workflows/patches.ts';
 import type { AgentKindOptions } from '../../api/options.ts';
 import type { PlacementRules } from '../../api/placement.ts';
@@ -39,7 +40,9 @@ const isRetention = (ms: unknown): boolean =>
 const own = {
   idleMs: v.optional(numberFrom(1, 24 * 24 * hour)),
   hosts: v.optional(hostsOption),
-  home: v.optional(oneOf('zone', 'spread')),
+  home: v.optional(
+    v.pipe(v.picklist(['byKey', 'zone', 'spread'], "must be 'byKey' or 'spread'"), v.transform(ruleOfOption)),
+  ),
   order: v.optional(oneOf('arrival', 'turns'), 'arrival'),
   initialState: v.optional(v.custom<object>(isPlainObject, 'must be a plain object, such as { count: 0 }')),
   stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),

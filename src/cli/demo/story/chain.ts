@@ -13,7 +13,7 @@ const ledgerWith = (services: Services) =>
 
 const till = defineAgent({
   name: 'till',
-  home: 'zone',
+  home: 'byKey',
   state: { sold: 0 },
   actions: {
     async sell({ state, flow, agents, key: shop }, item: string) {
@@ -29,7 +29,7 @@ const till = defineAgent({
 /** It waits for the office, so that the till need not. */
 const courier = defineAgent({
   name: 'courier',
-  home: 'zone',
+  home: 'byKey',
   state: { reported: 0 },
   actions: {
     async report({ state, flow, agents }, item: string) {

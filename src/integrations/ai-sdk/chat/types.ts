@@ -57,7 +57,7 @@ export interface ChatOptions {
   readonly maxWaitMs?: number | undefined;
 }
 
-/** `idleMs` is 60,000 by default. With `home: 'zone'`, a key begins with the name of a home, as in `shop-7/ada`. */
+/** `idleMs` is 60,000 by default. With `home: 'byKey'`, a key begins with the name of a home, as in `shop-7/ada`. */
 export interface ChatAgentOptions
   extends ChatOptions,
     Pick<AgentKindOptions, 'idleMs' | 'home' | 'replace' | 'placement' | 'requires'> {}

@@ -82,11 +82,11 @@ export function definePrimitive<Methods, Client extends Methods = Methods>(
         stop: () => client.stop?.(),
       };
     },
-    scoped: ({ prefix, newId, all, ownerOf }) =>
+    scoped: ({ prefixes, newId, all, ownerOf }) =>
       methodsFrom((method, rule) =>
         rule({
           method,
-          prefix,
+          prefixes,
           newId,
           call: (name, args) => invoke(ownerOf(name), method, args),
           callAll: (args) => all.map((group) => invoke(group, method, args)),

@@ -5,8 +5,8 @@ import type { InScope } from '../../store/options.ts';
 
 /** What a rule may know about the scopes of this node. */
 export interface Zoning {
-  /** `zone/<zone>/`, with which the names of this zone's objects start. */
-  readonly prefix: string;
+  /** What the names of each scope's objects start with. */
+  readonly prefixes: Readonly<Record<NonNullable<InScope['scope']>, string>>;
   readonly newId: () => string;
 }
 
@@ -57,7 +57,7 @@ export const byId =
   <Given extends { readonly id?: string | undefined }, Result>(route: Route<[options: Given], Promise<Result>>) =>
   async (options: Given): Promise<Result> => {
     const { scope, rest } = split(route, options);
-    const id = fullName(route, rest?.id ?? (scope === 'zone' ? route.newId() : undefined), scope);
+    const id = fullName(route, rest?.id ?? ((scope ?? 'cluster') === 'cluster' ? undefined : route.newId()), scope);
     return route.call(id, [id === undefined ? rest : { ...rest, id }]);
   };
 
@@ -71,7 +71,7 @@ export const byPrefix =
     const { scope, rest } = split(route, options);
     const { zone, ...others }: { readonly zone?: unknown } = rest ?? {};
     if (zone === undefined) {
-      const prefix = scope === 'zone' ? route.prefix : '';
+      const prefix = route.prefixes[scope ?? 'cluster'];
       return route.call(prefix, [rest, prefix]);
     }
     if (typeof zone !== 'string' || zone === '' || scope !== undefined)
@@ -96,8 +96,8 @@ export const meshWide =
     route.call(undefined, args);
 
 /** Leaves anything but text as it is, for the method to refuse. */
-const fullName = <Name>({ prefix }: Zoning, name: Name, scope: InScope['scope']): Name | string =>
-  scope === 'zone' && typeof name === 'string' && !name.startsWith(prefix) ? prefix + name : name;
+const fullName = <Name>({ prefixes }: Zoning, name: Name, scope: InScope['scope'] = 'cluster'): Name | string =>
+  typeof name === 'string' && !name.startsWith(prefixes[scope]) ? prefixes[scope] + name : name;
 
 /** Separates `scope` from the other options. Throws `INVALID_ARGUMENT` for an unknown scope. */
 function split<Given extends Options>(
@@ -106,8 +106,8 @@ function split<Given extends Options>(
 ): { readonly scope: InScope['scope']; readonly rest: Given } {
   const { scope, ...rest }: InScope = options ?? {};
   if (scope === undefined) return { scope, rest: options };
-  if (scope === 'zone' || scope === 'cluster') return { scope, rest: rest as Given };
-  throw new QuorateError('INVALID_ARGUMENT', `The option scope of ${method} must be 'zone' or 'cluster'.`, {
-    fields: { scope: "must be 'zone' or 'cluster'" },
+  if (scope === 'home' || scope === 'zone' || scope === 'cluster') return { scope, rest: rest as Given };
+  throw new QuorateError('INVALID_ARGUMENT', `The option scope of ${method} must be 'home', 'zone' or 'cluster'.`, {
+    fields: { scope: "must be 'home', 'zone' or 'cluster'" },
   });
 }

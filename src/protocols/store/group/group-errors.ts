@@ -34,7 +34,7 @@ export function noValidators(
   const why =
     asked.length === 0
       ? "This node has reached no other member. 'quorate doctor' says which addresses it tried."
-      : `It asked ${asked.length === 1 ? '1 member' : `${asked.length} members`}. The mesh gets validators from the first node with mode: 'cluster' that starts without a bootstrap address: start it, or correct the address that the others were given. Nodes with mode: 'hybrid' decide only for their zones (scope: 'zone').`;
+      : `It asked ${asked.length === 1 ? '1 member' : `${asked.length} members`}. The mesh gets validators from the first node with mode: 'cluster' that starts without a bootstrap address: start it, or correct the address that the others were given. Nodes with mode: 'hybrid' decide only for their homes (scope: 'home').`;
   return new QuorateError(
     'NO_VALIDATORS',
     `${found}. ${why} A node with discover: false (--ephemeral) decides only if you name it: coordination.validators: ['self'] (--validators self).`,

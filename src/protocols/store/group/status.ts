@@ -96,7 +96,7 @@ export function requireReach(
       : `${reached.length} of ${validators.length} validators of the mesh, and ${needed} must agree`;
   throw new QuorateError(
     'NO_QUORUM',
-    `This node reaches ${whom}. To wait for them, pass timeoutMs. To work without them, use scope: 'zone' where the operation has it, or an agent with home: 'zone' and its alarms.`,
+    `This node reaches ${whom}. To wait for them, pass timeoutMs. To work without them, use scope: 'home' where the operation has it, or an agent with home: 'byKey' and its alarms.`,
     { reached, needed },
   );
 }

@@ -44,7 +44,7 @@ const kinds = new Map<string, StorageUser['kind']>([
   ['values', 'uploads'],
 ]);
 
-const usageArguments = v.object({ ...orderingOptions, scope: v.optional(v.picklist(['zone', 'cluster'])) });
+const usageArguments = v.object({ ...orderingOptions, scope: v.optional(v.picklist(['home', 'zone', 'cluster'])) });
 
 /** Turns the validators' sums into the public form. `now` is the time on the wall clock. */
 function describeUsage(usage: Usage, now: number): StorageUsage {

@@ -79,7 +79,7 @@ const persistent = { retries: 1_000_000, backoffMs: 50 };
 const nameArguments = v.object({ name: givenName });
 const { id: _id, ...termNames } = barrierNames;
 const arriveNames = { ...termNames, as: true, scope: true } as const;
-const scopeArguments = v.object({ scope: v.optional(oneOf('cluster', 'zone')) });
+const scopeArguments = v.object({ scope: v.optional(oneOf('cluster', 'home', 'zone'), 'cluster') });
 const patience = v.pick(lockArguments, ['timeoutMs', 'signal']);
 
 /** The method is hidden, so that a run can return the outcome, or keep it in its state. */
@@ -146,7 +146,7 @@ export class Coordinator implements Coordinating {
   /** Returns the name under which the validators know something, and whether those of this run's home keep it. */
   #place(name: string, scope: InScope['scope']): Place {
     const { store } = this.#execution.run;
-    const isOfZone = checked(scopeArguments, { scope }).scope === 'zone';
+    const isOfZone = checked(scopeArguments, { scope }).scope !== 'cluster';
     if (!isOfZone && !name.startsWith('zone/')) return { id: name, isHere: store.home === rootName };
     const prefix = `zone/${zoneOfRun(store, this.#execution.id)}/`;
     if (isOfZone || name.startsWith(prefix)) return { id: isOfZone ? prefix + name : name, isHere: true };

@@ -72,7 +72,7 @@ export function delegate(
         // An earlier attempt may have run in another zone.
         if (signal.aborted || isQuorateError(error, 'ALREADY_EXISTS')) return;
         if (!isRetryable(error)) throw error;
-        const text = `The validators of the whole mesh do not answer. To use those of the home '${home}', pass scope: 'zone'.`;
+        const text = `The validators of the whole mesh do not answer. To use those of the home '${home}', pass scope: 'home'.`;
         inRun.getStore()?.step?.holdUp(new QuorateError('NO_QUORUM', text, { reason: heldUp }));
       }
     }

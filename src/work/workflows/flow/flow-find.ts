@@ -18,7 +18,7 @@ import { inRun, type RunStore, zoneOfRun } from '../run/tenure.ts';
 const findArguments = v.object({
   first: v.optional(wholeFrom(1, maxFound)),
   partial: v.optional(v.boolean('must be true or false'), false),
-  scope: v.optional(oneOf('cluster', 'zone')),
+  scope: v.optional(oneOf('cluster', 'home', 'zone'), 'cluster'),
 });
 /** With pauses that grow to a minute, these outlast the indexing of a million agents, or an upgrade of the validators. */
 const retries = 120;
@@ -30,7 +30,7 @@ export async function flowFind(
   ...[given, options]: Parameters<MeshFlow['find']>
 ): Promise<readonly FoundAgent[]> {
   const { first, scope, partial } = checkCall('flow.find', findArguments, options);
-  const home = scope === 'zone' ? zoneOfRun(store, id) : undefined;
+  const home = scope !== 'cluster' ? zoneOfRun(store, id) : undefined;
   const criteria = defensiveCopy(given);
   compileCriteria(criteria); // A mistake is thrown at once, and not retried.
   const run = ({ signal }: { readonly signal?: AbortSignal }) =>

@@ -50,10 +50,12 @@ export const dryToken = 0;
 /** A store without services has no mesh around it, as in tests of the journal. */
 export type RunStore = Store & { readonly services?: FlowServices };
 
-/** Returns the zone that `scope: 'zone'` means in a run. Throws `INVALID_ARGUMENT` if it has none. */
+/** Returns the home that `scope: 'home'` means in a run. Throws `INVALID_ARGUMENT` if it has none. */
 export function zoneOfRun({ services }: RunStore, id: string): string {
   if (services?.homes.ruleOf(kindAbove(id)) === 'zone') return zoneIn(id);
-  throw invalid(`Run '${id}' has no zone`, { scope: "can be 'zone' only in the calls of a kind with home: 'zone'" });
+  throw invalid(`Run '${id}' has no home in its key`, {
+    scope: "can be 'home' only in the calls of a kind with home: 'byKey'",
+  });
 }
 
 /** Whether a name is below a kind that has a rule of homes. */

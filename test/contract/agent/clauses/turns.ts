@@ -77,7 +77,7 @@ export const turns: Clauses = {
     assert.deepEqual(await bo.act(['try', [['arrive', name, pair, { timeoutMs: 200 }]]]), ['TIMED_OUT']);
   },
 
-  async "A call can use `scope: 'zone'`"({ stage, name, ada, interlude }) {
+  async "A call can use `scope: 'home'`"({ stage, name, ada, interlude }) {
     const terms = { scope: 'zone' } as const;
     await ada.act(['join', name]);
     const run = await ada.start(

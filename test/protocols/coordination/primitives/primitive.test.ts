@@ -15,7 +15,7 @@ const parts = { reducers: () => [], client: () => notesAt('') };
 it('a method goes to the group that its rule names', async () => {
   const [mesh, zone] = [notesAt('mesh'), notesAt('zone')];
   const notes = definePrimitive<Pick<Notes, 'read'>>({ ...parts, scopes: { read: byName } }).scoped({
-    prefix: 'zone/a/',
+    prefixes: { cluster: '', home: 'zone/a/', zone: 'zone/a/' },
     newId: () => 'id',
     all: [mesh, zone],
     ownerOf: (name) => (String(name).startsWith('zone/') ? zone : mesh),
