@@ -76,7 +76,7 @@ export async function deleteAgents(
       return wasAwake;
     });
   const deleteOne = ({ id }: { readonly id: AgentId }) => deleteAgent(parts, id, given);
-  // Without this, an absent home would leave the agents of the others without their alarms.
+  // An absent home must fail the deletion now, before the agents of other homes have lost their alarms.
   if (homes.ruleOf(kind) !== undefined) await records.requireAll(kind, prefix, wait);
   await Promise.all(features.resources.filter(canWake).map((owned) => owned.deleteAll(prefix, wait)));
   let count = await inBatches(supervised.list().filter(isMeant), deleteOne);

@@ -63,7 +63,6 @@ import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
 import type { SleepingKinds } from './durable/sleep/kinds.ts';
 import { isClaimOfWake } from './durable/sleep/requests.ts';
-import type { KnownHomes } from './shared/homes/known-homes.ts';
 import { KindHosts } from './shared/hosts/kind-hosts.ts';
 import type { PlainContext } from './shared/kinds/context.ts';
 import { HostedKinds, type HostedKindsParts } from './shared/kinds/hosted-kinds.ts';
@@ -82,7 +81,6 @@ import { makeTeam, type TeamTools } from './teams/make-team.ts';
 type Joints = 'hosts' | 'kinds' | 'startChild' | 'attachRunner' | 'mayWake' | 'isClaimOfWake' | 'supervised' | 'move';
 
 export interface MeshAgentsParts extends Omit<HostedKindsParts & DurableAgentsParts & SupervisedAgentsParts, Joints> {
-  readonly homes: KnownHomes;
   readonly rng: Rng;
   readonly infrastructure: Infrastructure;
 }

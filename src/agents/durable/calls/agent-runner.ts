@@ -21,8 +21,7 @@ import { type Commit, drafts, type Memory } from '../../shared/instance/memory.t
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { type FencedStore, resentUntil } from '../../shared/states/fenced-store.ts';
 import { type Begun, BriefCalls } from './brief-calls.ts';
-import { withCheckedSteps } from './checked-steps.ts';
-import { changesIn, newDraft } from './drafts.ts';
+import { changesIn, newDraft, withCheckedSteps } from './drafts.ts';
 import { type Arrival, Intake, startOf } from './intake.ts';
 import { type InvitedInput, invitationFor } from './invited.ts';
 

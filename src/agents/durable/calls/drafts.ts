@@ -1,7 +1,16 @@
-/** The draft in which one execution of a durable call changes its agent. */
+/** The draft in which one execution of a durable call changes its agent, and the check that its steps leave it alone. */
 
+import { isDeepStrictEqual } from 'node:util';
+import { attempt } from '../../../base/catching.ts';
+import { isChangeOfFrozen } from '../../../base/collections/frozen.ts';
+import { copyPayload } from '../../../base/encoding/payload-copy.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { NonRetryableError } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
+import type { StepContext } from '../../../work/workflows/calls.ts';
+import type { MeshFlow } from '../../../work/workflows/mesh-flow.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
+import { lostChange } from '../../shared/instance/lost-changes.ts';
 import type { Commit, Draft, Memory } from '../../shared/instance/memory.ts';
 import { copyOfChanges } from '../../shared/lists/list-changes.ts';
 
@@ -19,4 +28,42 @@ export const newDraft = (memory: Memory, execution: () => Execution | undefined,
 export function changesIn({ state, lists }: Draft): Value {
   const added = [...lists].map(([name, { from, items }]) => [name, { from, items: items.flat() }]);
   return { state, lists: Object.fromEntries(added) } as Value;
+}
+
+/**
+ * A step sees a frozen state, but may hold a reference into the draft from before. A replay would lose what it changes
+ * there, so the step of an action fails. The method's own code could have made the change by such a reference while the
+ * step ran, so older kinds only log it.
+ */
+export function withCheckedSteps(flow: MeshFlow, draft: Draft, execution: Execution): MeshFlow {
+  const copy = (): unknown => attempt(() => copyPayload(draft.state), isQuorateError);
+  const progress = (): number => draft.uses + execution.state.delivered;
+  const { memory } = draft;
+  const explained = async (work: (context: StepContext) => unknown, context: StepContext): Promise<unknown> => {
+    try {
+      return await work(context);
+    } catch (error) {
+      throw isChangeOfFrozen(error) ? lostChange(memory.id, 'step', error) : error;
+    }
+  };
+  const checked = (name: string, work: (context: StepContext) => unknown) => async (context: StepContext) => {
+    const before = copy();
+    const began = progress();
+    const result = await (memory.isStrict ? explained(work, context) : work(context));
+    if (progress() === began && !isDeepStrictEqual(before, copy())) {
+      const text = `Step '${name}' seems to have changed the state of its agent. A replay skips the step, and loses that. Return its result, and make the change after the step.`;
+      if (memory.isStrict)
+        throw new NonRetryableError(`${text} Code that runs beside a step must begin each change with 'state.'.`);
+      execution.warn(new QuorateError('NOT_PERMITTED', text, { reason: 'called-in-step' }));
+    }
+    return result;
+  };
+  const { step } = flow;
+  flow.step = (name, work, options) =>
+    step(
+      name,
+      (draft.state || memory.isStrict) && typeof work === 'function' ? (checked(name, work) as typeof work) : work,
+      options,
+    );
+  return flow;
 }

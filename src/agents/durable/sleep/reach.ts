@@ -6,7 +6,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
-import { kindOfId } from '../../../crdt/registry/record.ts';
+import { isPlainObject, kindOfId } from '../../../crdt/registry/record.ts';
 import { isGone, type Member, type Membership } from '../../../protocols/membership/membership.ts';
 import { isLive } from '../../../protocols/sharing/live-node-feeds.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
@@ -75,8 +75,10 @@ export class Reach {
     return homes.isForgotten(membership.get(node)?.home ?? rootName) && this.homeOf(id) !== rootName;
   }
 
+  /** Whether the node runs in the mode 'hybrid', and so may be on this side of a cut. */
   isEdge(node: NodeId): boolean {
-    return Object(this.#parts.entries.of(reportKey).get(node)).isHybrid === true;
+    const report = this.#parts.entries.of(reportKey).get(node);
+    return isPlainObject(report) && report['isHybrid'] === true;
   }
 
   /** Whether the agents of the root are in another group than this node's own. */

@@ -228,7 +228,7 @@ export class Memory {
     const before = after?.bytes ?? (this.#sealed as Uint8Array);
     const bytes = draft.state === undefined ? before : this.#encode(draft.state);
     const isSame = Buffer.compare(bytes, before) === 0;
-    const changes = copyOfChanges(draft.lists);
+    const changes: ListChanges = this.#listParts === undefined ? new Map() : copyOfChanges(draft.lists);
     const editsNow = (): ListEdit[] => this.#listParts?.stored.editsFor(changes) ?? [];
     const edits = editsNow();
     if (isSame && edits.length === 0 && after === undefined) return undefined;
@@ -269,7 +269,8 @@ export class Memory {
   }
 
   #metadataOf(state: unknown): string {
-    return this.#config.metadataRule.of(state, `agent '${this.id}'`);
+    const { metadataRule } = this.#config;
+    return metadataRule.edition === 0 ? '' : metadataRule.of(state, `agent '${this.id}'`);
   }
 
   /** The edits are made when their turn comes, so that they leave out what earlier saves have stored. */

@@ -28,7 +28,6 @@ import { pauseAfter, RunStates, type RunStatesParts } from './run-states.ts';
 
 export interface RunsParts extends InstanceParts, Omit<RunStatesParts, 'runOf'> {
   readonly registry: InstanceParts['registry'] & Pick<Registry, 'lookup'>;
-  readonly self: NodeId;
   readonly placer: Placer;
   /** Whether at least half of the members are unreachable. */
   readonly isSmallerSide: () => boolean;

@@ -1,4 +1,4 @@
-/** A node's client for the states that the validators keep (`reducer.ts`), and what it knows without a quorum. */
+/** A node's client for the states that the validators keep (`states/reducer.ts`), and what it knows without a quorum. */
 import { keepNewest } from '../../../base/collections/newest.ts';
 import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
 import { encodeReference, type ValueReference } from '../../../base/encoding/value-reference.ts';

@@ -29,7 +29,7 @@ import { Scheduler, type SchedulerParts } from './scheduler.ts';
 import { Waiters } from './waiters.ts';
 
 export interface SupervisorParts
-  extends Omit<RunsParts, 'self' | 'check' | 'spawn' | 'replicator'>,
+  extends Omit<RunsParts, 'check' | 'spawn' | 'replicator'>,
     Pick<SchedulerParts, 'entries' | 'hosts' | 'resumption' | 'isUnclear'>,
     Pick<DeclarationsParts, 'settleMs'>,
     Pick<RestartRecoveryParts, 'former'> {
@@ -74,13 +74,7 @@ export class Supervisor {
     };
     const checkAgain = (): void => this.#checkAgain();
     const replicator = new StateReplicator({ ...parts, check });
-    const runs = new Runs({
-      ...parts,
-      self: this.#self,
-      replicator,
-      check,
-      spawn: (id, work) => this.#spawn(id, work),
-    });
+    const runs = new Runs({ ...parts, replicator, check, spawn: (id, work) => this.#spawn(id, work) });
     const retention = new Retention({ ...parts, replicator, unregister: (id) => runs.unregister(id) });
     const declarations = new Declarations({ ...parts, checkAgain });
     this.replicator = replicator;
