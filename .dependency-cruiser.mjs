@@ -174,6 +174,18 @@ export default {
       { path: [layers('crdt'), '^src/protocols/(?!pbft/)'] },
     ),
     rule(
+      'run-core-is-pure',
+      'The core of a run only decides. Make time, I/O or the code an input or an output, which its driver handles.',
+      { path: '^src/work/workflows/run/core/' },
+      {
+        pathNot: [
+          '^src/work/workflows/(run/core/|(failures|patches|journal/commands)\\.ts$)',
+          '^src/(base/encoding/|protocols/store/(declare|store)\\.ts$)',
+          '^(node:)?crypto$',
+        ],
+      },
+    ),
+    rule(
       'faces-use-the-public-api',
       'Use the public API: applications may need whatever the command line and the integrations need.',
       { path: layers('cli', 'integrations') },

@@ -100,6 +100,8 @@ describe('import rules', () => {
     ['protocols-in-order', 'src/protocols/membership/a.ts', '../sharing/a.ts', 'src/protocols/sharing/a.ts'],
     ['pbft-core-is-pure', 'src/protocols/pbft/a.ts', '../../p2p/other.ts', 'src/p2p/other.ts'],
     ['pbft-core-is-pure', 'src/protocols/pbft/a.ts', '../replication/x.ts', 'src/protocols/replication/x.ts'],
+    ['run-core-is-pure', 'src/work/workflows/run/core/a.ts', '../jobs.ts', 'src/work/workflows/run/jobs.ts'],
+    ['run-core-is-pure', 'src/work/workflows/run/core/a.ts', '../../../../base/runtime/a.ts', 'src/base/runtime/a.ts'],
     ['mesh-knows-no-faces', 'src/node/mesh.ts', '../control/a.ts', 'src/control/a.ts'],
     ['faces-use-the-public-api', 'src/cli/a.ts', '../protocols/replication/x.ts', 'src/protocols/replication/x.ts'],
     ['control-attaches-to-a-mesh', 'src/control/a.ts', '../p2p/a.ts', 'src/p2p/a.ts'],
