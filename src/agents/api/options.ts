@@ -151,7 +151,7 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * The default is 5 for an agent that a caller starts and that has never run.
    *
    * @remarks
-   * Losing the validators' grant does not count as a failure.
+   * Losing the lease of its id does not count as a failure.
    *
    * With `idleMs`, it counts the processes that died in a row while the agent was at work, and the default is 16.
    * From the second on, the agent runs beside ever fewer such agents, and a second of rest clears it. It then falls

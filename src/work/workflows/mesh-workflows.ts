@@ -63,7 +63,7 @@ export class MeshWorkflows implements Workflows {
   constructor(
     store: Store,
     warn: (message: string) => void = () => undefined,
-    role: Pick<WorkerParts, 'beside' | 'guest'> = {},
+    role: Pick<WorkerParts, 'beside' | 'outsider'> = {},
   ) {
     const stopping = new AbortController();
     this.#store = store;

@@ -1,7 +1,7 @@
 /**
  * The child of a spread agent is stored in the agent's shard, but any node may define its workflow. So the nodes of each
- * home announce what they define, and another node works there as a *guest* for those of its workflows that they lack.
- * Where all nodes run the same code, nobody is a guest.
+ * home announce what they define, and another node works there as an *outsider* for those of its workflows that they lack.
+ * Where all nodes run the same code, nobody is an outsider.
  */
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
@@ -17,7 +17,7 @@ import type { WorkflowWorker } from './worker/workflow-worker.ts';
 
 /** A process defines its workflows a moment after its node has started. Milliseconds. */
 const settleMs = 1_000;
-/** How soon a node asks again whether a shard admits guests. Milliseconds. */
+/** How soon a node asks again whether a shard admits outsiders. Milliseconds. */
 const againMs = 5_000;
 
 const entrySchema = v.object({ home: v.string(), defines: v.array(v.string()) });
@@ -37,7 +37,7 @@ interface ShardWorkParts {
 export class ShardWork {
   readonly #parts: ShardWorkParts;
   /** By the name of the shard. */
-  readonly #guests = new Map<string, WorkflowWorker>();
+  readonly #outsiders = new Map<string, WorkflowWorker>();
   readonly #alarm: Alarm;
   #isStopped = false;
 
@@ -60,7 +60,7 @@ export class ShardWork {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#alarm.cancel();
-    await Promise.all(this.#guests.values().map((guest) => guest.stop()));
+    await Promise.all(this.#outsiders.values().map((outsider) => outsider.stop()));
   }
 
   #updateIn(ms: number): void {
@@ -91,9 +91,9 @@ export class ShardWork {
   #update(): void {
     const { homes, worker } = this.#parts;
     const report = reportUnless(worker.store.onError, 'offering workflows to a shard', isExpected);
-    for (const [name, guest] of this.#guests) this.#review(name, guest).catch(report);
+    for (const [name, outsider] of this.#outsiders) this.#review(name, outsider).catch(report);
     for (const { name, isEdge } of homes.listed()) {
-      if (isEdge || this.#guests.has(name) || this.#lackedBy(name).length === 0) continue;
+      if (isEdge || this.#outsiders.has(name) || this.#lackedBy(name).length === 0) continue;
       this.#updateIn(againMs);
       this.#join(homes.at(name)).catch(report);
     }
@@ -101,17 +101,17 @@ export class ShardWork {
 
   async #join(shard: Home): Promise<void> {
     const { worker, storeOf } = this.#parts;
-    const admitsGuests = await shard.store.client.supports('guestWorkers');
-    if (!admitsGuests || this.#isStopped || this.#guests.has(shard.name)) return;
-    const guest = { kinds: () => this.#spreadKinds(), served: () => this.#lackedBy(shard.name) };
-    this.#guests.set(shard.name, new MeshWorkflows(storeOf(shard), undefined, { beside: worker, guest }).worker);
+    const takesOutsiders = await shard.store.client.supports('outsideWorkers');
+    if (!takesOutsiders || this.#isStopped || this.#outsiders.has(shard.name)) return;
+    const outsider = { kinds: () => this.#spreadKinds(), served: () => this.#lackedBy(shard.name) };
+    this.#outsiders.set(shard.name, new MeshWorkflows(storeOf(shard), undefined, { beside: worker, outsider }).worker);
   }
 
-  async #review(shard: string, guest: WorkflowWorker): Promise<void> {
-    await guest.review();
-    if (guest.isLeaving || guest.served.length > 0) return;
-    await guest.stop();
-    this.#guests.delete(shard);
+  async #review(shard: string, outsider: WorkflowWorker): Promise<void> {
+    await outsider.review();
+    if (outsider.isLeaving || outsider.served.length > 0) return;
+    await outsider.stop();
+    this.#outsiders.delete(shard);
     this.#updateIn(settleMs);
   }
 }

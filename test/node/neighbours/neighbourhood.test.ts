@@ -106,8 +106,8 @@ it('leaves the seat to a process that defines its state machines', async () => {
 it('gives a node the same directory, whichever machines its bootstrap list names', async () => {
   const first = await start('app');
   await first.close();
-  const guest = await start('app', undefined, [], true);
-  expect(guest).toMatchObject({ dataDir: first.dataDir, validatorDir: first.dataDir, neighbourDialsOut: false });
+  const joining = await start('app', undefined, [], true);
+  expect(joining).toMatchObject({ dataDir: first.dataDir, validatorDir: first.dataDir, neighbourDialsOut: false });
   expect((await start('app')).neighbourDialsOut).toBe(true);
 });
 
@@ -121,7 +121,7 @@ describe('the directory `joined` of earlier releases', () => {
     return dataDir;
   }
 
-  it.each([true, false])('is used where it is (guest: %s)', async (dialsOut) => {
+  it.each([true, false])('is used where it is (dials out: %s)', async (dialsOut) => {
     const dataDir = await leave('app/joined');
     expect(await start('app', undefined, [], dialsOut)).toMatchObject({ dataDir, validatorDir: dataDir });
   });

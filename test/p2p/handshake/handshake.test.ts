@@ -37,7 +37,7 @@ async function converse(a: Side, b: Side): Promise<void> {
   }
 }
 
-describe('Admission', () => {
+describe('Handshake', () => {
   it('admits both sides of a fitting pair, once', async () => {
     const [a, b] = [side(hello), side(hello)];
     await converse(a, b);

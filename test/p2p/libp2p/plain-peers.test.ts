@@ -19,7 +19,7 @@ import { pollUntil } from '../../mesh/poll.ts';
 import { echo, echoProtocol, loopback, networkKey, otherKey, say, startNetwork, stockNode } from './stock-peers.ts';
 
 const forMembers = ['/quorate/test/1', '/meshsub/1.1.0'];
-const forGuests = ['/ipfs/id/1.0.0', '/ipfs/ping/1.0.0', echoProtocol];
+const forPlainPeers = ['/ipfs/id/1.0.0', '/ipfs/ping/1.0.0', echoProtocol];
 const unsupported = { name: 'UnsupportedProtocolError' };
 const timeoutMs = 20_000;
 
@@ -63,7 +63,7 @@ describe('a trusted stock node', () => {
     const connection = await stock.dial(multiaddr(address));
     expect(await identified).toMatchObject({
       agentVersion: 'quorate/9.8.7',
-      protocols: expect.arrayContaining(forGuests),
+      protocols: expect.arrayContaining(forPlainPeers),
     });
     expect(await stock.services.ping.ping(multiaddr(address))).toBeGreaterThanOrEqual(0);
     expect(await say(await connection.newStream(echoProtocol), 'hi')).toBe('hi');
@@ -157,7 +157,7 @@ describe('a peer that is not trusted', () => {
     const stock = await stockNode();
     await stock.handle(echoProtocol, echo);
     const connection = await stock.dial(multiaddr(address));
-    for (const protocol of [...forGuests, ...forMembers]) {
+    for (const protocol of [...forPlainPeers, ...forMembers]) {
       await expect(connection.newStream(protocol)).rejects.toMatchObject(unsupported);
     }
     // The application cannot reach it by accident either.

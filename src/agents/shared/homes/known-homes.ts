@@ -9,6 +9,7 @@ import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import { hasQuorum } from '../../../protocols/store/status.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
 import type { Groups, Home, Homes, ListedHome } from '../../../work/homes/homes.ts';
 import { type HomeRule, homeOption, rootName, zoneIn } from '../../../work/homes/names.ts';
@@ -24,7 +25,7 @@ import { hasUsed } from '../policy/usage.ts';
 import { Enrolment, originOf } from './enrolment.ts';
 import type { Delay } from './new-keys.ts';
 import { PinCache } from './pin-cache.ts';
-import { hasQuorum, Pins } from './pins.ts';
+import { Pins } from './pins.ts';
 
 export interface KnownHomesParts {
   readonly clock: Clock;
@@ -125,7 +126,7 @@ export class KnownHomes implements Homes {
     return this.policies.byKind.get(kind)?.isDoubted === true;
   }
 
-  /** A host without a home stands for the root. */
+  /** Returns the homes of the hosts that stay. A host without a home stands for the root. */
   #homesOfHosts(kind: string): Set<string> {
     const offers = [...this.#parts.entries.of(kindKey(kind)).values()].filter((offer) => !fieldOf(offer, 'isLeaving'));
     return new Set(offers.map((offer) => String(fieldOf(offer, 'servesHome') ?? rootName)));
@@ -215,7 +216,7 @@ export class KnownHomes implements Homes {
     const lives = `'${name}' lives in the home '${home}'`;
     if (homeName.test(home)) {
       const text = `${lives}. This node knows none of that name, and cannot ask the root. See 'quorate doctor'.`;
-      if (!hasQuorum(this.root)) throw new QuorateError('NO_QUORUM', text, { home });
+      if (!hasQuorum(this.root.coordination.status())) throw new QuorateError('NO_QUORUM', text, { home });
       await this.directory.loadHomes(options);
     }
     const known = this.known(name);
@@ -266,7 +267,8 @@ export class KnownHomes implements Homes {
     const { own, root, directory } = this;
     if (own === undefined) return undefined;
     const isEarly = this.#parts.clock.now() - (this.policies.homesUsedAt ?? 0) < patienceMs;
-    if (isEarly && directory.term === undefined && hasQuorum(root)) return 'it has not read the list of homes yet';
+    if (isEarly && directory.term === undefined && hasQuorum(root.coordination.status()))
+      return 'it has not read the list of homes yet';
     const isUnknown = directory.homes.get(own.name)?.origin !== undefined && originOf(own) === undefined;
     return isUnknown ? `it has not found the validators of the home '${own.name}' yet` : undefined;
   }

@@ -37,7 +37,8 @@ export class PinCache {
   set(name: string, home: string): void {
     if (this.#young.size >= this.#size) {
       this.keepAwake();
-      [this.#old, this.#young] = [this.#young, new Map()];
+      this.#old = this.#young;
+      this.#young = new Map();
     }
     this.#young.set(unitOf(name), home);
   }

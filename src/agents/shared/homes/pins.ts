@@ -8,8 +8,9 @@ import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import { hasQuorum } from '../../../protocols/store/status.ts';
 import { isRetryable, parseReply } from '../../../protocols/store/store.ts';
-import type { Groups, Home } from '../../../work/homes/homes.ts';
+import type { Groups } from '../../../work/homes/homes.ts';
 import { rootName, unitOf } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import type { Directory } from '../policy/directory.ts';
@@ -26,7 +27,7 @@ export interface PinsParts {
   readonly facts: Facts;
   /** Returns the homes of a kind's live hosts. */
   readonly hosting: (kind: string) => ReadonlySet<string>;
-  /** That of this node's own home. */
+  /** The enrolment of this node's own home. */
   readonly enrolment: Pick<Enrolment, 'dissolution'> | undefined;
 }
 
@@ -43,11 +44,6 @@ interface Search {
 
 /** How long running nodes may take to find a restored root. Milliseconds. */
 const rejoinMs = 30_000;
-
-export function hasQuorum({ coordination }: Home): boolean {
-  const { present, quorum } = coordination.status();
-  return present.length >= Math.max(1, quorum);
-}
 
 /** A command takes only names that are short and well formed. The reducer reads less of them than this. */
 const startOf = (name: string): string => name.slice(0, 100).toWellFormed();
@@ -110,7 +106,7 @@ export class Pins {
     const { keeper, candidates } = await this.#askHashed(name, options);
     if (keeper !== undefined) return settledIn(keeper);
 
-    const isRootDown = !hasQuorum(groups.root);
+    const isRootDown = !hasQuorum(groups.root.coordination.status());
     let shard = isRootDown ? await this.#askAll(name, options) : undefined;
     if (shard !== undefined) return settledIn(shard);
     let answer: v.InferOutput<typeof location>;

@@ -165,7 +165,8 @@ const headOf = (context: RowContext): Head =>
 /** Announces a change, and counts what it has added. Returns a refusal if that is too much. */
 function changed(context: RowContext, added: Partial<Pick<Head, 'rules' | 'homes'>> = {}): Answer | undefined {
   const before = headOf(context);
-  const [rules, homes] = [before.rules + (added.rules ?? 0), before.homes + (added.homes ?? 0)];
+  const rules = before.rules + (added.rules ?? 0);
+  const homes = before.homes + (added.homes ?? 0);
   if (rules > maxHomeRules) return tooMany('home-rules', maxHomeRules);
   if (homes > maxHomes) return tooMany('homes', maxHomes);
   context.rows.put(head, [], { ...before, last: before.last + 1, version: before.last + 1, rules, homes }, ofMesh);
@@ -232,7 +233,8 @@ function strand({ home, of, isStranded }: CommandOf<'strand'>, context: RowConte
 
 function mention({ homes }: CommandOf<'mention'>, context: RowContext): Answer {
   const { rows } = context;
-  let [added, isNews] = [0, false];
+  let added = 0;
+  let isNews = false;
   for (const [home, isShard] of homes) {
     const before = rows.get(listings, [home]);
     if (before !== undefined && (before.isForgotten || before.isShard || !isShard)) continue;
@@ -333,7 +335,8 @@ function takesSpread(rows: RowReader, home: string): boolean {
 /** The sender has mentioned all shards that it knows of in `term`. */
 function pin({ term, name, home: wanted }: CommandOf<'pin'>, context: RowCommandContext): Answer {
   const { rows, client } = context;
-  const [kind, hash] = [kindAbove(name), hashOfUnit(name)];
+  const kind = kindAbove(name);
+  const hash = hashOfUnit(name);
   const behind = refused('STALE_TOKEN', { reason: 'behind' });
   if (term !== termOf(rows) || rows.get(homeRules, [kind]) !== 'spread' || rows.first(debts, []) !== undefined)
     return behind;

@@ -35,7 +35,7 @@ export class Policies {
   readonly #events: Emitter<{ hosts: undefined; homes: undefined }>;
   /** The kinds with a fresh claim, each with the timer that ends the wait for the root. */
   readonly #fresh = new Map<string, Timer>();
-  /** The subscriptions of a node that runs. */
+  /** Ends this node's subscriptions. It is undefined before the start and after the stop, when no policy changes. */
   #unsubscribes: (() => void)[] | undefined;
 
   constructor(parts: DirectoryParts) {

@@ -81,7 +81,7 @@ export const featureFormats = {
   /** A run that votes or bids in another home goes on beside its agent's calls, and is told of the end. */
   invitees: 9,
   /** A worker from outside a shard gets only the children of spread agents. */
-  guestWorkers: 9,
+  outsideWorkers: 9,
   /** A tick for the queue of a zone has an event. */
   zoneTicks: 9,
   /** A forgotten home is dissolved, and never listed again. */

@@ -16,7 +16,7 @@ export interface RegistrationParts {
   readonly store: Store;
   readonly stopping: AbortSignal;
   readonly served: () => readonly Definition[];
-  /** Returns the kinds for whose agents a guest works. */
+  /** Returns the kinds for whose agents an outsider works. */
   readonly kinds?: () => readonly string[];
   /** Returns the most runs of a definition that this node takes. */
   readonly limitOf: (definition: Definition) => number;

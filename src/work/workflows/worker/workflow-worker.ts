@@ -32,7 +32,7 @@ export interface WorkerParts {
   /** This node's worker for another home, whose definitions and slots this one shares. */
   readonly beside?: WorkflowWorker | undefined;
   /** Set in a shard to which this node does not belong (`shard-work.ts`). */
-  readonly guest?: Required<Pick<RegistrationParts, 'kinds' | 'served'>>;
+  readonly outsider?: Required<Pick<RegistrationParts, 'kinds' | 'served'>>;
   readonly startChild: (
     child: Child,
     parent: readonly [id: string, token: number],
@@ -114,7 +114,7 @@ export class WorkflowWorker {
     this.#registration = new WorkerRegistration({
       store,
       stopping,
-      ...parts.guest,
+      ...parts.outsider,
       served: () => this.served,
       limitOf: (definition) => {
         const room = this.#roomOf(definition);
@@ -143,12 +143,12 @@ export class WorkflowWorker {
 
   /** The definitions whose runs this worker takes. */
   get served(): readonly Definition[] {
-    const { beside, guest } = this.#parts;
+    const { beside, outsider } = this.#parts;
     if (this.#isLeaving || (beside ?? this).isCollecting) return [];
-    return guest?.served() ?? this.#definitions.all;
+    return outsider?.served() ?? this.#definitions.all;
   }
 
-  /** Tells the validators what a guest serves now, and hands over its other runs once their steps have ended. */
+  /** Tells the validators what an outsider serves now, and hands over its other runs once their steps have ended. */
   async review(): Promise<void> {
     if (this.#isLeaving) return;
     this.#announced = this.#registration.announce();

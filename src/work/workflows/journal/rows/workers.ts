@@ -20,7 +20,7 @@ export interface Worker {
   load: number;
   /** The token of the last run that the worker was given. */
   latest: number;
-  /** Set for a guest, which gets only the runs whose ids are below these kinds. */
+  /** Set for an outsider, which gets only the runs whose ids are below these kinds. */
   kinds?: readonly string[] | undefined;
 }
 

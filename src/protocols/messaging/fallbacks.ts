@@ -31,7 +31,7 @@ export function admit(
     deadlineAt,
     insteadOf,
     isRepeat,
-    // Aborting the enclosing handler also ends the wait for admission. The signal is lazy because it is rarely read.
+    // Aborting the enclosing handler also ends the wait for the policy. The signal is lazy because it is rarely read.
     get signal() {
       return scope === undefined ? signal : firstOf(scope.signal, signal);
     },
