@@ -243,7 +243,6 @@ export type {
   StreamOptions,
 } from './protocols/messaging/call-options.ts';
 export type { AnsweredBy } from './protocols/messaging/call-policy.ts';
-export type { CallerNode } from './protocols/messaging/caller.ts';
 export type { AgentLimits } from './protocols/messaging/limits.ts';
 export type {
   AgentHandler,
@@ -251,6 +250,7 @@ export type {
   Answered,
   Answers,
   CallContext,
+  CallerNode,
   CastResult,
   Messaging,
   MethodHandler,

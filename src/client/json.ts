@@ -1,6 +1,7 @@
 /** The JSON form of control/json-form.ts with web APIs only. It trusts what it reads, since that comes from its server. */
+
+import { notedField, noteField } from '../base/encoding/extensions.ts';
 import { changeFields, type Fields, isTag, type Tag, tagOf } from '../base/encoding/json-tags.ts';
-import { notedField, noteField } from '../base/encoding/notes.ts';
 import { explained, refuseBuiltIn, Unsupported, within } from '../base/encoding/unsupported.ts';
 import { type ErrorCode, isQuorateError, QuorateError } from '../base/errors.ts';
 import type { Thrown } from '../base/thrown.ts';

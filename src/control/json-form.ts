@@ -3,9 +3,9 @@
  */
 
 import * as v from 'valibot';
+import { noted, notedField, noteField, noteOf, subjectOf } from '../base/encoding/extensions.ts';
 import { changeFields, type Fields, type Tag, tagOf } from '../base/encoding/json-tags.ts';
 import { collide } from '../base/encoding/map-keys.ts';
-import { noted, notedField, noteField, noteOf, subjectOf } from '../base/encoding/notes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
 import { maxDepth, type Value } from '../base/value.ts';

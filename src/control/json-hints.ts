@@ -1,4 +1,4 @@
-import { needsWrapper, noteOf, withNote } from '../base/encoding/notes.ts';
+import { needsWrapper, noteOf, withNote } from '../base/encoding/extensions.ts';
 import { QuorateError } from '../base/errors.ts';
 
 export const hintField = 'quorate.hint';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { decodeLarge, encodeLarge } from '../../src/base/encoding/codec.ts';
-import { noteOf } from '../../src/base/encoding/notes.ts';
+import { noteOf } from '../../src/base/encoding/extensions.ts';
 import { copyPayload } from '../../src/base/encoding/payload-copy.ts';
 import { readValue, writeValue, writeWithHints } from '../../src/control/json-form.ts';
 

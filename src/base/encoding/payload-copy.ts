@@ -6,10 +6,18 @@
 import { describeThrown, reviveThrown, type Thrown } from '../thrown.ts';
 import { isError } from '../thrown-fields.ts';
 import { maxDepth, type Value } from '../value.ts';
-import { EncodedError, type Fields, gettersField, type Lower, type Raise } from './extensions.ts';
+import {
+  EncodedError,
+  type Fields,
+  gettersField,
+  type Lower,
+  noted,
+  noteOf,
+  type Raise,
+  withNote,
+} from './extensions.ts';
 import { copyNamed, copyFields as copyOwnFields } from './field-names.ts';
 import { getterNames, readGetters, withGetters } from './getters.ts';
-import { noted, noteOf, withNote } from './notes.ts';
 import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
 
 /** Returns a deep copy of the value. Throws `UNSUPPORTED_VALUE`. */

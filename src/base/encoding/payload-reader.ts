@@ -12,10 +12,9 @@ import { isUtf8 } from 'node:buffer';
 import { maxDepth, type Value } from '../value.ts';
 import { copyBytes } from './byte-fields.ts';
 import { dateOfSeconds, dateOfText, halfFloat, hintTags } from './canonical-forms.ts';
-import { extendedMark, gettersField, type Raise, rebateFor, tags, weightOfError } from './extensions.ts';
+import { extendedMark, gettersField, noteField, type Raise, rebateFor, tags, weightOfError } from './extensions.ts';
 import { asciiText, defineField, emptyDictionary, isNumbered, KeyCache, makeSparse, shortText } from './field-names.ts';
 import { collide } from './map-keys.ts';
-import { noteField } from './notes.ts';
 
 /** The bytes violate the protocol. The channel on which they arrived must be aborted. */
 export class MalformedFrame extends Error {
@@ -119,10 +118,6 @@ export class PayloadReader {
   /** The estimated memory of the decoded frame. One input byte can produce a byte string of about 200 bytes. */
   get memoryBytes(): number {
     return this.#end + (this.#mostItems + this.#rebate - this.#items) * sizeOf.item + this.#heavyBytes;
-  }
-
-  get offset(): number {
-    return this.#at;
   }
 
   /** Most frames need none, and making it takes longer than reading them. */

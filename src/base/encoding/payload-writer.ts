@@ -9,8 +9,18 @@ import { QuorateError } from '../errors.ts';
 import { maxDepth } from '../value.ts';
 import { copyBytes } from './byte-fields.ts';
 import { halfOf, sortedKeys } from './canonical-forms.ts';
-import { EncodedError, extendedMark, type Lower, rebateFor, tags, weightOfError } from './extensions.ts';
-import { needsWrapper, notedField, noteField, noteOf } from './notes.ts';
+import {
+  EncodedError,
+  extendedMark,
+  type Lower,
+  needsWrapper,
+  notedField,
+  noteField,
+  noteOf,
+  rebateFor,
+  tags,
+  weightOfError,
+} from './extensions.ts';
 import { maxItems, maxStored, shortBytes } from './payload-reader.ts';
 import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
 
@@ -105,13 +115,6 @@ export class PayloadWriter {
   u8(value: number): void {
     this.#room(1);
     this.#bytes[this.#at++] = value;
-  }
-
-  u16(value: number): void {
-    this.#room(2);
-    const bytes = this.#bytes;
-    bytes[this.#at++] = value >>> 8;
-    bytes[this.#at++] = value;
   }
 
   u32(value: number): void {

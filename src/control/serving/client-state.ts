@@ -1,5 +1,5 @@
 /** How the state of an agent reaches a serving client. */
-import { noteOf, withNote } from '../../base/encoding/notes.ts';
+import { noteOf, withNote } from '../../base/encoding/extensions.ts';
 
 type State = Record<string, unknown>;
 

@@ -9,7 +9,6 @@ import type { Value } from '../../base/value.ts';
 import { whenDrained } from '../../p2p/channels/drain-waiters.ts';
 import type { FrameOwner } from '../../p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../p2p/network.ts';
-import { via } from './caller.ts';
 import {
   callProtocol,
   drainingFrame,
@@ -22,7 +21,7 @@ import {
   type RequestFrame,
 } from './frames.ts';
 import type { InboundStreamHost } from './inbound-stream.ts';
-import { Invocation } from './invocation.ts';
+import { Invocation, via } from './invocation.ts';
 import { handlerFailed, isGone, rejected, unknownOutcome } from './outcome.ts';
 import { Outgoing } from './outgoing.ts';
 import type { PeerQuotas, Quota } from './peer-quotas.ts';

@@ -11,13 +11,13 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Activity, TraceContext } from '../../base/reporting/telemetry.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
-import type { CallerNode } from './caller.ts';
 import type { KindRules } from './limits.ts';
 import type { Mailbox, MailboxItem } from './mailbox.ts';
-import type { AgentHandler, CallContext, Messaging, MethodHandler } from './messaging.ts';
+import type { AgentHandler, CallContext, CallerNode, Messaging, MethodHandler } from './messaging.ts';
 import { noAnswer, notDelivered, type UnknownReason, unknownOutcome } from './outcome.ts';
 
 /** The metadata of a message. */
@@ -310,3 +310,18 @@ export function ifHandlerThrows(agent: AgentId, listener: () => void): void {
   invocation.onThrow ??= new Set();
   invocation.onThrow.add(listener);
 }
+
+const viaPrefix = 'via ';
+
+/**
+ * Returns the caller that a handler sees for a forwarded message.
+ *
+ * A node sometimes forwards a message that another node wrote: a queued cast whose agent moved, or the outbox of a lost
+ * device. The handler must not treat the forwarder as the author, or any member could use the forwarder's permissions.
+ * Nor can it trust the forwarder's claim about the author. So such a caller is not equal to any node id.
+ */
+export const via = (forwarder: NodeId): CallerNode => `${viaPrefix}${forwarder}`;
+
+/** Returns the node that delivered a message. Limits and idempotency keys belong to that node. */
+export const senderOf = (caller: CallerNode): NodeId =>
+  (caller.startsWith(viaPrefix) ? caller.slice(viaPrefix.length) : caller) as NodeId;

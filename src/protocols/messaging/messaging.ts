@@ -9,12 +9,15 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
-import type { CallerNode } from './caller.ts';
 import type { AgentRef } from './ref.ts';
+
+/** The id of the node that wrote a message, or `via <id>` if that node only forwarded it. */
+export type CallerNode = NodeId | `via ${NodeId}`;
 
 /** Describes a call to its handler: the caller, the deadline and the cancellation. */
 export interface CallContext {

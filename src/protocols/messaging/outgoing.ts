@@ -7,9 +7,9 @@ import type { TraceContext } from '../../base/reporting/telemetry.ts';
 import { causeFor, isInRunOf, isInWork } from '../../base/run-scope.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
-import type { CallerNode } from './caller.ts';
 import type { Invocation, TimedHeader } from './invocation.ts';
 import { maxAgentIdBytes, maxKeyBytes, maxMethodBytes, maxTimeoutMs, maxTraceBytes } from './limits.ts';
+import type { CallerNode } from './messaging.ts';
 
 export class Outgoing implements TimedHeader {
   readonly agent: AgentId;

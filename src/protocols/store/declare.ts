@@ -66,6 +66,5 @@ export {
   trace,
   whole,
 } from './machine/shapes.ts';
-export { nextThing, shareOf, someSharers } from './machine/shares.ts';
+export { mayOpenWork, nextThing, shareOf, someSharers } from './machine/shares.ts';
 export { since } from './machine/since.ts';
-export { mayOpenWork } from './machine/subjects-reducer.ts';

@@ -13,7 +13,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import { senderOf } from '../../protocols/messaging/caller.ts';
+import { senderOf } from '../../protocols/messaging/invocation.ts';
 import { unknownOutcome } from '../../protocols/messaging/outcome.ts';
 import {
   compareNumbers,

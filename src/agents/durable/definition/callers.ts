@@ -7,7 +7,7 @@ import type { Warn } from '../../../base/reporting/warn-once.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
 import { holdsAll, type Membership } from '../../../protocols/membership/membership.ts';
-import { senderOf } from '../../../protocols/messaging/caller.ts';
+import { senderOf } from '../../../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { Registry } from '../../../protocols/registry/registry.ts';
 import type { KindHosts } from '../../shared/hosts/kind-hosts.ts';

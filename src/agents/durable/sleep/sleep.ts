@@ -9,7 +9,7 @@ import { within } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { MailboxProgress } from '../../../protocols/messaging/agent-queues.ts';
-import { senderOf } from '../../../protocols/messaging/caller.ts';
+import { senderOf } from '../../../protocols/messaging/invocation.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { CallContext } from '../../../protocols/messaging/messaging.ts';
 import { type Home, servedBy } from '../../../work/homes/homes.ts';

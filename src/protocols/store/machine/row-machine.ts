@@ -13,9 +13,9 @@ import type { AnyRowReducer, BoundReducer, RowContext } from './row-reducer.ts';
 import { bytesOfNode, RowStore } from './row-store.ts';
 import type { Sequencer } from './sequencer.ts';
 import { SessionsReducer } from './sessions.ts';
-import { type Use, useOf } from './shares.ts';
+import { beyondLimits, type Use, useOf } from './shares.ts';
 import { StorageReducer, usageTopic } from './storage-reducer.ts';
-import { beyondLimits, SubjectsReducer } from './subjects-reducer.ts';
+import { SubjectsReducer } from './subjects-reducer.ts';
 import { ValuesReducer } from './values-reducer.ts';
 
 /** How many rows deadlines may write in a batch, besides as many as its commands write. About 10 ms. */

@@ -1,10 +1,14 @@
 /**
- * Counts what each subject stores. A row that a subject has caused is charged to a *share*: the part of an account that
- * one subject has in one thing. A share exists exactly while something is charged to it. So the shares are also the index
- * of all that a subject has, and no reducer keeps that in step.
+ * Counts what each subject stores, and holds that to its limits.
+ *
+ * A row that a subject has caused is charged to a *share*: the part of an account that one subject has in one thing. A
+ * share exists exactly while something is charged to it. So the shares are also the index of all that a subject has,
+ * and no reducer keeps that in step.
  *
  * Invariant: a subject's `Use` is the sum of its shares.
  */
+
+import { type Answer, refused } from './context.ts';
 import { type RowReader, type Share, type Sort, table } from './rows.ts';
 import type { Tables } from './tables.ts';
 
@@ -31,6 +35,24 @@ const firstShare = 2 ** 44;
 const overheadOf = (share: Share): number => 96 + 2 * Buffer.byteLength(share.join(''));
 
 export const useOf = (rows: RowReader, subject: string): Use => rows.get(uses, [subject]) ?? [0, 0, 0];
+
+type Limits = readonly [until: number, storedBytes: number | undefined, openWork: number | undefined];
+export const limits = table<[subject: string], Limits>('subjects.limit');
+
+/** Returns a refusal if a change adds to what is then beyond a limit. What adds nothing always passes. */
+export function beyondLimits(rows: RowReader, subject: string, before: Use, after: Use): Answer | undefined {
+  const [, storedBytes, openWork] = rows.get(limits, [subject]) ?? [];
+  const check = (at: 0 | 1 | 2, limit: string, most: number | undefined): Answer | undefined =>
+    most !== undefined && after[at] > Math.max(most, before[at])
+      ? refused('LIMIT_EXCEEDED', { reason: 'client-limit', subject, limit, most })
+      : undefined;
+  // A request that deletes needs its answer kept too, so answers are refused only when they alone fill the limit.
+  return check(1, 'openWork', openWork) ?? check(after[2] > before[2] ? 2 : 0, 'storedBytes', storedBytes);
+}
+
+/** Returns whether a subject is below its limit of open work. */
+export const mayOpenWork = (rows: RowReader, subject: string): boolean =>
+  useOf(rows, subject)[1] < (rows.get(limits, [subject])?.[2] ?? Number.POSITIVE_INFINITY);
 
 type Thing = readonly [name: string, key: string];
 

@@ -1,10 +1,10 @@
-/** The limits of subjects, and the reports of what they have. `shares.ts` does the counting. */
+/** Sets the limits of subjects, and reports what they have. `shares.ts` does the counting. */
 import * as v from 'valibot';
-import { type Answer, done, refused } from './context.ts';
+import { type Answer, done } from './context.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
-import { type RowReader, sorts, table } from './rows.ts';
+import { type RowReader, sorts } from './rows.ts';
 import { name, whole } from './shapes.ts';
-import { nextThing, sharedSorts, someSharers, subjectsBySize, type Use, useOf } from './shares.ts';
+import { limits, nextThing, sharedSorts, someSharers, subjectsBySize, useOf } from './shares.ts';
 import { since } from './since.ts';
 
 /** Limits lapse this long after they were last stated, so that a user who has gone leaves no row. */
@@ -35,24 +35,6 @@ export const useSchema = v.tuple([whole(), whole(), whole()]);
 export const largestSchema = v.array(v.string());
 /** Each is a name and a key. */
 export const thingsSchema = v.object({ things: v.array(thing), next: v.optional(thing) });
-
-type Limits = readonly [until: number, storedBytes: number | undefined, openWork: number | undefined];
-const limits = table<[subject: string], Limits>('subjects.limit');
-
-/** Returns a refusal if a change adds to what is then beyond a limit. What adds nothing always passes. */
-export function beyondLimits(rows: RowReader, subject: string, before: Use, after: Use): Answer | undefined {
-  const [, storedBytes, openWork] = rows.get(limits, [subject]) ?? [];
-  const check = (at: 0 | 1 | 2, limit: string, most: number | undefined): Answer | undefined =>
-    most !== undefined && after[at] > Math.max(most, before[at])
-      ? refused('LIMIT_EXCEEDED', { reason: 'client-limit', subject, limit, most })
-      : undefined;
-  // A request that deletes needs its answer kept too, so answers are refused only when they alone fill the limit.
-  return check(1, 'openWork', openWork) ?? check(after[2] > before[2] ? 2 : 0, 'storedBytes', storedBytes);
-}
-
-/** Returns whether a subject is below its limit of open work. */
-export const mayOpenWork = (rows: RowReader, subject: string): boolean =>
-  useOf(rows, subject)[1] < (rows.get(limits, [subject])?.[2] ?? Number.POSITIVE_INFINITY);
 
 export class SubjectsReducer implements RowReducer<Command, Query> {
   readonly name = 'subjects';

@@ -10,9 +10,8 @@ import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer
 import { type MachineValues, reservingReducer } from './row-store.ts';
 import { type RowReader, table } from './rows.ts';
 import { name, whole } from './shapes.ts';
-import { shareOf, useOf } from './shares.ts';
+import { beyondLimits, shareOf, useOf } from './shares.ts';
 import { since } from './since.ts';
-import { beyondLimits } from './subjects-reducer.ts';
 
 /** How long a reservation lasts, in milliseconds. Reserving again renews it. */
 export const reservationMs = 600_000;
