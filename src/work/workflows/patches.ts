@@ -1,4 +1,4 @@
-/** The list of patches that code declares, and the reasons for which it stops a run. `replay.ts` applies the rules. */
+/** The list of patches that code declares, and the reasons for which it stops a run (`run/core/patches.ts`). */
 
 import * as v from 'valibot';
 import { givenName } from '../../protocols/store/store.ts';

@@ -1,5 +1,5 @@
 /** No signal is lost to a wait that has lost a race, on the first execution or on a replay. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
 import { seeds } from '../../simulation/seeds.ts';
@@ -113,4 +113,23 @@ it('a race that cannot be seen is reported when the code waits again', async () 
     await hidden();
   });
   expect(scene.warnings).toMatchObject([{ message: expect.stringContaining('use flow.race') }]);
+});
+
+/** A table of all races grows with the backlog, and rehashing it has blocked the event loop for seconds. */
+it('keeps the races and their waits in no weak table', async () => {
+  const scene = new Scene();
+  const keysFor = async (races: number): Promise<number> => {
+    let keys = -1;
+    const work = (flow: Flow) => {
+      using set = vi.spyOn(WeakMap.prototype, 'set');
+      const begun = Object.values(forms).flatMap((race) => Array.from({ length: races }, () => race(flow)));
+      keys = set.mock.calls.length;
+      return Promise.all(begun);
+    };
+    await scene.deploy({ work });
+    expect(await scene.resultOf(await scene.client.start('work'))).toHaveLength(races * Object.keys(forms).length);
+    return keys;
+  };
+  const few = await keysFor(1);
+  expect(await keysFor(20)).toBeLessThanOrEqual(few);
 });

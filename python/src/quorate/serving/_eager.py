@@ -70,7 +70,7 @@ def _is_plain_step(call: Message) -> bool:
 
 
 def _spelled(name: str) -> str:
-    """As in src/work/workflows/run/step-keys.ts."""
+    """As in src/work/workflows/run/core/calls.ts."""
     return (
         name if re.fullmatch(r"[\w-]{1,24}", name, re.ASCII) else f"~{hashlib.sha256(name.encode()).hexdigest()[:16]}"
     )

@@ -42,10 +42,9 @@ import type { Certificate } from '../../../protocols/store/certificates/certific
 import type { InScope } from '../../../protocols/store/options.ts';
 import { givenName, parseReply, type Store } from '../../../protocols/store/store.ts';
 import { rootName } from '../../homes/names.ts';
-import { stepFailed } from '../failures.ts';
 import type { MeshFlow, RunLock } from '../mesh-flow.ts';
 import type { Execution } from '../run/execution.ts';
-import { type Tenure, zoneOfRun } from '../run/tenure.ts';
+import { zoneOfRun } from '../run/tenure.ts';
 import { type Claim, resendForever } from './claims.ts';
 import { delegate } from './delegate.ts';
 import type { Wait, Waits } from './waits.ts';
@@ -89,27 +88,23 @@ const withCertificate = <Outcome extends object>(outcome: Outcome, certificate: 
   };
 
 export class Coordinator implements Coordinating {
-  readonly #execution: Execution;
+  readonly tenure: Execution;
   readonly #waits: Waits;
   readonly #agent: AgentId | undefined;
 
   constructor(execution: Execution, waits: Waits, agent: AgentId | undefined) {
-    this.#execution = execution;
+    this.tenure = execution;
     this.#waits = waits;
     this.#agent = agent;
   }
 
   get store(): Store {
-    return this.#execution.run.store;
-  }
-
-  get tenure(): Tenure {
-    return this.#execution;
+    return this.tenure.run.store;
   }
 
   /** Returns a hash that no other call of any run has. */
   hashOf(call: number, label: string): string {
-    return hash('sha256', this.#execution.keyOf(call, label), 'hex');
+    return hash('sha256', this.tenure.keyOf(call, label), 'hex');
   }
 
   /** Runs a step once the journal has the wait. The signal also aborts when the wait ends, and `run` must then resolve. */
@@ -117,7 +112,7 @@ export class Coordinator implements Coordinating {
     const over = new AbortController();
     void wait.signal.then(() => over.abort());
     const running = this.step(name, async (stopping) => {
-      await wait.stored;
+      await wait.begun;
       if (wait.isStoredAsOpen) await run(firstOf(stopping, over.signal));
       stopping.throwIfAborted();
     });
@@ -131,24 +126,20 @@ export class Coordinator implements Coordinating {
 
   /** Runs a step of the library. Its outcome `frees` what an earlier wait holds. */
   step<T>(name: string, run: (signal: AbortSignal) => Promise<T>, frees?: Wait): Promise<T> {
-    const execution = this.#execution;
+    const execution = this.tenure;
     const { promise, resolve, reject } = Promise.withResolvers<Value>();
     const step = { name, options: persistent, isChild: false, frees: frees?.call };
-    execution.register(name, {
-      begin: (call) => execution.perform(call, { ...step, run: ({ signal }) => run(signal) }),
-      resolve,
-      reject,
-      errorOf: (error) => stepFailed(execution.id, name, error),
-    });
+    const begin = (call: number): void => execution.perform(call, { ...step, run: ({ signal }) => run(signal) });
+    execution.register(name, { begin, resolve, reject });
     return promise as Promise<T>;
   }
 
   /** Returns the name under which the validators know something, and whether those of this run's home keep it. */
   #place(name: string, scope: InScope['scope']): Place {
-    const { store } = this.#execution.run;
+    const { store } = this.tenure.run;
     const isOfZone = checked(scopeArguments, { scope }).scope !== 'cluster';
     if (!isOfZone && !name.startsWith('zone/')) return { id: name, isHere: store.home === rootName };
-    const prefix = `zone/${zoneOfRun(store, this.#execution.id)}/`;
+    const prefix = `zone/${zoneOfRun(store, this.tenure.id)}/`;
     if (isOfZone || name.startsWith(prefix)) return { id: isOfZone ? prefix + name : name, isHere: true };
     // Another zone may have validators of its own, which know nothing of this run.
     throw invalid(`A flow cannot use '${name}'`, { name: "belongs to another zone than the agent's" });
@@ -199,7 +190,7 @@ export class Coordinator implements Coordinating {
     standsInZone?: string,
   ): ReturnType<MeshFlow['arrive']> {
     refuseUnknown('flow.arrive', options, arriveNames);
-    const { as = this.#agent ?? this.#execution.id, timeoutMs, signal, scope, ...terms } = { ...options };
+    const { as = this.#agent ?? this.tenure.id, timeoutMs, signal, scope, ...terms } = { ...options };
     checkId(name);
     checked(v.object({ as: nameSchema, ...patience.entries }), { as, timeoutMs, signal });
     const [{ id, isHere }, label] = [this.#place(name, scope), `barrier ${name}`];

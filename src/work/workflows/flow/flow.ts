@@ -11,7 +11,7 @@ import { encodeInput, givenName, type Store, signalArguments } from '../../../pr
 import { rootName, unitOf } from '../../homes/names.ts';
 import { kindAbove } from '../../host-rules.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from '../calls.ts';
-import { decoded, notApproved, replaysForever, stepFailed } from '../failures.ts';
+import { decoded, notApproved, replaysForever } from '../failures.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import type { Execution } from '../run/execution.ts';
 import { type Call, hasHome, type Undo } from '../run/tenure.ts';
@@ -226,15 +226,10 @@ function lazily<T>(make: () => T): () => T {
 const copyOfInput = (input: unknown): Value =>
   (decoded(encodeLarge('The input of a step', { input, agoMs: Number.MAX_VALUE })) as { input: Value }).input;
 
-function call(
-  execution: Execution,
-  name: string,
-  terms: Pick<Call, 'begin' | 'undo' | 'isChild' | 'shown'>,
-): Promise<Value> {
+function call(execution: Execution, name: string, terms: Omit<Call, 'resolve' | 'reject' | 'errorOf'>): Promise<Value> {
   const { promise, resolve, reject } = Promise.withResolvers<Value>();
   const { begin, undo, isChild, shown } = terms;
-  const errorOf: Call['errorOf'] = (error) => stepFailed(execution.id, name, error);
-  execution.register(name, { begin, undo, isChild, shown, resolve, reject, errorOf });
+  execution.register(name, { begin, undo, isChild, shown, resolve, reject });
   return promise;
 }
 

@@ -64,6 +64,8 @@ export function failOnAbort(
 export class Wait {
   readonly label: string;
   readonly call: number;
+  /** How many entries the code had received when the wait began. */
+  readonly deliveredAtBegin: number;
   /** The interest is above 0 while some code may still use the outcome. */
   interest = 0;
   /** The error for code that begins to listen after the wait was withdrawn. */
@@ -76,8 +78,8 @@ export class Wait {
   readonly #execution: Execution;
   readonly #isClaim: boolean;
   readonly #onLost: (wait: Wait) => void;
-  /** Resolves with the number of the call once its first entry is on its way. Undefined if the journal has its end. */
-  #begun: Promise<number> | undefined;
+  /** Resolves once a claim is stored, or the first entry of another wait is queued. Unset if the journal has its end. */
+  begun: Promise<number> | undefined;
 
   /** `unread` resolves with a signal that an earlier wait has left, if any. */
   constructor(
@@ -91,6 +93,7 @@ export class Wait {
     const signal = Promise.withResolvers<Signal | undefined>();
     this.label = label;
     this.call = execution.state.calls.made;
+    this.deliveredAtBegin = execution.state.delivered;
     this.#isClaim = terms.claim !== undefined;
     this.outcome = outcome.promise;
     this.signal = signal.promise;
@@ -99,7 +102,7 @@ export class Wait {
     execution.register(label, {
       question: terms.checkQuestion === false ? undefined : terms.question,
       begin: (call) => {
-        this.#begun = this.#begin(call, terms, unread).then(() => call);
+        this.begun = this.#begin(call, terms, unread).then(() => call);
       },
       errorOf: (failure) =>
         failure.code === abortCode || (this.#isClaim && failure.code !== undefined)
@@ -116,11 +119,6 @@ export class Wait {
         signal.resolve(undefined);
       },
     });
-  }
-
-  /** Resolves when the journal has the wait, if it ever will. */
-  get stored(): Promise<unknown> | undefined {
-    return this.#begun;
   }
 
   get isStoredAsOpen(): boolean {
@@ -167,7 +165,7 @@ export class Wait {
     const failure = { kind: 'failed', call, name, value: encodeFailure(error) } as const;
     // A claim may have been granted just now, and nobody would know of it.
     if (this.#isClaim) void this.#execution.write({ ...failure, frees: call });
-    else if (this.isOpen) void this.#begun?.then(() => this.#execution.write(failure));
+    else if (this.isOpen) void this.begun?.then(() => this.#execution.write(failure));
   }
 }
 
@@ -179,8 +177,6 @@ export class Waits {
   readonly #open = new Map<string, Set<Wait>>();
   /** The waits for events that have lost a race and may have taken a signal, by label. */
   readonly #losers = new Map<string, Set<Wait>>();
-  /** For each wait, how many entries the code had received when it began. */
-  readonly #deliveredAtBegin = new WeakMap<Wait, number>();
   #hasWarned = false;
   /** Receives the waits that begin, while `flow.race` calls one of its functions. */
   #collector: Wait[] | undefined;
@@ -197,7 +193,6 @@ export class Waits {
     const unread = this.#losers.has(label) ? this.#takeUnread(label) : undefined;
     const wait = new Wait(this.#execution, terms, unread, (loser) => this.#lose(loser));
     ignorePromise(wait.outcome);
-    this.#deliveredAtBegin.set(wait, this.#execution.state.delivered);
     add(this.#open, wait);
     void wait.signal.then((signal) => {
       remove(this.#open, wait);
@@ -257,8 +252,7 @@ export class Waits {
   #warnOfOverlap(label: string): void {
     const [oldest] = this.#open.get(label) ?? [];
     if (oldest === undefined || this.#hasWarned || this.maps > 0 || !isEvent(label)) return;
-    if (this.#deliveredAtBegin.get(oldest) === this.#execution.state.delivered || this.#losers.get(label)?.has(oldest))
-      return;
+    if (oldest.deliveredAtBegin === this.#execution.state.delivered || this.#losers.get(label)?.has(oldest)) return;
     if (oldest.withdrawal !== undefined) return;
     this.#hasWarned = true;
     this.#execution.warn(waitsOverlap(this.#execution.id, label));

@@ -246,13 +246,8 @@ export class Attempts {
       needless.throwIfAborted();
     }
     const late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
-    const context = new AttemptContext(
-      key,
-      token,
-      attempt,
-      unwanted,
-      signal ? firstOf(late?.signal, signal) : late?.signal,
-    );
+    const limit = signal ? firstOf(late?.signal, signal) : late?.signal;
+    const context = new AttemptContext(key, token, attempt, unwanted, limit);
     const work = async (): Promise<unknown> => run(context);
     const traced = telemetry === undefined ? work : () => during(telemetry, () => this.#workOn(name, key), work);
     let notes: string[] | undefined;

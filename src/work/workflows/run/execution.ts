@@ -23,6 +23,7 @@ import {
   notOwner,
   type RunEnd,
   type StuckReason,
+  stepFailed,
   tooManyCalls,
 } from '../failures.ts';
 import { type Entry, type Head, isLargeValue, type Written } from '../journal/commands.ts';
@@ -194,12 +195,12 @@ export class Execution implements RunControl, Tenure {
     if (opened.begins) call.begin(number);
   }
 
-  #settle({ number, call, isDone, value, index }: Settled<Call>): void {
+  #settle({ number, name, call, isDone, value, index }: Settled<Call>): void {
     this.clock.cancel(number);
     this.#freshSteps = undefined;
     try {
       if (isDone) call.resolve(decoded(value), index);
-      else call.reject(call.errorOf(failureIn(value)));
+      else call.reject(call.errorOf?.(failureIn(value)) ?? stepFailed(this.id, name, failureIn(value)));
     } catch (error) {
       // The validators never read a large value, so any member may have stored one that cannot be decoded.
       call.reject(error as Error);

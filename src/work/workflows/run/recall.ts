@@ -4,10 +4,10 @@
  */
 
 import type { RecalledCall } from '../../../base/forwarding.ts';
-import { decoded, stepFailed } from '../failures.ts';
+import { decoded } from '../failures.ts';
 import type { Entry } from '../journal/commands.ts';
 import type { OwnJournal } from './own-journal.ts';
-import type { Call, Tenure } from './tenure.ts';
+import type { Tenure } from './tenure.ts';
 
 /** Another node may have written the note, so its fields can be anything. */
 type Noted = { readonly input?: unknown; readonly marks?: unknown } | null | undefined;
@@ -28,8 +28,7 @@ export function recall(tenure: Tenure, journal: OwnJournal, last: string | undef
   async function read(number: number): Promise<RecalledCall> {
     const { name, stage } = calls.ahead.get(number) ?? {};
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-    const errorOf: Call['errorOf'] = (failure) => stepFailed(tenure.id, name ?? '', failure);
-    tenure.tell({ type: 'recall', call: { begin() {}, resolve, reject, errorOf } });
+    tenure.tell({ type: 'recall', call: { begin() {}, resolve, reject } });
     const [outcome] = await Promise.allSettled(stage === 'settled' ? [promise] : []);
     const shown = await shownAt(journal, notes.get(number));
     return { number, name, input: shown?.input, outcome };

@@ -44,17 +44,14 @@ export class RunClock {
     this.#isLive = isLive;
   }
 
-  get #hasDates(): boolean {
-    return this.#store.client.isKnownToSupport('dates');
-  }
-
   /** It falls only if the date is set back. */
   get date(): number {
     const now = this.#store.clock.now();
     const aheadMs = this.#nodeEstimate() - now - this.#offsetMs;
     if (!this.#isLive) return this.#nodeEstimate();
+    const hasDates = this.#store.client.isKnownToSupport('dates');
     // The node hears from the validators more often, so its estimate is the better one if the two agree.
-    if (aheadMs > 0 && (aheadMs < toleranceMs || !this.#hasDates)) this.#offsetMs += aheadMs;
+    if (aheadMs > 0 && (aheadMs < toleranceMs || !hasDates)) this.#offsetMs += aheadMs;
     return Math.round(now + this.#offsetMs);
   }
 
@@ -76,7 +73,8 @@ export class RunClock {
     this.#offsetMs = isSetBack ? date - now : Math.max(before, date - now);
     this.#isConfirmed = sentAt !== undefined || (this.#isConfirmed && !isSetBack);
     this.#heardAt = now;
-    if (Math.abs(this.#offsetMs - before) >= toleranceMs) this.#armAll();
+    if (Math.abs(this.#offsetMs - before) >= toleranceMs)
+      for (const delay of this.#delays?.values() ?? []) this.#arm(delay);
   }
 
   /** Returns the date at which a delay ends. */
@@ -107,10 +105,6 @@ export class RunClock {
 
   cancelAll(): void {
     for (const call of this.#delays?.keys() ?? []) this.cancel(call);
-  }
-
-  #armAll(): void {
-    for (const delay of this.#delays?.values() ?? []) this.#arm(delay);
   }
 
   #arm(delay: Delay): void {

@@ -133,7 +133,8 @@ export interface Call extends CallTerms {
   /** Gives the code its result. `index` is the position of the outcome in the journal. */
   readonly resolve: (value: Value, index: number) => void;
   readonly reject: (error: Error) => void;
-  readonly errorOf: (failure: Thrown) => Error;
+  /** Default: the error of a failed step. */
+  readonly errorOf?: (failure: Thrown) => Error;
   readonly undo?: ((number: number) => Undo) | undefined;
   /** Returns what the run's history shows of the call. */
   readonly shown?: ((number: number) => Step['shown']) | undefined;

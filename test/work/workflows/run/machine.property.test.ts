@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import type { Entry } from '../../../../src/work/workflows/journal/commands.ts';
 import { isOutcome } from '../../../../src/work/workflows/run/core/calls.ts';
+import { plainEndOf } from '../../../../src/work/workflows/run/core/machine.ts';
 import { gates, maxUnstored } from '../../../../src/work/workflows/run/core/state.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { Owner, type Program } from './owner.ts';
@@ -18,10 +19,10 @@ const programs: fc.Arbitrary<Program> = fc.record({
 const entry = (kind: Entry['kind']): Entry => ({ kind, at: 1, node: 'node' });
 const hasEnded = (journal: readonly Entry[]): boolean => journal.at(-1)?.kind === 'ended';
 
-function takeOver(program: Program, journal: Entry[]): Owner {
+function takeOver(program: Program, journal: Entry[], isAssigned = true): Owner {
   journal.push(entry(journal.length === 0 ? 'started' : 'lost'), entry('taken'));
   const owner = new Owner(program, journal);
-  owner.tell({ type: 'loaded', isAssigned: true });
+  owner.tell({ type: 'loaded', isAssigned });
   return owner;
 }
 
@@ -121,6 +122,33 @@ describe('the core of a run', () => {
       expect(Object.values(gates).map((gate) => gate(owner.state))).not.toContain('wait');
     });
   });
+
+  it('holds back all that tentative code does, and lets the same code go on when the run is assigned', () => {
+    const property = fc.property(programs, fc.nat(3), fc.nat(), (program, calls, seed) => {
+      const journal: Entry[] = [];
+      const owner = takeOver({ ...program, calls, lead: 'one' }, journal, false);
+      owner.settle();
+      expect(plainEndOf(owner.state)?.kind).toBe(calls === 0 ? 'ended' : undefined);
+      wander(owner, seed);
+      expect([owner.begun, owner.count('append'), gates.effect(owner.state)]).toEqual([0, 0, 'wait']);
+      owner.tell({ type: 'assigned', mark: 7 });
+      owner.settle();
+      expect([hasEnded(journal), owner.begun, owner.count('runCode')]).toEqual([true, calls, 1]);
+      expect(owner.state.calls.keyPrefix).toBe('run~7/');
+    });
+    fc.assert(property, { numRuns: runs(100) });
+  });
+
+  it.each([{ type: 'needsAssignment' }, { type: 'refuse', why: { call: 0, was: 'gone' } }] as const)(
+    'drops tentative code for good at the input $type',
+    (input) => {
+      const owner = takeOver({ seed: 1, lead: 'one', calls: 1, width: 1 }, [], false);
+      owner.tell(input);
+      owner.tell({ type: 'assigned', mark: 7 });
+      owner.settle();
+      expect([owner.begun, owner.count('stopped'), gates.effect(owner.state)]).toEqual([0, 1, 'never']);
+    },
+  );
 
   it.each([
     ['none', 0],

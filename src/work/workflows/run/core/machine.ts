@@ -287,7 +287,7 @@ function deliverEarly(state: RunState, out: Output[]): void {
   state.early = undefined;
   if (early === undefined || isFrozen(state) || isHalted(state)) return;
   state.resumedAt = early.at;
-  settle(state, out, early, early.value, -1);
+  settle(state, out, early, -1, early.value);
 }
 
 function deliverEntry(state: RunState, out: Output[], value: Uint8Array | undefined): void {
@@ -305,23 +305,17 @@ function deliverEntry(state: RunState, out: Output[], value: Uint8Array | undefi
   if (isOutcome(entry) && !isFrozen(state) && state.calls.open.has(call)) {
     state.lastOutcome = index;
     state.resumedAt = state.calls.heardAt(index, entry);
-    settle(state, out, entry, value, index);
+    settle(state, out, entry, index, value);
   }
   endReplayIfDue(state, out);
 }
 
-function settle(
-  state: RunState,
-  out: Output[],
-  outcome: Omit<Entry, 'node'>,
-  value: Uint8Array | undefined,
-  index: number,
-): void {
-  const { kind, at, call: number = -1 } = outcome;
+function settle(state: RunState, out: Output[], outcome: Omit<Entry, 'node'>, index: number, value?: Uint8Array): void {
+  const { kind, at, name = '', call: number = -1 } = outcome;
   const call = state.calls.open.get(number) as CallTerms;
   state.calls.open.delete(number);
   state.now = at;
-  out.push({ type: 'settle', number, call, isDone: kind === 'done', value, index });
+  out.push({ type: 'settle', number, name, call, isDone: kind === 'done', value, index });
 }
 
 // Ending, getting stuck and leaving

@@ -82,6 +82,7 @@ export interface Opened<Call> {
 export interface Settled<Call> {
   readonly type: 'settle';
   readonly number: number;
+  readonly name: string;
   readonly call: Call;
   readonly isDone: boolean;
   readonly value: Uint8Array | undefined;
