@@ -37,6 +37,7 @@ const inSlowAndRelease: readonly Check[] = [
   { name: 'dead-code', command: ['knip'] },
   { name: 'dependencies', command: ['knip', '--production', '--workspace', '.', '--include', 'dependencies'] },
   { name: 'reference', command: script('reference', '--check') },
+  { name: 'call-path', command: script('call-path') },
 ];
 
 /** A release runs its tests in shards, so that an interruption loses only one of them. */
