@@ -205,6 +205,7 @@ it('reports wakes that wait at their host, although no sender has a backlog', as
 it('refuses calls that come faster than they are stored, but not those of others', async () => {
   const { load, pass, one } = await busyNode(0);
   pass(10_000);
+  await one.items(); // A wake would store the first call without a command of its own.
   const starts = holdCommands('journal.start');
   const calls = Array.from({ length: 260 }, (_, n) => one.add(n, { subject: 'ann' }));
   await eventually(() => expect(load.unstored.backlog?.waiting).toBe(260));
@@ -223,6 +224,7 @@ it('works off a backlog of starts and awaited calls in order', async () => {
   await using mesh = await createMesh();
   const one = mesh.agents.host(list).get('one');
   const numbers = Array.from({ length: 620 }, (_, n) => n);
+  await one.items(); // A wake would store the first call without a command of its own.
   const starts = holdCommands('journal.start');
   const calls = numbers.map((n) => (n < 300 ? one.add.start(n) : one.add(n)));
   await eventually(() => expect(Reflect.get(mesh.agents, surroundings).load.unstored.waiting).toBe(620));

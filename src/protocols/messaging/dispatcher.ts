@@ -71,7 +71,9 @@ export class Dispatcher implements RunHost {
   /** Called when a handler of an agent of a kind has thrown. */
   onAgentThrew: ((agent: AgentId, method: string, thrown: unknown) => void) | undefined;
   /** Asked for each message that has a subject, before anything is stored. */
-  refusalOfSubject: ((invocation: Invocation, method: string) => QuorateError | undefined) | undefined;
+  refusalOfSubject:
+    | ((call: Pick<Invocation, 'agent' | 'callerNode' | 'hasBegun'>, method: string) => QuorateError | undefined)
+    | undefined;
   readonly #handlers: LocalHandlers;
   readonly #options: DispatcherOptions;
   readonly #results = new ResultWaits();

@@ -165,6 +165,15 @@ export function unknownOutcome(agent: AgentId, reason: UnknownReason, node?: Nod
   return new QuorateError('UNKNOWN_OUTCOME', message, factsOf(agent, reason, node), { cause });
 }
 
+/** Returns the error of a call whose last attempt has failed with `error`, while an earlier copy may be stored. */
+export function inDoubt(agent: AgentId, error: QuorateError): QuorateError {
+  if (!isQuorateError(error) || error.code === 'HANDLER_FAILED' || error.code === 'UNKNOWN_OUTCOME') return error;
+  const reason = (['deadline', 'cancelled', 'stopped'] as const).find((one) => one === error.data['reason']);
+  const { message, data } = unknownOutcome(agent, reason ?? 'agent-gone');
+  const why = isQuorateError(error.cause) ? `${error.cause.message} ` : '';
+  return new QuorateError('UNKNOWN_OUTCOME', why + message, { ...error.data, ...data }, { cause: error.cause });
+}
+
 const maxText = 1_024;
 const cut = (text: string): string => (text.length <= maxText ? text : `${text.slice(0, maxText - 1)}…`).toWellFormed();
 

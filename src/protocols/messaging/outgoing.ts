@@ -25,9 +25,11 @@ export class Outgoing implements TimedHeader {
   seq = 0;
   /** How many hosts were lost while they had this message. */
   hostsLost = 0;
+  /** True if the wake of the agent may have stored a copy of this call. */
+  mayBeStored = false;
   readonly callerAgent: AgentId | undefined;
   readonly subject: string | undefined;
-  readonly hasBegun: boolean;
+  hasBegun: boolean;
   readonly cause: string | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
@@ -70,6 +72,12 @@ export class Outgoing implements TimedHeader {
       this.trace = defensiveCopy(options.trace) ?? scope?.trace;
       this.signal = options.signal;
     }
+  }
+
+  /** Notes how far a copy of this call has come. A stored call is no longer new work, so overload does not refuse it. */
+  onCopy(phase: 'sent' | 'dropped' | 'stored'): void {
+    this.mayBeStored = phase !== 'dropped';
+    this.hasBegun ||= phase === 'stored';
   }
 }
 

@@ -16,7 +16,7 @@ import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { currentCall } from './invocation.ts';
 import { resendMs } from './managed-agents.ts';
-import { givenUp, isHostLost, isUndelivered, notBack, notDelivered } from './outcome.ts';
+import { givenUp, inDoubt, isHostLost, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 import { readTicket } from './receipts.ts';
 
@@ -39,6 +39,8 @@ export interface WakeAttempt {
   home?: string | undefined;
   /** Fails the messages that do not wait for an agent beyond a cut. Without it, the search just goes on. */
   onCutOff?(error: QuorateError): void;
+  /** Returns the call that is next in order, if any, and only once. The wake may store a copy of it. */
+  takeFirstCall?: (() => Outgoing | undefined) | undefined;
 }
 
 /** What this node knows of agents that may sleep. A message to one that is awake needs no more than this. */
@@ -83,7 +85,7 @@ export interface QueuedMessage {
   /** A `wait` sends nothing. It resolves when the agent is awake. */
   readonly kind: 'call' | 'cast' | 'wait';
   readonly resolve: (value: never) => void;
-  readonly reject: (error: QuorateError) => void;
+  reject: (error: QuorateError) => void;
 }
 
 export interface SendQueuesHost {
@@ -323,6 +325,10 @@ export class SendQueues {
     const search: WakeAttempt = Object.assign(queue, {
       refused,
       isWanted: () => queue.waiting.size > 0,
+      takeFirstCall: () => {
+        search.takeFirstCall = undefined;
+        return firstCallIn(queue);
+      },
       onCutOff: (error: QuorateError) =>
         this.#failAll(queue, error, ({ method }) => waker.known.waitsForHome(agent, method)),
     });
@@ -335,7 +341,7 @@ export class SendQueues {
     }
     const isCollected = (): boolean => !queue.inFlight.values().some(({ outgoing }) => outgoing.seq > queue.refusedSeq);
     if (!isCollected()) await until(queue, isCollected);
-    const inOrder = [...queue.waiting.keys()].sort((a, b) => a.outgoing.seq - b.outgoing.seq);
+    const inOrder = waitingIn(queue);
     for (const queued of inOrder) this.#dequeue(queue, queued);
     queue.address = address;
     queue.isFinding = false;
@@ -347,6 +353,18 @@ export class SendQueues {
     }
     this.#onChange(agent, queue);
   }
+}
+
+const waitingIn = ({ waiting }: SendQueue): QueuedMessage[] =>
+  [...waiting.keys()].sort((a, b) => a.outgoing.seq - b.outgoing.seq);
+
+/** Returns the call that no message precedes. While a copy of it may be stored, no error says that it has not run. */
+function firstCallIn(queue: SendQueue): Outgoing | undefined {
+  const [first] = waitingIn(queue);
+  if (first?.kind !== 'call' || first.outgoing.mayBeStored || queue.inFlight.size > 0) return undefined;
+  const { outgoing, reject } = first;
+  first.reject = (error) => reject(outgoing.mayBeStored ? inDoubt(outgoing.agent, error) : error);
+  return outgoing;
 }
 
 function until(queue: SendQueue, test: () => boolean): Promise<void> {

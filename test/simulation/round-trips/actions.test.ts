@@ -69,24 +69,24 @@ it('a call takes these commits, rows and packets', async () => {
   expect(`\n${table.join('\n')}\n`).toMatchInlineSnapshot(`
     "
                           commits    reads  lookups     puts  deletes rowBytes  packets    bytes
-    step host new               3        0       55       19        5     1232        6     1145
+    step host new               2        0       55       19        5     1232        4     1038
     step host warm              2        0       34       15        4     1046        4      868
-    step host asleep            3        0       48       17        4     1181        6     1258
-    step member new             3        0       55       19        5     1244       10     1398
+    step host asleep            2        0       48       17        4     1181        4     1151
+    step member new             2        0       55       19        5     1244        8     1420
     step member warm            2        0       34       15        4     1046        6      965
-    step member asleep          3        0       48       17        4     1181       10     1495
-    step user new               3        0       78       40       11     2667        6     1203
+    step member asleep          2        0       48       17        4     1181        8     1517
+    step user new               2        0       78       40       11     2667        4     1096
     step user warm              2        0       58       29       10     2087        4      926
-    step user asleep            3        0       72       31       10     2225        6     1319
-    plain host new              3        0       55       18        5     1212        6     1094
+    step user asleep            2        0       72       31       10     2225        4     1211
+    plain host new              2        0       55       18        5     1212        4      986
     plain host warm             1        0       18        9        0      608        2      557
-    plain host asleep           3        0       48       16        4     1149        6     1207
-    plain member new            3        0       55       18        5     1212       10     1348
+    plain host asleep           2        0       48       16        4     1149        4     1099
+    plain member new            2        0       55       18        5     1212        8     1370
     plain member warm           1        0       18        9        0      608        4      655
-    plain member asleep         3        0       48       16        4     1149       10     1445
-    plain user new              3        0       78       39       11     2630        6     1148
+    plain member asleep         2        0       48       16        4     1149        8     1467
+    plain user new              2        0       78       39       11     2630        4     1040
     plain user warm             1        0       33       15        1     1077        2      611
-    plain user asleep           3        0       72       30       10     2185        6     1261
+    plain user asleep           2        0       72       30       10     2185        4     1153
     "
   `);
 });

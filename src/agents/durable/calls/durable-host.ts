@@ -84,6 +84,7 @@ export class DurableHost implements DurableRuns {
       onCallEnding: () => this.onCallEnding?.(id),
     });
     this.#runners.set(id, runner);
+    if (record.firstRun !== undefined) keepNewest(this.#recent, record.firstRun.id, true, maxRecent);
     record.signal.addEventListener('abort', () => this.#runners.delete(id), { once: true });
     const early = this.#early.get(id)?.values() ?? [];
     this.#early.delete(id);

@@ -33,6 +33,7 @@ export interface Defined {
   readonly bid: Code | undefined;
   readonly actions: Readonly<Record<string, Code>>;
   readonly queries: Readonly<Record<string, Code>>;
+  readonly methods?: unknown;
   readonly clients: readonly string[];
   readonly serverOnly: readonly string[];
   readonly sharedCalls: readonly string[];
@@ -60,7 +61,7 @@ const withoutUndefined = (options: object): object =>
 export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKindOptions {
   const {
     name: _name,
-    local: _local,
+    local,
     vote: _vote,
     bid: _bid,
     actions,
@@ -73,6 +74,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
     isStrict,
     ...options
   } = defined;
+  const described = defined.methods as Readonly<Record<string, { readonly input?: unknown }>> | undefined;
   const chosen = {
     idleMs: defaultIdleMs,
     order: 'turns',
@@ -88,6 +90,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
       sharedCalls,
       isStrict,
       actions: Object.keys(actions),
+      firstCalls: local ? [] : Object.keys(actions).filter((action) => !described?.[action]?.input),
       retryQueries: retryQueries === true ? Object.keys(queries) : retryQueries || [],
     },
   } as AgentKindOptions;

@@ -29,10 +29,11 @@ import {
 } from '../../shared/instance/instance.ts';
 import type { HostedKind } from '../../shared/kinds/kind-options.ts';
 import { refusalInWords } from '../../shared/placement/explain.ts';
+import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
-import type { Records } from '../../shared/states/records.ts';
 import { isNewerState } from '../../shared/states/stored-form.ts';
 import type { DurableHost } from '../calls/durable-host.ts';
+import type { FirstCall } from './first-call.ts';
 import type { IdleWatch } from './idle.ts';
 import { firstClaim, type WakeAnswer, type WakeRequest } from './requests.ts';
 import { isCrowded, type WakePlacer } from './wake-placer.ts';
@@ -45,7 +46,7 @@ export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
   readonly durable: DurableHost;
   readonly self: NodeId;
   readonly registry: Pick<LocalRegistry, 'host' | 'usage' | 'late' | 'unlisted' | 'lookup'>;
-  readonly records: Records;
+  readonly records: Pick<AgentRecords, 'take'>;
   readonly homes: Pick<Homes, 'root' | 'ruleOf' | 'conflictOf' | 'strandingOf' | 'dissolutionOf'>;
   readonly placer: WakePlacer;
   /** The kinds with `idleMs` that this node hosts. */
@@ -56,6 +57,7 @@ export interface HostParts extends InstanceParts, Pick<Store, 'suspects'> {
 }
 
 /**
+ * Why an agent ends on this node.
  * - `idle`: it has no more to do here, or was stopped.
  * - `leaving`: it must go on elsewhere.
  * - `stale`: it must start again from its saved state, before its next message.
@@ -75,6 +77,7 @@ const isAskedFor = new Error('Somebody waits for the agent.');
 interface HomeRequest extends WakeRequest {
   /** The name of the agent's home. */
   readonly home: string;
+  readonly first?: FirstCall | undefined;
 }
 
 interface Activation {
@@ -97,7 +100,7 @@ const batchShare = 0.05;
 const heapShares = { forStoredWork: 0.5, forMessages: 0.7 };
 /** The shortest interval between two searches for idle agents. Milliseconds. */
 const searchMs = 20;
-/** The longest one. It follows a search of many agents that found all at work. Milliseconds. */
+/** The longest such interval. It follows a search of many agents that found all at work. Milliseconds. */
 const fruitlessSearchMs = 500;
 /** The pause before a registration is tried again. Milliseconds. */
 const againMs = 50;
@@ -156,7 +159,8 @@ export class Host {
         if (hasBegun) return refused('it ended as soon as it had woken');
         const begun = this.#context.run(this.#begin, this, request);
         if ('is' in begun) return begun;
-        [activation, hasBegun] = [begun, true];
+        activation = begun;
+        hasBegun = true;
       }
       if (!request.isOrphan) activation.unasked?.abort(isAskedFor);
       const answer = await activation.started;
@@ -301,13 +305,16 @@ export class Host {
     return taken ?? refused(obstacle(request.id) ?? 'it is busy');
   }
 
-  async #take({ config }: SleepingKind, { id, input, isOrphan }: WakeRequest): Promise<FencedStore | WakeAnswer> {
+  async #take(
+    { config }: SleepingKind,
+    { id, input, isOrphan, first }: HomeRequest,
+  ): Promise<FencedStore | WakeAnswer> {
     const { records } = this.#parts;
     try {
       const maxCrashes = isOrphan ? (config.maxFailures ?? defaultMaxCrashes) : undefined;
       const metadata = [config.metadataRule.edition, config.metadataRule.initial] as const;
       const options = { input: input as Value, onlyIfOrphan: isOrphan, merge: config.merge, maxCrashes, metadata };
-      const taking = await records.take(id, config.name, options);
+      const taking = await records.take(id, config.name, { ...options, send: first?.sendTake.bind(first, config) });
       if (taking.outcome === 'taken') return taking.record;
       return taking.outcome === 'held' ? { is: 'elsewhere', node: taking.node } : { is: 'absent' };
     } catch (error) {

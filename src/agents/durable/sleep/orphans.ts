@@ -87,10 +87,10 @@ export class Orphans {
       const isWanted = (): boolean => !this.#hasStopped && clock.now() < lastAt;
       await waker.find(id, { refused: undefined, why: undefined, isWanted }, { isOrphan: true });
     } catch (error) {
-      // Health reports both, and neither ends soon.
+      // Health reports a missing archive and a conflict of homes, and neither ends soon.
       if (isQuorateError(error, 'ARCHIVE_UNAVAILABLE') || isQuorateError(error, 'CONFLICT'))
         await pause(clock, archiveWaitMs);
-      // Its host has reported that.
+      // The agent's host has reported a failed start.
       else if (!isQuorateError(error, 'AGENT_FAILED')) this.#report(error);
     } finally {
       this.#waking.delete(id);

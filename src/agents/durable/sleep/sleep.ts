@@ -18,6 +18,7 @@ import type { PlainContext } from '../../shared/kinds/context.ts';
 import type { HostedKind, KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { HomeRecords } from '../../shared/states/home-records.ts';
 import { Indexer } from '../search/indexer.ts';
+import { FirstCall } from './first-call.ts';
 import { Host, type HostParts, type SleepingKind } from './host.ts';
 import { Activity, IdleWatch } from './idle.ts';
 import { SleepingKinds, type SleepingKindsParts } from './kinds.ts';
@@ -132,16 +133,19 @@ export class Sleep {
   }
 
   #serve(): void {
-    const { registry, messaging, policies, homes } = this.#parts;
+    const { registry, messaging, policies } = this.#parts;
     messaging.setAgentLimits(hostId, { concurrency: maxRequests });
     registry.serve(hostId, {
       wake: (request: unknown, { callerNode }: CallContext) => {
         const wanted = v.parse(wakeRequest, request);
         // Any member may wake an agent, but its input is part of what it stores.
         if (wanted.input !== undefined) policies.require(wanted.id, senderOf(callerNode));
-        const home = this.reach.homeOf(wanted.id);
-        if (home !== undefined) return this.#wakeIn(home, wanted);
-        return homes.settle(wanted.id).then(({ name }) => this.#wakeIn(name, wanted));
+        const { id: agent, call } = wanted;
+        if (call === undefined) return this.#wake(wanted);
+        const first = new FirstCall(this.#parts, call);
+        const refusal =
+          call.subject && messaging.dispatcher.refusalOfSubject?.({ ...call, agent, callerNode }, call.method);
+        return first.replyTo(this.#wake(wanted, refusal === undefined ? first : undefined));
       },
       ...this.lastErrors.methods,
       sleep: async (request: unknown, { callerNode }: CallContext) => {
@@ -180,8 +184,9 @@ export class Sleep {
   }
 
   /** A sender that has not heard of the kind's home asks any host of the kind. */
-  #wakeIn(home: string, request: WakeRequest): Promise<WakeAnswer> | WakeAnswer {
-    if (this.reach.serves(home)) return this.host.wake({ ...request, home });
+  async #wake(request: WakeRequest, first?: FirstCall): Promise<WakeAnswer> {
+    const home = this.reach.homeOf(request.id) ?? (await this.#parts.homes.settle(request.id)).name;
+    if (this.reach.serves(home)) return this.host.wake({ ...request, home, first });
     const node = this.placer.choose(request.id, kindOfId(request.id), home, []);
     return typeof node === 'string'
       ? { is: 'elsewhere', node }

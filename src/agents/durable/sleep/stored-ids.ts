@@ -16,12 +16,12 @@ import type { LocalRegistry } from '../../../protocols/registry/local-registry.t
 import type { IdGate } from '../../../protocols/registry/writes.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import type { RecordInfo, Records } from '../../shared/states/records.ts';
+import type { AgentRecords, RecordInfo } from '../../shared/states/agent-records.ts';
 
 export interface StoredIdsParts {
   readonly clock: Clock;
   readonly registry: Pick<LocalRegistry, 'review'>;
-  readonly records: Pick<Records, 'get'>;
+  readonly records: Pick<AgentRecords, 'get'>;
   readonly sleeps: (id: AgentId) => boolean;
   readonly isHost: (node: NodeId, kind: string) => boolean;
   /** Whether the validators that would have the agent can answer. */

@@ -18,9 +18,9 @@ import { onDeploy } from '../../shared/hosts/deploys.ts';
 
 /** When a failure is shared, counted from the first one, and when it is forgotten, counted from the last. */
 const terms = {
-  /** Its factory or `migrate` has thrown, or it has crashed too many processes. */
+  /** The agent's factory or `migrate` has thrown, or the agent has crashed too many processes. */
   failed: { sharedMs: 3_000, keptMs: 600_000 },
-  /** Only other code can change this. */
+  /** The state is too new for every host, which only a deploy can change. */
   tooNew: { sharedMs: 3_000, keptMs: Number.POSITIVE_INFINITY },
   /** The only host of a kind may be restarting. */
   noHost: { sharedMs: 60_000, keptMs: 600_000 },
@@ -91,7 +91,8 @@ export class WakeFailures {
     // The agent's own error may quote its state, and every node stores the entry.
     const staysHome = cause === 'failed' && homes.ruleOf(kindOfId(id)) !== undefined;
     const why = staysHome ? "It fails as it starts. Its error stays in its home: 'quorate inspect' shows it." : text;
-    const [known, lastAt] = [this.#noted.get(id), clock.now()];
+    const known = this.#noted.get(id);
+    const lastAt = clock.now();
     // A host that is busy or silent for once says nothing new about an agent that fails.
     if (cause === 'refused' && known !== undefined && known.cause !== cause) return;
     const { firstAt = lastAt, isShared = false } = known ?? {};

@@ -1,7 +1,7 @@
 /** The side of the sender: finds an agent that may be asleep, and has a host wake it. */
 
 import * as v from 'valibot';
-import { ignoring } from '../../../base/catching.ts';
+import { ignoring, isOneOf } from '../../../base/catching.ts';
 import { decodeValue } from '../../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -27,6 +27,7 @@ import { isRetryable } from '../../../protocols/store/store.ts';
 import { recordLeaseMs } from '../../../work/holds.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { rootName } from '../../../work/homes/names.ts';
+import { copyOf } from './first-call.ts';
 import type { SleepingKinds } from './kinds.ts';
 import { cutOff, homeInWords, type Reach } from './reach.ts';
 import {
@@ -36,7 +37,7 @@ import {
   hostId,
   type WakeAnswer,
   type WakeRequest,
-  wakeAnswer,
+  wakeReply,
 } from './requests.ts';
 import type { WakeFailures } from './wake-failures.ts';
 import type { WakePlacer } from './wake-placer.ts';
@@ -275,7 +276,7 @@ export class MeshWaker implements Waker {
       if (typeof node !== 'string') search.why = node.why;
       if (typeof node !== 'string' || asked.includes(node)) return undefined;
       asked.push(node);
-      const answer = await this.#ask(node, request);
+      const answer = await this.#ask(node, request, search.takeFirstCall?.());
       next = undefined;
       if (answer.is === 'awake') return { node, claim: answer.claim };
       if (answer.is === 'absent') return 'absent';
@@ -315,19 +316,32 @@ export class MeshWaker implements Waker {
     return this.known.addressOf(id);
   }
 
-  async #ask(node: NodeId, request: WakeRequest): Promise<WakeAnswer> {
-    const { messaging, placer, entries, registry } = this.#parts;
+  /** Asks a host to wake the agent, and to store a copy of the `first` call with the same commit. */
+  async #ask(node: NodeId, request: WakeRequest, first?: Outgoing): Promise<WakeAnswer> {
+    const { messaging, placer, entries, registry, kinds, clock } = this.#parts;
+    const host = kinds.hosts.of(kindOfId(request.id)).find((one) => one.node === node);
+    // An instance that is ending on this node may still hand back earlier messages, which a copy would overtake.
+    const isEndingHere = registry.lookup(request.id)?.node === entries.self;
+    const call = first && !isEndingHere ? copyOf(first, host?.firstCalls, clock) : undefined;
+    const copied = call && first;
+    copied?.onCopy('sent');
     // This node needs no reservation, because its host counts its own wakes.
     using _reserved = node === entries.self ? undefined : placer.reserve(node, request.id, kindOfId(request.id));
     try {
-      const reply = await messaging.callAt(node, hostId, request, { method: 'wake', timeoutMs: askMs });
-      const answer = v.parse(wakeAnswer, reply);
+      const reply = await messaging.callAt(node, hostId, call ? { ...request, call } : request, {
+        method: 'wake',
+        timeoutMs: askMs,
+      });
+      const answer = v.parse(wakeReply, reply);
+      copied?.onCopy(answer.call);
+      if (answer.is === 'waking') return call ? await this.#ask(node, request) : { is: 'refused', why: 'it is busy' };
       const entry = answer.is === 'awake' && answer.entry !== undefined ? decodeValue(answer.entry) : undefined;
       if (entry?.ok) registry.late?.expect(node, request.id, entry.value);
       if (answer.is === 'awake' && answer.unlisted !== undefined && node !== entries.self)
         registry.unlisted?.told.add(node, request.id, answer.unlisted);
       return answer;
     } catch (error) {
+      if (isOneOf(error, 'NOT_DELIVERED', 'REJECTED', 'PAYLOAD_TOO_LARGE')) copied?.onCopy('dropped');
       if (isQuorateError(error, 'STOPPED')) throw error;
       const isSilent = isQuorateError(error) && error.code !== 'HANDLER_FAILED';
       return { is: 'refused', why: isSilent ? 'it does not answer' : messageOf(error) };

@@ -242,7 +242,7 @@ export function guard(command: { readonly kind: string }, sender: GuardContext):
   // A dissolved group must still follow upgrades, so that its data stays readable.
   if (home !== undefined && !/^(storage\.|homes\.|machines\.declare$)/.test(command.kind))
     return refused('NO_VALIDATORS', { reason: 'home-dissolved', home });
-  for (const { start } of recordedIn(command as Guarded)) {
+  for (const { start } of callsIn(command as Guarded)) {
     const refusal = guard(start, sender);
     if (refusal !== undefined) return refusal;
   }
@@ -252,8 +252,9 @@ export function guard(command: { readonly kind: string }, sender: GuardContext):
   return refusal ?? ofHome(command, sender) ?? refusalOfEnded(command, sender);
 }
 
-/** Returns the calls that a command stores together with their ends. */
-function recordedIn(command: Guarded): readonly { readonly start: JournalCommand }[] {
+/** Returns the calls that a command stores without a `journal.start` of their own. */
+function callsIn(command: Guarded): readonly { readonly start: JournalCommand }[] {
+  if (command.kind === 'states.take') return command.call === undefined ? [] : [command.call];
   const inner = command.kind === 'states.write' ? command.ends : command;
   return inner?.kind === 'journal.record' ? inner.calls : [];
 }

@@ -45,6 +45,8 @@ export interface KindHost {
   readonly mayBeDurable?: boolean;
   /** The durable methods, if the kind comes from `defineAgent`. */
   readonly actions?: readonly string[];
+  /** The actions whose calls a wake may store, because no code of the application runs before they are accepted. */
+  readonly firstCalls?: readonly string[];
   /** The queries that may run again after an unknown outcome. */
   readonly retryQueries?: readonly string[];
   /** A mistake of a caller is an error. */
@@ -187,6 +189,7 @@ const kindSchema = v.object({
   clients: v.optional(v.array(v.string())),
   mayBeDurable: v.optional(v.boolean()),
   actions: v.optional(v.array(v.string())),
+  firstCalls: v.optional(v.array(v.string())),
   serverOnly: v.optional(v.array(v.string())),
   sharedCalls: v.optional(v.array(v.string())),
   retryQueries: v.optional(v.array(v.string())),

@@ -77,6 +77,7 @@ interface DefinitionOptions {
     readonly serverOnly: readonly string[];
     readonly sharedCalls: readonly string[];
     readonly actions: readonly string[];
+    readonly firstCalls?: readonly string[];
     readonly retryQueries: readonly string[];
     readonly isStrict: boolean;
   };
@@ -105,6 +106,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
     isDefined: definition !== undefined,
     /** A mistake is an error. Other kinds keep working, with a warning. */
     isStrict: definition?.isStrict === true,
+    firstCalls: definition?.firstCalls ?? [],
     initialState: copyPayload(config.initialState),
     merge: config.merge && mergeOfStored(config, config.merge),
     stopTimeoutMs: config.stopTimeoutMs ?? 5_000,

@@ -1,4 +1,7 @@
-/** Implements `Records`. There is one for each home that a node uses. */
+/**
+ * The records of agents in one home, as a node sees them. A node takes a record, saves under its token, and releases it.
+ * All records of a node are held under one lease. All methods reject as commands do.
+ */
 
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
@@ -10,8 +13,8 @@ import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import { decodeStored, isReleased, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import type { SavedAgent } from '../../api/agents.ts';
+import { decodeStored, isReleased, parseReply, type Sent, type Store, unwrap } from '../../../protocols/store/store.ts';
+import type { AgentDetails, SavedAgent } from '../../api/agents.ts';
 import {
   type CommandOf,
   clearedSchema,
@@ -27,18 +30,61 @@ import {
   sizeOf,
   takenSchema,
 } from './commands.ts';
-import { FencedStore, listingOf, RecordHolder } from './fenced-store.ts';
-import type {
-  Orphan,
-  RecordContent,
-  RecordInfo,
-  RecordListOptions,
-  Records,
-  TakeOptions,
-  TakeResult,
-} from './records.ts';
+import { FencedStore, listingOf, type Made, RecordHolder } from './fenced-store.ts';
 import { readVersioned } from './stored-form.ts';
 import { inRank, versionOf } from './version-vector.ts';
+
+export interface TakeOptions extends OrderingOptions {
+  /** The agent's input, which is kept if the take creates the record. Default: none. */
+  readonly input?: Value;
+  /** Creates no record. Default false. */
+  readonly onlyIfExists?: boolean | undefined;
+  /** Takes the record only if its agent is an orphan, and is `absent` otherwise. Default false. */
+  readonly onlyIfOrphan?: boolean | undefined;
+  /** Combines states that conflict, which an eventual run can have left. Default: the winner is used. */
+  readonly merge?: ((winner: Value, loser: Value) => Value) | undefined;
+  /** With this limit, a crash counts against a suspect only after `noteTrial`, if the group has that feature. */
+  readonly maxCrashes?: number | undefined;
+  /** The metadata by which the agent is found, if this creates the record. Default: none. */
+  readonly metadata?: Made | undefined;
+  /** Default: the command is submitted as it is. */
+  readonly send?: SendTake | undefined;
+}
+
+/** Makes one attempt to send the command that takes a record. */
+export type SendTake = (take: Sent, record: FencedStore, options: OrderingOptions) => Promise<Answer>;
+
+export type TakeResult =
+  | { readonly outcome: 'taken'; readonly record: FencedStore }
+  /** `node` is this node if it holds the record already, or is taking it. */
+  | { readonly outcome: 'held'; readonly node: NodeId }
+  | { readonly outcome: 'absent' };
+
+export interface RecordInfo {
+  readonly id: AgentId;
+  readonly kind: string;
+  /** The node that holds the record, if any. */
+  readonly node: NodeId | undefined;
+  /** The size of the agent's state. */
+  readonly bytes: number;
+  /** The date of the last save, if any. Milliseconds since 1970. */
+  readonly savedAt: number | undefined;
+}
+
+export type RecordContent = Pick<AgentDetails, 'lists' | 'state' | 'stateVersion'>;
+
+/** An agent whose holder was lost. It stays one until it is taken or deleted. */
+interface Orphan {
+  readonly id: AgentId;
+  readonly crashes: number;
+}
+
+export interface RecordListOptions extends OrderingOptions {
+  /** A prefix of the whole id, such as `chat/`. */
+  readonly prefix?: string | undefined;
+  /** Starts behind this id. */
+  readonly after?: AgentId | undefined;
+}
 
 type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token' | 'maxLosses'> & {
   readonly listing?: Listing;
@@ -54,7 +100,7 @@ export type HoldResult =
       readonly input: Uint8Array | undefined;
     };
 
-export class AgentRecords implements Records {
+export class AgentRecords {
   readonly #store: Store;
   #holder: RecordHolder | undefined;
   #turns = 0;
@@ -65,6 +111,10 @@ export class AgentRecords implements Records {
     this.#store = store;
   }
 
+  /**
+   * Takes a record in one commit. Rejects with `ALREADY_REGISTERED` if the id has another kind, and with
+   * `LIMIT_EXCEEDED`. If it rejects, what it may have taken becomes an orphan.
+   */
   async take(id: AgentId, kind: string, options: TakeOptions = {}): Promise<TakeResult> {
     const { onlyIfExists, onlyIfOrphan, maxCrashes, metadata, signal, timeoutMs } = options;
     const wait = { signal, timeoutMs };
@@ -72,7 +122,7 @@ export class AgentRecords implements Records {
     const wanted = { id, of: kind, mode, input: encodeInput(id, options.input) } as const;
     const listing = metadata && listingOf(this.#store, metadata);
     const extras = { ...(maxCrashes !== undefined && { maxLosses: maxCrashes }), ...(listing && { listing }) };
-    const result = await this.hold({ ...wanted, ...extras }, wait).catch(async (error: unknown) => {
+    const result = await this.hold({ ...wanted, ...extras }, wait, options.send).catch(async (error: unknown) => {
       if (mode !== 'create' || !isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
       // At the quota, agents that exist still wake.
       const existing = await this.hold({ ...wanted, mode: 'existing' }, wait);
@@ -86,7 +136,7 @@ export class AgentRecords implements Records {
       record.startWith(input && decodeStored(input), await this.#stateOf(kind, saves, options));
     } catch (error) {
       void record.release({ isUnfinished: true });
-      // It was deleted while its state was loaded.
+      // The agent was deleted while its state was loaded.
       if (isReleased(error)) return this.take(id, kind, options);
       throw error;
     }
@@ -94,7 +144,7 @@ export class AgentRecords implements Records {
   }
 
   /** Like `take`, but leaves the saves to the caller. */
-  hold(wanted: Wanted, options: OrderingOptions): Promise<HoldResult> {
+  hold(wanted: Wanted, options: OrderingOptions, send = submitTake): Promise<HoldResult> {
     let record: FencedStore | undefined;
     const takeOnce = async (within: OrderingOptions): Promise<HoldResult> => {
       for (let other = this.#heldHere(wanted.id); other !== undefined && other !== record; ) {
@@ -113,7 +163,7 @@ export class AgentRecords implements Records {
       const { attempt, isDoubtful } = record;
       record.isDoubtful = true;
       const command = { kind: 'states.take', turn: holder.turn, attempt, ...wanted };
-      const answer = await this.#store.client.submit(command, within).catch((error: unknown) => {
+      const answer = await send(command, record, within).catch((error: unknown) => {
         if (record !== undefined && isUnsent(error)) record.isDoubtful = isDoubtful;
         throw error;
       });
@@ -168,6 +218,7 @@ export class AgentRecords implements Records {
     };
   }
 
+  /** Yields the records of a kind in the order of their ids. It reads all ids with the prefix, in pages. */
   async *list(
     kind: string,
     { prefix = '', after, ...options }: RecordListOptions = {},
@@ -197,7 +248,7 @@ export class AgentRecords implements Records {
     }
   }
 
-  /** It is sent once: a copy could delete the next agent with this id. */
+  /** Deletes a record even if it is held. The command is sent once, because a copy could delete the next agent. */
   async delete(id: AgentId, options?: OrderingOptions): Promise<boolean> {
     const before = this.#heldHere(id);
     const isTaken = (before?.token ?? 0) > 0;
@@ -214,7 +265,8 @@ export class AgentRecords implements Records {
   }
 
   async deleteAll(kind: string, { prefix = '', ...options }: Omit<RecordListOptions, 'after'> = {}): Promise<number> {
-    let [all, after]: [number, string | undefined] = [0, undefined];
+    let all = 0;
+    let after: string | undefined;
     do {
       const answer = await this.#store.client.submit({ kind: 'states.clear', of: kind, prefix, after }, options);
       const { deleted, next }: v.InferOutput<typeof clearedSchema> = parseReply(clearedSchema, unwrap(answer));
@@ -224,6 +276,7 @@ export class AgentRecords implements Records {
     return all;
   }
 
+  /** Releases all records with one command, and takes no more. They do not become orphans. Never rejects. */
   async stop(): Promise<void> {
     this.#hasStopped = true;
     const records = [...(this.#holder?.members.values() ?? [])] as FencedStore[];
@@ -261,7 +314,9 @@ export class AgentRecords implements Records {
   }
 }
 
-const isUnsent = (error: unknown): boolean =>
+const submitTake: SendTake = (take, { store }, options) => store.client.submit(take, options);
+
+export const isUnsent = (error: unknown): boolean =>
   error instanceof QuorateError && ['NO_QUORUM', 'NO_VALIDATORS', 'REJECTED', 'WRONG_VERSION'].includes(error.code);
 
 function resultOf(answer: Answer, record: FencedStore, holder: RecordHolder): HoldResult {

@@ -13,7 +13,7 @@ import {
   storedValue,
   whole,
 } from '../../../protocols/store/declare.ts';
-import { recordCommand } from '../../../work/workflows/journal/commands.ts';
+import { recordCommand, startCommand } from '../../../work/workflows/journal/commands.ts';
 import { filterBytes } from './id-filter.ts';
 import { decodeMetadata, defaultZone, maxMetadataBytes, maxTermLength, maxTerms, termsOf } from './terms.ts';
 import { isFenced, type SaveName, versionVectorSchema } from './version-vector.ts';
@@ -106,6 +106,8 @@ const ofRecords = v.variant('kind', [
     input: v.optional(v.pipe(storedValue, v.maxLength(maxRecordInputBytes))),
     /** Stored only if this creates the record. */
     listing: since(8, v.optional(listing)),
+    /** The call that wakes the agent, and the date at which its sender has sent it. Its start gets the new token. */
+    call: since(9, v.optional(v.strictObject({ start: startCommand, sentAt: whole() }))),
   }),
   v.strictObject({
     kind: v.literal('states.write'),
@@ -238,6 +240,8 @@ export const takenSchema = v.object({
   saves: savesSchema,
   lists: v.optional(listsSchema),
   isDue: v.optional(v.boolean(), false),
+  /** Present if the take's call is stored. `claimed` is the answer to its start. */
+  started: v.optional(v.object({ claimed: v.any() })),
 });
 /** The id, the kind, the size of the state, the timestamp of the last save or 0, and the holder. */
 export const recordSchema = v.tuple([v.string(), v.string(), whole(), whole(), v.optional(knownNode)]);

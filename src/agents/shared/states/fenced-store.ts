@@ -18,6 +18,7 @@ import {
   unwrap,
 } from '../../../protocols/store/store.ts';
 import { holderTopic, type IncarnationId, recordLeaseMs } from '../../../work/holds.ts';
+import type { Claimed } from '../../../work/workflows/worker/owned-runs.ts';
 import { attendedSchema, type ListEdit, type Listing, withdrawnSchema } from './commands.ts';
 import { encodeState, SaveQueue, type StateStore } from './state-store.ts';
 import { defaultZone } from './terms.ts';
@@ -44,12 +45,17 @@ interface Write {
   readonly subject?: string | undefined;
   readonly state: Uint8Array;
   readonly lists?: readonly ListEdit[];
-  /** That of `state`, for an agent that can sleep. */
+  /** The metadata of `state`, for an agent that can sleep. */
   readonly metadata?: Made;
   /** The `journal.append` that ends a durable call. If the run cannot end, the answer is `CONFLICT`. */
   readonly ends?: Sent;
   /** Called before `saving` resolves. */
   readonly onStored?: () => void;
+}
+
+interface FirstRun extends Claimed {
+  /** The answer to the run's start. */
+  readonly claimed: Value;
 }
 
 export class FencedStore implements StateStore {
@@ -66,6 +72,8 @@ export class FencedStore implements StateStore {
    */
   lists: readonly (readonly [list: string, length: number])[] | undefined;
   isDue = false;
+  /** The call that the take has stored and assigned to this node, until any call of the agent begins. */
+  firstRun: FirstRun | undefined;
   /** The stamp of the agent's deletion, if it had saved nothing since when the record was taken. Otherwise 0. */
   deletedAt = 0;
   /** A copy of the take may still be on its way. */
@@ -127,7 +135,7 @@ export class FencedStore implements StateStore {
     this.#start = [input, state];
   }
 
-  /** Returns what `Records.take` has loaded. Call it once: that is not kept. */
+  /** Returns what `AgentRecords.take` has loaded. Call it once: that is not kept. */
   open(): readonly [input: Value, state: Value] {
     const start = this.#start;
     if (start === undefined) throw new Error(`The record of agent '${this.id}' was opened twice.`);

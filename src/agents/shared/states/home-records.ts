@@ -5,12 +5,18 @@ import { type Home, type Homes, PerHome } from '../../../work/homes/homes.ts';
 import { askEach, distinct, homesUnder, merged, sumOf } from '../../../work/homes/listing.ts';
 import type { AcrossHomes } from '../../../work/homes/listing-options.ts';
 import type { SavedAgent } from '../../api/agents.ts';
-import { AgentRecords } from './agent-records.ts';
-import type { RecordContent, RecordInfo, RecordListOptions, Records, TakeOptions, TakeResult } from './records.ts';
+import {
+  AgentRecords,
+  type RecordContent,
+  type RecordInfo,
+  type RecordListOptions,
+  type TakeOptions,
+  type TakeResult,
+} from './agent-records.ts';
 
 const idOf = ({ id }: { readonly id: AgentId }): AgentId => id;
 
-export class HomeRecords implements Records {
+export class HomeRecords {
   /** Only agents that sleep have a home, so the supervisor takes its records here. */
   readonly hold: AgentRecords['hold'];
   readonly #homes: Homes;

@@ -40,7 +40,8 @@ export function putListed(kind: string, id: string, listed: Listed, { rows, clie
   const before = listedOf(rows, kind, id);
   if (isSame(before)) return;
   const payer = { node: client, name: kind };
-  const [were, are] = [termsIn(before), termsIn(listed)];
+  const were = termsIn(before);
+  const are = termsIn(listed);
   for (const term of were.difference(are)) rows.delete(postings, [kind, term, id]);
   for (const term of are.difference(were)) rows.put(postings, [kind, term, id], true, payer);
   if (isSame(unlisted)) rows.delete(listings, [kind, id]);

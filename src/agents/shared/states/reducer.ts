@@ -12,9 +12,10 @@
  */
 
 import { isNamedAfter } from '../../../base/access/owned-ids.ts';
-import { encodeValue } from '../../../base/encoding/codec.ts';
+import { decodeInert, encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { msToStamp } from '../../../base/runtime/hlc.ts';
+import { isPlainObject } from '../../../crdt/registry/record.ts';
 import {
   type Answer,
   done,
@@ -47,6 +48,7 @@ import {
   onTimer,
   pageOfOrphans,
   putHold,
+  recordLeaseMs,
   validHoldOf,
   withdraw,
   withdrawnFrom,
@@ -84,6 +86,7 @@ import {
   savesOf,
 } from './saves.ts';
 import { pageOfCandidates, pageOfKinds } from './search-rows.ts';
+import { readVersioned } from './stored-form.ts';
 import { fencedAfter, fencedAt, hasSeen, includes, inRank, isFenced, isSameSave } from './version-vector.ts';
 
 /** The most conflicting saves of one agent. They fit into one answer. */
@@ -307,6 +310,7 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
   // The holder has given this attempt up, or the record was deleted.
   if (attempt < last || (attempt === last && hold === undefined)) return refused('NOT_FOUND', { id });
   const before = savesOf(rows, id);
+  let started: Answer | undefined;
   if (hold === undefined || attempt > last) {
     const crashes = crashesOf(kind, id, context);
     const refusal = mode === 'supervised' ? undefined : admit(command, before, crashes !== undefined, context);
@@ -319,11 +323,43 @@ function take(command: CommandOf<'take'>, { node, number: session }: Incarnation
     if (crashes !== undefined) forgetOrphan(kind, id, context);
     rows.put(attempts, [session, id], [attempt, isKept], { node, name: kind });
     moveRun(id, 'lost', context);
+    // An orphan may be given up for its crashes, and its callers then hear that nothing has run.
+    if (crashes === undefined) started = startFirstCall(command, token, before, context);
   }
+  if (started?.ok === false) return started;
   const lists = listsOf(rows, id);
-  const more = { ...(lists.length > 0 && { lists }), ...(isDue(rows, id) && { isDue: true }) };
+  const more = {
+    ...(lists.length > 0 && { lists }),
+    ...(isDue(rows, id) && { isDue: true }),
+    ...(started && { started: { claimed: started.value } }),
+  };
   const saves = published(before.filter((save) => save.kind === kind));
   return done({ session, token: hold.token, losses: hold.crashes ?? 0, input: rows.get(inputs, [id]), saves, ...more });
+}
+
+/** Stores the call of a take, unless its agent might fail to wake. Returns the answer to its start. */
+function startFirstCall(
+  { id, mode, call }: CommandOf<'take'>,
+  token: number,
+  before: readonly StoredSave[],
+  context: RowCommandContext,
+): Answer | undefined {
+  if (call?.start.agent === undefined || mode !== 'create') return undefined;
+  const [agent, , version] = call.start.agent;
+  // No token fences a late copy, whose run may have ended and been forgotten since.
+  const isFresh = Math.abs(context.date - call.sentAt) <= recordLeaseMs;
+  if (agent !== id || !isFresh || stateVersionOf(before) !== version) return undefined;
+  const start = { ...call.start, agent: [id, token, version] };
+  return context.forward(start, context.client);
+}
+
+/** Returns the version of an agent's state, if that is one plain object which needs no download. */
+function stateVersionOf([only, conflicting]: readonly StoredSave[]): number | undefined {
+  if (conflicting !== undefined) return undefined;
+  if (only?.state === undefined) return 1;
+  const decoded = decodeInert(only.state);
+  const { version, state } = readVersioned(decoded.ok ? decoded.value : undefined);
+  return isPlainObject(state) ? version : undefined;
 }
 
 /** Creates the record if that is wanted. Returns a refusal if it may not be taken. */

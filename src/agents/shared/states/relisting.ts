@@ -39,7 +39,7 @@ export function backlogOf(rows: RowReader, kind: string) {
   return { ...stored, ids, step: { from: cursor, to: next } };
 }
 
-/** It changes nothing that has moved on since the host has read it: the edition, an agent's state, or the cursor. */
+/** Changes nothing that has moved on since the host has read it: the edition, an agent's state, or the cursor. */
 export function relist({ of, edition, agents, step }: CommandOf<'relist'>, context: RowCommandContext): Answer {
   const { rows } = context;
   const [current, cursor] = rows.get(editions, [of]) ?? [0];

@@ -136,9 +136,9 @@ export function putSave(
   if (save.until !== undefined) context.schedule({ at: save.until, key: id, kind: 'retention' }, payer);
   const isAlike = (other: StoredSave): boolean => exists(other) && other.kind === save.kind;
   if (before.length > 0 && exists(save) && before.every(isAlike)) return;
-  const [were, are] = [before, [save, ...stay.filter(isElsewhere)]].map(
-    (all) => new Set(all.filter(exists).map(({ kind }) => kind)),
-  ) as [Set<string>, Set<string>];
+  const kindsIn = (all: readonly StoredSave[]): Set<string> => new Set(all.filter(exists).map(({ kind }) => kind));
+  const were = kindsIn(before);
+  const are = kindsIn([save, ...stay.filter(isElsewhere)]);
   for (const kind of were.symmetricDifference(are)) addToCount(kind, are.has(kind) ? 1 : -1, context);
   for (const kind of were.difference(are)) {
     rows.delete(inputs, [id]);

@@ -115,7 +115,8 @@ export function hasSeen(a: SaveName, b: SaveName): boolean {
 
 /** Returns the two states of a conflict, the winner first. All nodes choose the same winner. */
 export function ranked<S extends SaveName>(a: S, b: S): readonly [winner: S, loser: S] {
-  const [one, other] = [vectorOf(a), vectorOf(b)];
+  const one = vectorOf(a);
+  const other = vectorOf(b);
   const byRun = fencedAt(b) - fencedAt(a) || one.claim - other.claim || other.claimedAt - one.claimedAt;
   return (byRun || b.savedAt - a.savedAt || one.branch - other.branch) <= 0 ? [a, b] : [b, a];
 }

@@ -13,7 +13,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { Policies } from '../../shared/policy/policies.ts';
-import type { Records } from '../../shared/states/records.ts';
+import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import {
   asDeletion,
   isFenced,
@@ -32,7 +32,7 @@ export interface StateReplicatorParts {
   readonly clock: Clock;
   readonly specs: SpecStore;
   readonly states: SavedStates;
-  readonly records: Pick<Records, 'delete'>;
+  readonly records: Pick<AgentRecords, 'delete'>;
   readonly policies: Pick<Policies, 'allows'>;
   readonly check: (id: AgentId) => void;
   readonly onError: (error: unknown, where: string) => void;
@@ -238,7 +238,8 @@ export class StateReplicator {
 
   /** Returns the saves that this node must bring to the replicated store. */
   #unordered(id: AgentId): readonly Spec[] {
-    const [own, newest] = [this.#specs.own(id), this.#specs.newest(id)];
+    const own = this.#specs.own(id);
+    const newest = this.#specs.newest(id);
     if (own === undefined || newest === undefined || !this.#parts.policies.allows(this.#specs.self, own.kind))
       return [];
     const { author, spec, siblings, isOwnNeeded } = newest;

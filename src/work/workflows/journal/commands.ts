@@ -145,7 +145,7 @@ const appendCommand = v.strictObject({
 
 const addsInvitee = since(9, v.literal('invitees.add'));
 
-const startCommand = v.strictObject({
+export const startCommand = v.strictObject({
   kind: v.literal('journal.start'),
   id: name,
   workflow: name,
@@ -243,7 +243,7 @@ export const journalCommands = v.variant('kind', [
     spare: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
     /** The indexes of the items of `serves` whose new runs get keys from the names of their steps. */
     namedKeys: since(8, v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed)))),
-    /** The node is a guest, and takes only the runs whose ids are below these kinds. */
+    /** The node is an outsider, and takes only the runs whose ids are below these kinds. */
     kinds: since(9, v.optional(v.array(name))),
     /** For each item of `serves`, the most runs of one version that the node takes. */
     limits: since(9, v.optional(v.pipe(v.array(whole(1)), v.maxLength(maxServed)))),

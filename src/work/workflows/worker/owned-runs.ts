@@ -31,7 +31,7 @@ export interface Assignment extends KeyScheme {
 }
 
 /** A run that this node has started with `claim`. */
-interface Claimed extends Pick<Assignment, 'id' | 'workflow' | 'agent' | 'subject'> {
+export interface Claimed extends Pick<Assignment, 'id' | 'workflow' | 'agent' | 'subject'> {
   readonly input: Uint8Array;
   readonly trace: string | undefined;
 }

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import type { TakeOptions } from '../../../../src/agents/shared/states/agent-records.ts';
 import { AgentRecords } from '../../../../src/agents/shared/states/agent-records.ts';
 import type { FencedStore } from '../../../../src/agents/shared/states/fenced-store.ts';
 import { IdFilter } from '../../../../src/agents/shared/states/id-filter.ts';
-import type { TakeOptions } from '../../../../src/agents/shared/states/records.ts';
 import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
 import { deletionMs } from '../../../../src/agents/shared/states/saves.ts';
 import { descend, type Saved, supersede } from '../../../../src/agents/shared/states/version-vector.ts';

@@ -13,8 +13,21 @@ import { runs } from '../../../simulation/seeds.ts';
 import { day, Journals, nodes, type Owned } from './journals.ts';
 
 const agent = 'account/ada';
-const input = encodeValue(1);
-const verbs = ['call', 'call', 'end', 'end', 'record', 'child', 'cancel', 'move', 'lose', 'delete', 'repeat'] as const;
+const input = encodeValue({});
+const verbs = [
+  'call',
+  'call',
+  'end',
+  'end',
+  'record',
+  'child',
+  'cancel',
+  'move',
+  'wake',
+  'lose',
+  'delete',
+  'repeat',
+] as const;
 const scripts = fc.array(fc.tuple(fc.constantFrom(...verbs), fc.nat(3)), { maxLength: 40, size: 'max' });
 
 it('calls end in order and once, each with its change of the list, and a deletion leaves no run', () => {
@@ -83,6 +96,29 @@ it('calls end in order and once, each with its change of the list, and a deletio
       move(node) {
         say({ kind: 'states.release', turn: [1, attempt], attempt, id: agent, isUnfinished: false, isDoubtful: false });
         take(node);
+      },
+      wake(flaw) {
+        say({ kind: 'states.release', turn: [1, attempt], attempt, id: agent, isUnfinished: false, isDoubtful: false });
+        attempt += 1;
+        const id = `call ${++count}`;
+        const version = flaw === 1 ? 2 : 1;
+        const start = { kind: 'journal.start', id, workflow: 'account.pay', input, agent: [agent, 1, version] };
+        const call = { start, sentAt: journals.time + (flaw === 2 ? day : 0) };
+        const command = {
+          kind: 'states.take',
+          turn: [1, attempt],
+          attempt,
+          id: agent,
+          of: 'account',
+          mode: 'create',
+          call,
+        };
+        const taken = say(command) as { token: number; started?: object };
+        // An agent that is released with open calls is an orphan.
+        expect('started' in taken).toBe(flaw % 3 === 0 && queue.length === 0);
+        expect(say(command)).not.toHaveProperty('started');
+        token = taken.token;
+        if (taken.started) queue.push(id);
       },
       lose(node) {
         journals.catchUp(60_000);
