@@ -116,7 +116,7 @@ export const isNote = ({ kind }: { readonly kind: string }): boolean =>
 
 export const patchPrefix = 'patch ';
 
-/** Returns whether an entry records that the run has taken the new path of a patch (`replay.ts`). */
+/** Returns whether an entry records that the run has taken the new path of a patch (`run/core/patches.ts`). */
 export const isPatchNote = ({ kind, call, name }: Entry): boolean =>
   kind === 'began' && call === undefined && name?.startsWith(patchPrefix) === true;
 
