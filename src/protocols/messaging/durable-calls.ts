@@ -40,11 +40,16 @@ export interface DurableCall {
   readonly isAwaited: boolean;
 }
 
+export interface StoredCall {
+  readonly run: string;
+  /** The call was stored together with its end, so `result` does not wait. */
+  readonly hasEnded: boolean;
+  result(signal?: AbortSignal): Promise<unknown>;
+}
+
 /** Stores durable calls, and awaits their results. Each method rejects with the error that the caller gets. */
 export interface DurableRuns {
-  /** Stores the call, and resolves with the id of its run. An awaited call may have been stored with its result. */
-  accept(call: DurableCall): Promise<string | { readonly result: unknown }>;
-  result(agent: AgentId, method: string, run: string, signal: AbortSignal): Promise<unknown>;
+  accept(call: DurableCall): Promise<StoredCall>;
   /** Whether the run is known to wait behind another call of its agent. */
   isQueued(agent: AgentId, run: string): Promise<boolean>;
   /**
@@ -100,14 +105,14 @@ export async function answerDurably(
       trace: trace?.traceparent,
     });
     waiting?.onStoring(invocation, storing);
-    const run = await storing;
+    const stored = await storing;
     invocation.dropMessage();
-    if (typeof run !== 'string') return invocation.reply(run.result);
-    if (!isAwaited) return invocation.reply(run);
+    if (!isAwaited) return invocation.reply(stored.run);
+    if (stored.hasEnded) return invocation.reply(await stored.result());
     const { signal } = invocation;
-    const result = (): Promise<unknown> => runs.result(agent, method, run, signal);
+    const result = (): Promise<unknown> => stored.result(signal);
     // The caller's own key may name a run that has long ended, and an invitation (`$`) runs beside other calls.
-    const isQueued = isBindingKey(key) ? () => runs.isQueued(agent, run) : undefined;
+    const isQueued = isBindingKey(key) ? () => runs.isQueued(agent, stored.run) : undefined;
     invocation.reply(
       await (method.startsWith('$') ? result() : results.inTurn(laneOf(invocation), signal, result, isQueued)),
     );

@@ -123,6 +123,12 @@ describe('commits', () => {
     expect(await book.names()).toEqual(['first', 'slow', ...'abcde', 'slow', ...names]);
   });
 
+  it('callers who queue for an action with a step get their results without reads', async () => {
+    await using all = await scene({ step: ({ flow, state }) => flow.step('place', () => state.names.length) });
+    const { queries } = await count(async () => expect(await all.signAll(Array(4).fill('step'))).toEqual([2, 3, 4, 5]));
+    expect(queries).toEqual({});
+  });
+
   it('validators without the feature get a start and an end', async () => {
     using _ = vi.spyOn(CommandClient.prototype, 'isKnownToSupport').mockReturnValue(false);
     await using all = await scene();

@@ -1,3 +1,5 @@
+/** The durable calls of one instance of an agent. It has them stored, executes those that are assigned, and stops. */
+
 import { whenSettled } from '../../../base/catching.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
@@ -39,6 +41,9 @@ interface RunnerParts {
   readonly onCallEnding: () => void;
 }
 
+/** The end of a call, or a function that waits for this node to write it. Without an end, ask the validators. */
+export type Ending = RunEnd | (() => Promise<RunEnd | undefined>) | undefined;
+
 /** What `durable` and `defineAgent` say of a method. */
 interface Traits {
   readonly optimistic?: boolean;
@@ -47,6 +52,8 @@ interface Traits {
 
 /** The most steps of one call that run at once: the default of a workflow. */
 const maxSteps = 100;
+/** A caller waits this long for a queued call to begin here, before it follows the run and can hear of a cancellation. */
+const queuedMs = 100;
 
 export class AgentRunner {
   /** Set while the end of a call is being stored. Resolves with whether this instance still holds the agent. */
@@ -60,6 +67,8 @@ export class AgentRunner {
   readonly #invitations = new WeakSet<Execution>();
   /** The executions whose code has returned. */
   readonly #ending = new WeakSet<Execution>();
+  /** The queued calls whose callers wait, each with the listener for its execution. */
+  readonly #awaited = new Map<string, (execution: Execution) => void>();
   /** Which runs begin here. The others are stored, and wait for the agent's next instance. */
   #begins: 'all' | 'invitations' | 'none' = 'all';
   /** Set while the agent is handed over. Resolves when it takes no more messages. */
@@ -104,13 +113,33 @@ export class AgentRunner {
     );
   }
 
-  /** Resolves when the call is stored: with its end, if that was stored with it. */
-  accept(id: string, call: DurableCall, isNew: boolean | undefined): Promise<RunEnd | undefined> {
+  /** Resolves when the call is stored. */
+  async accept(id: string, call: DurableCall, isNew: boolean | undefined): Promise<Ending> {
     const input = encodeInput('The message of a durable call', call.message);
     // The result would come when this node may be gone, and only a call with a key can then ask for it again.
     if (this.#closing !== undefined && call.isAwaited && call.key === undefined)
       return this.#sendBack(this.#closing.promise);
-    return this.#add({ id, input, call, isNew });
+    const end = await this.#add({ id, input, call, isNew });
+    return end ?? (call.isAwaited ? this.#expectEnd(id, isNew === true) : undefined);
+  }
+
+  /** Keeps the end of a stored call for its caller, who would otherwise follow the run with events and reads. */
+  #expectEnd(id: string, isNew: boolean): Ending {
+    const { worker } = this.#parts;
+    let ended = worker.endOf(id, undefined);
+    if (ended !== undefined) return async () => ended;
+    const begun = Promise.withResolvers<void>();
+    this.#awaited.set(id, (execution) => {
+      ended = execution.whenEnded(undefined);
+      begun.resolve();
+    });
+    return async () => {
+      // A repeat may name a run that has long ended.
+      if (isNew && ended === undefined && this.#calls.length > 0)
+        await within(worker.store.clock, queuedMs, begun.promise);
+      this.#awaited.delete(id);
+      return ended;
+    };
   }
 
   #add({ id, input, call, attends, isNew }: Omit<Arrival, 'workflow' | 'stored'>): Promise<RunEnd | undefined> {
@@ -132,10 +161,6 @@ export class AgentRunner {
       this.#end ??= 'agent-gone';
       throw rejected(this.#parts.record.id, this.#end);
     });
-  }
-
-  endOf(id: string, signal: AbortSignal): Promise<RunEnd | undefined> | undefined {
-    return this.#parts.worker.endOf(id, signal);
   }
 
   async isQueued(id: string): Promise<boolean> {
@@ -234,6 +259,8 @@ export class AgentRunner {
       await record.saving;
       await memory.storeVersion();
     });
+    this.#awaited.get(assignment.id)?.(begun.execution);
+    this.#awaited.delete(assignment.id);
     if (isInvitation) this.#invitations.add(begun.execution);
     else this.#briefCalls.onAssigned(assignment.workflow, begun);
     return begun.execution;

@@ -1,6 +1,6 @@
 /**
- * Stores a call together with its end, where that is safe. A call is *brief* if its code ends at once, and uses neither
- * its flow nor the mesh. Only the code can tell, so it is *led*: it runs before its start is stored. In one *round*, the
+ * Stores a call together with its end, where that is safe. A call is *brief* if its code ends at once, and uses no
+ * step, wait or command. Only the code can tell, so it is *led*: it runs before its start is stored. In one *round*, the
  * calls that wait together are led one after the other, each on the changes of the one before, and share a command.
  *
  * Invariants:

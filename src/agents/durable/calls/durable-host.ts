@@ -6,8 +6,9 @@ import { ignoring } from '../../../base/catching.ts';
 import { keepNewest } from '../../../base/collections/newest.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
+import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
-import type { DurableCall, DurableRuns } from '../../../protocols/messaging/durable-calls.ts';
+import type { DurableCall, DurableRuns, StoredCall } from '../../../protocols/messaging/durable-calls.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { hasDurableMethods } from '../../../protocols/messaging/methods.ts';
 import { handlerFailed, rejected, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
@@ -19,7 +20,7 @@ import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { Assignment } from '../../../work/workflows/worker/owned-runs.ts';
 import type { Memory } from '../../shared/instance/memory.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
-import { AgentRunner } from './agent-runner.ts';
+import { AgentRunner, type Ending } from './agent-runner.ts';
 
 /** The most early assignments that are kept. The periodic check of `OwnedRuns` brings the others again. */
 const maxEarly = 1_000;
@@ -106,22 +107,27 @@ export class DurableHost implements DurableRuns {
     return this.#runners.get(agent)?.committing;
   }
 
-  async accept(call: DurableCall): ReturnType<DurableRuns['accept']> {
+  async accept(call: DurableCall): Promise<StoredCall> {
     const { agent, method, key } = call;
     const runner = this.#runners.get(agent);
     if (runner === undefined) throw rejected(agent, 'agent-gone');
     try {
       const invited = runner.acceptInvitation(call);
-      if (invited !== undefined) return await invited;
+      if (invited !== undefined) return this.#storedCall(call, await invited);
       const id = runIdOf(agent, method, key ?? newId(this.#homes.root.store));
-      const end = await runner.accept(id, call, this.#isNew(id, call));
-      return end === undefined ? id : { result: resultOf(end.head, decoded(end.outcome)) };
+      return this.#storedCall(call, id, await runner.accept(id, call, this.#isNew(id, call)));
     } catch (error) {
       // The names tell this from a handler that has run, and whose own call was refused.
       if (isLimitReached(error)) throw handlerFailed(agent, method, limitReached({ ...error.data, agent, method }));
       const isOutcome = isQuorateError(error, 'REJECTED') || isQuorateError(error, 'UNKNOWN_OUTCOME');
       throw isOutcome ? error : failureOf(agent, method, error);
     }
+  }
+
+  /** The returned call does not keep the message in memory. */
+  #storedCall({ agent, method }: DurableCall, run: string, ending?: Ending): StoredCall {
+    const hasEnded = typeof ending === 'object';
+    return { run, hasEnded, result: (signal) => this.result(agent, method, run, ending, signal) };
   }
 
   /** Returns whether no run has this id, or undefined if only the validators know. */
@@ -138,9 +144,9 @@ export class DurableHost implements DurableRuns {
     return (await this.#runners.get(agent)?.isQueued(run).catch(ignoring(isQuorateError))) === true;
   }
 
-  async result(agent: AgentId, method: string, run: string, signal: AbortSignal): Promise<unknown> {
+  async result(agent: AgentId, method: string, run: string, ending: Ending, signal?: AbortSignal): Promise<unknown> {
     try {
-      const end = await this.#runners.get(agent)?.endOf(run, signal);
+      const end = typeof ending === 'function' ? await untilAborted(ending(), signal) : ending;
       if (end !== undefined) return resultOf(end.head, decoded(end.outcome));
       return await this.#workflows.get(run).result({ signal });
     } catch (error) {

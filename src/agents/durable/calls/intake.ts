@@ -1,3 +1,8 @@
+/**
+ * Keeps the durable calls of one instance of an agent in order until they are stored. A resent command could be
+ * overtaken, so each *lane* has one on its way at a time. Subjects that take turns have a lane each.
+ */
+
 import { whenSettled } from '../../../base/catching.ts';
 import type { DurableCall } from '../../../protocols/messaging/durable-calls.ts';
 import type { Sent } from '../../../protocols/store/store.ts';
