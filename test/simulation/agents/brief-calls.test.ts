@@ -90,8 +90,6 @@ describe('commits', () => {
       const { commands, queries } = await count(call);
       expect([commands, queries]).toEqual([{ 'states.write': 1 }, reads]);
     }
-    await callAsClient(caller, { ...generated, method: 'sign.start' });
-    await book.warm();
     expect(await callAsClient(caller, generated)).toEqual({ result: 4 });
     await book.warm();
     expect(await all.signAll(['e', 'e', 'other'], keyed('e'))).toEqual([6, 6, saying('another message')]);
@@ -99,6 +97,8 @@ describe('commits', () => {
     all.hostOn(caller);
     await book.sign('f');
     expect(await book.sign('b', keyed('b'))).toBe(3);
+    await book.warm();
+    expect(await callAsClient(caller, { ...generated, again: true })).toEqual({ result: 4 });
     expect(all.ran).toEqual([...'abcdef']);
   });
 
@@ -169,10 +169,12 @@ describe('a call that turns out not to be brief', () => {
     await all.expectKept(sent);
   });
 
-  it('is replayed if its code needs the token at once', async () => {
+  it('is replayed if its code needs the token at once, but only the first time', async () => {
     await using all = await scene({ a: ({ flow }) => Promise.all([flow.token, flow.step('s', ({ token }) => token)]) });
     const [ofFlow, ofStep] = (await all.book.sign('a')) as number[];
     expect([ofFlow, await all.book.names()]).toEqual([ofStep, ['first', 'a']]);
+    for (const name of 'bba') await all.book.sign(name);
+    expect(all.ran).toEqual([...'aabba']);
   });
 
   it('outlasts its caller and its host, with the same date, and can be cancelled', async () => {

@@ -27,6 +27,9 @@ import { changesIn, newDraft, withCheckedSteps } from './drafts.ts';
 import { type Arrival, Intake, startOf } from './intake.ts';
 import { type InvitedInput, invitationFor } from './invited.ts';
 
+/** By `KIND.ACTION`: what its last call on this node was like. An action that has needed its token keeps that mark. */
+export type Habits = Map<string, 'brief' | 'long' | 'needsToken'>;
+
 interface RunnerParts {
   readonly homes: Homes;
   readonly worker: WorkflowWorker;
@@ -36,8 +39,7 @@ interface RunnerParts {
   readonly handler: AgentHandler;
   readonly memory: Memory;
   readonly record: FencedStore;
-  /** The actions whose last call on this node was brief. All runners share the set. */
-  readonly brief: Set<string>;
+  readonly habits: Habits;
   readonly onCallEnding: () => void;
 }
 
@@ -54,6 +56,8 @@ interface Traits {
 const maxSteps = 100;
 /** A caller waits this long for a queued call to begin here, before it follows the run and can hear of a cancellation. */
 const queuedMs = 100;
+/** The same on a node with a backlog, where calls begin later and the reads would slow them further. */
+const queuedInBacklogMs = 5_000;
 
 export class AgentRunner {
   /** Set while the end of a call is being stored. Resolves with whether this instance still holds the agent. */
@@ -86,7 +90,7 @@ export class AgentRunner {
       record: parts.record,
       isBrief: (workflow) => this.#isBrief(workflow),
       mayChange: () => this.committing !== undefined || this.#calls.length > 0,
-      prepare: (arrival, after) => this.#prepareLed(arrival, after),
+      prepare: (arrival, after) => this.#prepareTentative(arrival, after),
       start: (arrival, at) => this.#start(arrival, at).then(arrival.stored.resolve, arrival.stored.reject),
       commit: (command, changes) => this.#record(command, changes),
     });
@@ -134,9 +138,10 @@ export class AgentRunner {
       begun.resolve();
     });
     return async () => {
+      const waitMs = worker.store.load?.unstored.backlog === undefined ? queuedMs : queuedInBacklogMs;
       // A repeat may name a run that has long ended.
       if (isNew && ended === undefined && this.#calls.length > 0)
-        await within(worker.store.clock, queuedMs, begun.promise);
+        await within(worker.store.clock, waitMs, begun.promise);
       this.#awaited.delete(id);
       return ended;
     };
@@ -234,9 +239,10 @@ export class AgentRunner {
   }
 
   #isBrief(workflow: string): boolean {
-    const { worker, brief, handler, record } = this.#parts;
+    const { worker, habits, handler, record } = this.#parts;
+    if (habits.get(workflow) !== 'brief') return false;
     // An audit replays the journal of each call before its end is sent.
-    if (!brief.has(workflow) || this.#begins !== 'all' || this.#end !== undefined || worker.isAudited) return false;
+    if (this.#begins !== 'all' || this.#end !== undefined || worker.isAudited) return false;
     const traits = findMethod(handler, this.#methodOf(workflow)) as Traits | undefined;
     return traits?.mayLookAhead?.() === true && !record.signal.aborted;
   }
@@ -266,8 +272,8 @@ export class AgentRunner {
     return begun.execution;
   }
 
-  /** The run's token and mark come with its start. Until then, the execution uses neither. */
-  #prepareLed({ id, workflow, call: { subject } }: Arrival, after: Commit | undefined): Begun {
+  /** The run's token and mark come with its start. Until then it has the record's token, which is older. */
+  #prepareTentative({ id, workflow, call: { subject } }: Arrival, after: Commit | undefined): Begun {
     const { config, record: agent } = this.#parts;
     const version = config.stateVersion;
     return this.#prepare(
@@ -277,9 +283,10 @@ export class AgentRunner {
   }
 
   #prepare(assignment: Assignment, after: Commit | undefined, untilReady?: () => Promise<void>): Begun {
-    const { worker, owned, context, config, handler, memory, brief } = this.#parts;
+    const { worker, owned, context, config, handler, memory, habits } = this.#parts;
+    const { workflow } = assignment;
     const { clock, client } = worker.store;
-    const method = this.#methodOf(assignment.workflow);
+    const method = this.#methodOf(workflow);
     const found = findMethod(handler, method);
     const traits = found as Traits | undefined;
     const code = durableCodeOf(found);
@@ -304,8 +311,7 @@ export class AgentRunner {
       },
       onFirstRest: (end) => {
         const isBrief = hasBriefCalls && end !== undefined && (end.value?.length ?? 0) <= maxValueBytes;
-        if (isBrief) brief.add(assignment.workflow);
-        else brief.delete(assignment.workflow);
+        if (habits.get(workflow) !== 'needsToken') habits.set(workflow, isBrief ? 'brief' : 'long');
         if (isBrief) this.#ending.add(execution);
         rested.resolve(isBrief ? end : undefined);
       },
@@ -321,6 +327,7 @@ export class AgentRunner {
     this.#executions.add(execution);
     execution.over.listen(() => {
       this.#executions.delete(execution);
+      if (execution.state.needsAssignment && !execution.state.isAssigned) habits.set(workflow, 'needsToken');
       rested.resolve(undefined);
     });
     return begun;

@@ -1,12 +1,12 @@
 /**
- * Stores a call together with its end, where that is safe. A call is *brief* if its code ends at once, and uses no
- * step, wait or command. Only the code can tell, so it is *led*: it runs before its start is stored. In one *round*, the
- * calls that wait together are led one after the other, each on the changes of the one before, and share a command.
+ * Stores a call together with its end, where that is safe. A call is *brief* if its code ends at once, and uses no step,
+ * wait or command. Only the code can tell, so its run is *tentative*: it begins before its start is stored. In a *round*,
+ * the calls that wait together run one after the other, each on the changes of the one before, and share a command.
  *
  * Invariants:
- * - A call is led at most once, and only while its agent is known to have no open call. The validators check that.
- * - Nothing that a led call has done is visible through the mesh until it is stored.
- * - A led call that is not brief, or is refused, gets an ordinary start. Its execution goes on with the answer.
+ * - A call is tentative at most once, and only while its agent is known to have no open call. The validators check that.
+ * - Nothing that a tentative call has done is visible through the mesh until it is stored.
+ * - A tentative call that is not brief, or is refused, gets an ordinary start. Its execution goes on with the answer.
  */
 
 import { ignoring } from '../../../base/catching.ts';
@@ -32,7 +32,7 @@ export interface Begun {
   commit?: Commit | undefined;
 }
 
-interface Led extends Omit<Begun, 'rested'> {
+interface Tentative extends Omit<Begun, 'rested'> {
   readonly arrival: Arrival;
   readonly at: number;
   readonly end: Written | undefined;
@@ -53,7 +53,7 @@ export interface BriefCallsParts {
   readonly commit: (command: Sent, changes: Commit | undefined) => Promise<Answer | undefined>;
 }
 
-/** A round leads no further call after this time, or this size of messages and results. Its first caller is waiting. */
+/** A round takes no further call after this time, or this size of messages and results. Its first caller is waiting. */
 const roundMs = 10;
 const roundBytes = 16 * 1024;
 /**
@@ -75,8 +75,8 @@ export class BriefCalls {
   #starts = 0;
   /** Set while a stored call runs that seems to be brief. */
   #ending: Promise<void> | undefined;
-  /** The led call whose ordinary start is on its way. */
-  #starting: Led | undefined;
+  /** The tentative call whose ordinary start is on its way. */
+  #starting: Tentative | undefined;
 
   constructor(parts: BriefCallsParts) {
     this.#parts = parts;
@@ -101,24 +101,25 @@ export class BriefCalls {
     void rested.then((end) => end ?? endWait());
   }
 
-  /** Returns the execution of a led call, if the validators have started its run just as its code has seen it. */
+  /** Returns the execution of a tentative call, if the validators have started its run just as its code has seen it. */
   leading(id: string, entries: readonly Entry[] | undefined): Execution | undefined {
-    const led = this.#starting;
-    if (led?.arrival.id !== id || entries?.[0]?.at !== led.at || led.execution.isOver) return undefined;
+    const tentative = this.#starting;
+    if (tentative?.arrival.id !== id || entries?.[0]?.at !== tentative.at || tentative.execution.isOver)
+      return undefined;
     this.#starting = undefined;
-    return led.execution;
+    return tentative.execution;
   }
 
   /** Stores one or more of these calls of one subject, from the front. Resolves with their number. */
   async storeSome(calls: readonly Arrival[]): Promise<number> {
     const first = calls[0] as Arrival;
-    for (let waits = 0; waits < maxWaits && this.#mayLead(first); waits++) {
+    for (let waits = 0; waits < maxWaits && this.#mayRunFirst(first); waits++) {
       const busy = this.round ?? this.#ending;
       if (busy !== undefined) await within(this.#parts.record.store.clock, waitMs, busy);
     }
-    if (first.isNew === undefined && this.#mayLead(first) && this.#dateIfFree() !== undefined)
+    if (first.isNew === undefined && this.#mayRunFirst(first) && this.#dateIfFree() !== undefined)
       await this.#lookUp(calls);
-    const at = first.isNew && this.#mayLead(first) ? this.#dateIfFree() : undefined;
+    const at = first.isNew && this.#mayRunFirst(first) ? this.#dateIfFree() : undefined;
     if (at === undefined) {
       await this.#start(first);
       return 1;
@@ -126,14 +127,14 @@ export class BriefCalls {
     const over = Promise.withResolvers<void>();
     this.round = over.promise;
     try {
-      return await this.#store(await this.#lead(calls, at));
+      return await this.#store(await this.#run(calls, at));
     } finally {
       this.round = undefined;
       over.resolve();
     }
   }
 
-  #mayLead({ call, workflow, input, isNew }: Arrival): boolean {
+  #mayRunFirst({ call, workflow, input, isNew }: Arrival): boolean {
     return call.isAwaited === true && isNew !== false && input.length <= roundBytes && this.#parts.isBrief(workflow);
   }
 
@@ -170,31 +171,38 @@ export class BriefCalls {
   }
 
   /** Runs the code of the first calls. All but the last that it returns are brief. */
-  async #lead(calls: readonly Arrival[], at: number): Promise<Led[]> {
+  async #run(calls: readonly Arrival[], at: number): Promise<Tentative[]> {
     const { clock, self: node } = this.#parts.record.store;
     const until = clock.now() + roundMs;
-    const led: Led[] = [];
+    const tentative: Tentative[] = [];
     let bytes = 0;
     for (const arrival of calls) {
-      if (!arrival.isNew || !this.#mayLead(arrival)) break;
+      if (!arrival.isNew || !this.#mayRunFirst(arrival)) break;
       arrival.isNew = false;
-      const after = led.at(-1)?.commit;
+      const after = tentative.at(-1)?.commit;
       const begun = this.#parts.prepare(arrival, after);
-      begun.execution.lead({ kind: 'started', at, node, name: arrival.call.trace, value: arrival.input });
+      begun.execution.startTentatively({ kind: 'started', at, node, name: arrival.call.trace, value: arrival.input });
       const end = await begun.rested;
-      led.push({ execution: begun.execution, draft: begun.draft, commit: begun.commit ?? after, arrival, at, end });
+      tentative.push({
+        execution: begun.execution,
+        draft: begun.draft,
+        commit: begun.commit ?? after,
+        arrival,
+        at,
+        end,
+      });
       bytes += arrival.input.length + (end?.value?.length ?? 0);
-      if (end === undefined || led.length === maxRecorded || bytes > roundBytes || clock.now() > until) break;
+      if (end === undefined || tentative.length === maxRecorded || bytes > roundBytes || clock.now() > until) break;
     }
-    return led;
+    return tentative;
   }
 
   /** Records the brief calls up to the first that is refused, and starts the next. Returns how many it has settled. */
-  async #store(led: readonly Led[]): Promise<number> {
-    const brief = led.filter(({ end }) => end !== undefined);
+  async #store(tentative: readonly Tentative[]): Promise<number> {
+    const brief = tentative.filter(({ end }) => end !== undefined);
     let stored = brief.length > 1 && (await this.#record(brief)) ? brief.length : 0;
     while (stored < brief.length && (await this.#record(brief.slice(stored, stored + 1)))) stored += 1;
-    const [next, ...later] = led.slice(stored);
+    const [next, ...later] = tentative.slice(stored);
     if (next === undefined) return stored;
     // The later calls have seen changes that may never be stored.
     for (const { execution } of later) execution.stop(notOwner());
@@ -207,7 +215,7 @@ export class BriefCalls {
   }
 
   /** Stores brief calls with one command, and settles them. Returns false if the validators have refused it. */
-  async #record(brief: readonly Led[]): Promise<boolean> {
+  async #record(brief: readonly Tentative[]): Promise<boolean> {
     const { config, record, commit } = this.#parts;
     const { clock, self: node } = record.store;
     const calls = brief.map(({ arrival, at, end }) => ({

@@ -20,7 +20,7 @@ import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { Assignment } from '../../../work/workflows/worker/owned-runs.ts';
 import type { Memory } from '../../shared/instance/memory.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
-import { AgentRunner, type Ending } from './agent-runner.ts';
+import { AgentRunner, type Ending, type Habits } from './agent-runner.ts';
 
 /** The most early assignments that are kept. The periodic check of `OwnedRuns` brings the others again. */
 const maxEarly = 1_000;
@@ -36,10 +36,9 @@ export class DurableHost implements DurableRuns {
   readonly #runners = new Map<AgentId, AgentRunner>();
   /** The runs that were assigned before their agent's factory had returned. */
   readonly #early = new Map<AgentId, Map<string, Assignment>>();
-  /** The ids of the latest calls that may come again. */
+  /** The ids of the latest calls. */
   readonly #recent = new Map<string, true>();
-  /** The actions, as `KIND.ACTION`, whose last call on this node was brief. */
-  readonly #brief = new Set<string>();
+  readonly #habits: Habits = new Map();
   readonly #owned = new PerHome((home) =>
     this.#workflows.at(home).worker.followAgents({
       execute: (assignment) => this.#execute(assignment),
@@ -81,7 +80,7 @@ export class DurableHost implements DurableRuns {
       handler,
       memory,
       record,
-      brief: this.#brief,
+      habits: this.#habits,
       onCallEnding: () => this.onCallEnding?.(id),
     });
     this.#runners.set(id, runner);
@@ -115,7 +114,7 @@ export class DurableHost implements DurableRuns {
       const invited = runner.acceptInvitation(call);
       if (invited !== undefined) return this.#storedCall(call, await invited);
       const id = runIdOf(agent, method, key ?? newId(this.#homes.root.store));
-      return this.#storedCall(call, id, await runner.accept(id, call, this.#isNew(id, call)));
+      return this.#storedCall(call, id, await runner.accept(id, call, this.#isNew(id, key)));
     } catch (error) {
       // The names tell this from a handler that has run, and whose own call was refused.
       if (isLimitReached(error)) throw handlerFailed(agent, method, limitReached({ ...error.data, agent, method }));
@@ -131,12 +130,11 @@ export class DurableHost implements DurableRuns {
   }
 
   /** Returns whether no run has this id, or undefined if only the validators know. */
-  #isNew(id: string, { key, isAwaited }: DurableCall): boolean | undefined {
+  #isNew(id: string, key: string | undefined): boolean | undefined {
     if (this.#recent.has(id)) return false;
-    // A sender that repeats a call with a generated key starts it first.
-    if (key === undefined || (isAwaited && isGeneratedKey(key))) return true;
     keepNewest(this.#recent, id, true, maxRecent);
-    return undefined;
+    // A sender that repeats a generated key on another host starts the call first, so that host has seen the id too.
+    return key === undefined || isGeneratedKey(key) ? true : undefined;
   }
 
   async isQueued(agent: AgentId, run: string): Promise<boolean> {

@@ -134,7 +134,8 @@ export function flowOver(
       return execution.state.now;
     },
     get token() {
-      execution.requireAssignment();
+      // This stops a tentative run. Its code goes on like that of a former owner, with an older token.
+      execution.tell({ type: 'needsAssignment' });
       return execution.token;
     },
     get signal() {

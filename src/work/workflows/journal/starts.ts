@@ -114,7 +114,7 @@ export function startCall(
   }
   if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
-  const run = createCall(change, node, command, mayHaveLed(change, agent, command) ? command.at : date);
+  const run = createCall(change, node, command, mayHaveBegun(change, agent, command) ? command.at : date);
   takeTurn(rows, run, takesTurns && subject);
   add(rows, run, { kind: 'started', at: run.startedAt, node, name: command.trace, value: input });
   enqueue(change, run, agent);
@@ -125,7 +125,7 @@ export function startCall(
 }
 
 /** Returns whether code that began before its call was stored has had the right state, and about the right date. */
-const mayHaveLed = ({ rows, date }: Change, agent: string, { at }: Start): boolean =>
+const mayHaveBegun = ({ rows, date }: Change, agent: string, { at }: Start): boolean =>
   at !== undefined && Math.abs(date - at) <= recordLeaseMs && firstOpenOf(rows, agent) === undefined;
 
 function createCall(change: Change, node: NodeId, command: Start, at: number | undefined): Run {
@@ -160,9 +160,9 @@ export function recordCalls(
     if (start.agent === undefined || subject !== calls[0]?.start.subject) return refused('INVALID_ARGUMENT', { id });
     const [agent, hold] = start.agent;
     const isNew = findKept(change, id) === undefined && !rows.has(spent, [id]);
-    const isDue = holderToken(rows, agent) === hold && mayHaveLed(change, agent, start);
+    const isInTurn = holderToken(rows, agent) === hold && mayHaveBegun(change, agent, start);
     const isAllowed = subject === undefined || hasBegun || mayOpenWork(rows, subject);
-    if (!isNew || !isDue || !isAllowed) return refused('CONFLICT', { id });
+    if (!isNew || !isInTurn || !isAllowed) return refused('CONFLICT', { id });
     const run = createCall(change, node, start, start.at);
     const at = Math.max(date, run.startedAt);
     run.token = context.nextToken();

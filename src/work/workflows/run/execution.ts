@@ -302,7 +302,7 @@ export class Execution implements RunControl, Tenure {
   }
 
   /** Runs the code of a run that is not stored yet. It has no effect until `confirm`, `finish` or `stop` is called. */
-  lead(started: Entry): void {
+  startTentatively(started: Entry): void {
     this.#journal.learn(0, [started, { kind: 'taken', at: started.at, node: started.node }]);
     this.tell({ type: 'loaded', isAssigned: false });
   }
@@ -439,14 +439,10 @@ export class Execution implements RunControl, Tenure {
     if (this.currentStep !== undefined) throw calledInStep(this.id, name);
   }
 
-  /** Call it before the code learns the run's token or a key. It stops a tentative run, which has neither, and throws. */
-  requireAssignment(): void {
+  /** Stops a tentative run, which has no keys yet, and throws. */
+  keyOf(call: number, name: string): string {
     this.tell({ type: 'needsAssignment' });
     if (!this.state.isAssigned) this.over.throwIfAborted();
-  }
-
-  keyOf(call: number, name: string): string {
-    this.requireAssignment();
     return this.state.calls.keyOf(call, name);
   }
 
