@@ -2,7 +2,7 @@
 
 import type { ClientLimits, Principal } from '../../base/access/access.ts';
 import { defaultLimits } from '../../base/access/grant.ts';
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Clock, realClock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';

@@ -1,7 +1,7 @@
 /** The leases that one node keeps for its clients. */
 
 import { ignorePromise } from '../../base/catching.ts';
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';

@@ -11,7 +11,7 @@
  * - kept bytes and counts stay within the limits; what is refused changes nothing.
  */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';

@@ -1,6 +1,6 @@
 /** The result of `mesh.status()`: a plain, serialisable snapshot for logs, the command line and tests. */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { ErrorCode } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';

@@ -1,5 +1,5 @@
 /** The shared entries in which the members of a home find its validators, and in which other nodes find the home. */
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import { type EntryKey, entryKeys } from '../../protocols/sharing/entry-keys.ts';

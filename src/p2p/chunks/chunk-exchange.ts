@@ -7,7 +7,7 @@
  */
 import { pipe } from 'it-pipe';
 import { pushable } from 'it-pushable';
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';

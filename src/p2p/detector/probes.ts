@@ -2,7 +2,7 @@
  * The detector's probes: those that it sends directly, those that it requests from other nodes (SWIM's ping-req),
  * and those that other nodes request from it. All are bounded. `detector.ts` decides what a silence means.
  */
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { DetectorEffect } from './io.ts';
 import type { LocalHealth } from './local-health.ts';

@@ -18,7 +18,7 @@ import { tryGetNetConfig } from '@libp2p/utils';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { decodeAnyForm, encodeValue } from '../../base/encoding/codec.ts';
 import { asError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';

@@ -1,6 +1,6 @@
 /** Rate limits for what a peer may send or request: `perSecond` tokens on average, and up to `burst` after a pause. */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';

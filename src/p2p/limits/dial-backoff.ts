@@ -10,7 +10,7 @@
  * Invariant. A dial counts from its start, so dials in flight are bounded too.
  */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Clock } from '../../base/runtime/clock.ts';

@@ -7,7 +7,7 @@
  * but keeps the connection. This one closes the connection.
  */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { Allowances } from './allowance.ts';

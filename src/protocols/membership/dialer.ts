@@ -5,7 +5,7 @@
  * the member announces none. It remembers a relay that got through, so that the next dial need not wait for a timeout.
  */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { isQuorateError, messageOf, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { directOnes, relayedAddress, relayOf, throughRelay } from '../../base/identity/relayed-address.ts';

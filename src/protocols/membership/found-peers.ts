@@ -5,7 +5,7 @@
  * once, and a silent one `maxAttempts` times. After that it is dialled again only if it is reported at other addresses.
  * Nothing is lost by that: a node that is restarted with the right settings discovers this one, and dials it.
  */
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';

@@ -6,7 +6,7 @@
  * deadline of its callers.
  */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { decodeHeld, encodeHeld } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';

@@ -4,7 +4,7 @@
  */
 
 import { calledMethod, runIdOf } from '../../base/access/owned-ids.ts';
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { AgentId } from '../../base/value.ts';
 
 /** What a caller can find out about durable calls. */

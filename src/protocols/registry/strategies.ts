@@ -1,6 +1,6 @@
 /** The strategies for choosing one of several agents. They are documented at `BuiltInStrategy`. */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Test } from '../../crdt/registry/criteria.ts';

@@ -3,7 +3,7 @@
  * and the feeds it has asked for. Zones are read from the `members` feeds. Pure: `Sources` fetches the chosen feeds.
  */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import type { Value } from '../../base/value.ts';

@@ -6,7 +6,7 @@
  * digest or a recent one. A difference counts only if it outlasts a grace period.
  */
 
-import { keepNewest } from '../../base/collections/newest.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
 

@@ -3,7 +3,7 @@
 import { isLimitReached, limitReached } from '../../../base/access/limit-reached.ts';
 import { isGeneratedKey, runIdOf } from '../../../base/access/owned-ids.ts';
 import { ignoring } from '../../../base/catching.ts';
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';

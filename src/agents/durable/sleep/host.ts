@@ -1,7 +1,7 @@
 /** The owner of the instances of sleeping agents in this process: wakes them on request, and makes room for them. */
 
 import { ignoring } from '../../../base/catching.ts';
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { encodeInOrder } from '../../../base/encoding/codec.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';

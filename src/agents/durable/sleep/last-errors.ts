@@ -1,7 +1,7 @@
 /** What the agents of this node last threw. It is only in memory, so that a failing read costs no commit. */
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { isQuorateError, messageOf } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';

@@ -6,7 +6,7 @@
  * they can answer.
  */
 import { ignoring, reportUnless } from '../../../base/catching.ts';
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, delay } from '../../../base/runtime/clock.ts';

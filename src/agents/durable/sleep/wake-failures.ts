@@ -5,7 +5,7 @@
  * A failure ends when the agent wakes or is deleted, when the hosts of its kind change, or when nobody wants the agent.
  */
 import * as v from 'valibot';
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, every } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';

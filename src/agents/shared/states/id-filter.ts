@@ -8,7 +8,7 @@
  */
 
 import { hash } from 'node:crypto';
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 
 /** All bits of an id lie in one block, so that a new id changes one row. */
 export const blockBytes = 256;

@@ -1,5 +1,5 @@
 /** A node's client for the states that the validators keep (`states/reducer.ts`), and what it knows without a quorum. */
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
 import { encodeReference, type ValueReference } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';

@@ -3,7 +3,7 @@
  * shares nothing with earlier ones is written as a pack. It has a name of its own: two writers may choose differently
  * for one value, and must never write different chunks under one key.
  */
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 import { shapeOf } from '../values/chunk-tree.ts';
 import { dataPartsOf, type FetchChunks } from '../values/tree-walk.ts';

@@ -2,7 +2,7 @@
  * One value on its way to the validators. Each is asked to keep it, and then fetches the chunks that it lacks. The
  * upload ends as soon as a quorum has it. The others get the rest from those.
  */
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { type Group, quorum } from '../../pbft/group.ts';

@@ -1,5 +1,5 @@
 /** A validator's side of waking cold values. */
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { PeerChannels } from '../../../p2p/channels/peer-channels.ts';

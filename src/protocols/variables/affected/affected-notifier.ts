@@ -4,7 +4,7 @@
  * Every node that defines the variable has an audience, which receives each change. One node notifies each agent.
  */
 
-import { keepNewest } from '../../../base/collections/newest.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { duration } from '../../../base/reporting/duration.ts';
