@@ -103,6 +103,26 @@ it('stores no call of a banned subject, nor one for a subject from a node that m
   expect(steps).toEqual([]);
 });
 
+it('stores no call that is cancelled at once', async () => {
+  const { mesh, agent, steps } = await scene();
+  const caller = new AbortController();
+  const adding = agent.add('x', { signal: caller.signal });
+  caller.abort();
+  await expect(adding).rejects.toMatchObject({ code: 'NOT_DELIVERED' });
+  await mesh.advance(5_000);
+  expect(steps).toEqual([]);
+});
+
+it('starts a call anew whose copy was stored long ago, and has been deleted', async () => {
+  const { mesh, agent, steps } = await scene();
+  const early = agent.add('a', { idempotencyKey: 'a', timeoutMs: 2 });
+  await expect(early).rejects.toMatchObject({ code: 'UNKNOWN_OUTCOME' });
+  await mesh.advance(5_000);
+  await agent.add.attach('a').delete();
+  expect(await agent.add('a', { idempotencyKey: 'a' })).toBe(2);
+  expect(steps).toEqual(['a', 'a']);
+});
+
 it('says that nothing has run while the host knows that it has no quorum', async () => {
   const { mesh, validator, agent } = await scene();
   mesh.crash(validator);

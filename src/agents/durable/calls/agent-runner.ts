@@ -194,8 +194,11 @@ export class AgentRunner {
     if (this.#isDeleted) throw rejected(agent, 'agent-deleted');
     if (this.#end !== undefined || !record.isHeld) throw rejected(agent, 'agent-gone');
     const { firstRun } = record;
-    if (firstRun !== undefined) owned.adopt({ ...firstRun, agent: { id: agent, token: hold } }, firstRun.claimed);
-    if (firstRun?.id === id && Buffer.compare(firstRun.input, input) === 0) return;
+    record.firstRun = undefined;
+    if (firstRun !== undefined && worker.store.clock.now() < firstRun.until) {
+      owned.adopt({ ...firstRun, agent: { id: agent, token: hold } }, firstRun.claimed);
+      if (firstRun.id === id && Buffer.compare(firstRun.input, input) === 0) return;
+    }
     const command = startOf(config, record, arrival, at);
     let answer: Answer;
     try {
@@ -256,7 +259,6 @@ export class AgentRunner {
   execute(assignment: Assignment): Execution | undefined {
     const { memory, record } = this.#parts;
     if (this.#end !== undefined || assignment.agent?.token !== record.token || !record.isHeld) return undefined;
-    record.firstRun = undefined;
     const isInvitation = this.#methodOf(assignment.workflow).startsWith('$');
     if (this.#begins === 'none' || (this.#begins === 'invitations' && !isInvitation)) return undefined;
     const begun = this.#prepare(assignment, undefined, async () => {

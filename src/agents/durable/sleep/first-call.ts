@@ -29,6 +29,8 @@ import type { CallCopy, WakeAnswer, WakeReply } from './requests.ts';
 const maxInputBytes = 8_192;
 /** A host drops a copy that it could not send within this time, so that its sender is not left in doubt. Milliseconds. */
 const keptMs = 50;
+/** A call that follows its copy later than this is started again, because the run may be gone. Milliseconds. */
+const trustedMs = 1_000;
 
 /** Returns undefined unless the call is one of these actions, and its key alone identifies its run. */
 export function copyOf(call: Outgoing, actions: readonly string[] | undefined, clock: Clock): CallCopy | undefined {
@@ -96,7 +98,8 @@ export class FirstCall {
     });
     const started = answer.ok ? parseReply(takenSchema, answer.value).started : undefined;
     this.#phase = started === undefined ? 'dropped' : 'stored';
-    if (started?.claimed !== undefined) record.firstRun = { ...run, claimed: started.claimed };
+    const until = store.clock.now() + trustedMs;
+    if (started?.claimed !== undefined) record.firstRun = { ...run, claimed: started.claimed, until };
     // The validators may have refused only the call, and the agent must wake to say so.
     return answer.ok || answer.code === 'CONFLICT' ? answer : store.client.submit(take, options);
   }

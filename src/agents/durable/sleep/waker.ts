@@ -276,7 +276,7 @@ export class MeshWaker implements Waker {
       if (typeof node !== 'string') search.why = node.why;
       if (typeof node !== 'string' || asked.includes(node)) return undefined;
       asked.push(node);
-      const answer = await this.#ask(node, request, search.takeFirstCall?.());
+      const answer = await this.#ask(node, request, search);
       next = undefined;
       if (answer.is === 'awake') return { node, claim: answer.claim };
       if (answer.is === 'absent') return 'absent';
@@ -316,17 +316,20 @@ export class MeshWaker implements Waker {
     return this.known.addressOf(id);
   }
 
-  /** Asks a host to wake the agent, and to store a copy of the `first` call with the same commit. */
-  async #ask(node: NodeId, request: WakeRequest, first?: Outgoing): Promise<WakeAnswer> {
+  /** Asks a host to wake the agent, and to store a copy of the first call with the same commit. */
+  async #ask(node: NodeId, request: WakeRequest, search: WakeAttempt): Promise<WakeAnswer> {
     const { messaging, placer, entries, registry, kinds, clock } = this.#parts;
+    // This node needs no reservation, because its host counts its own wakes.
+    using _reserved = node === entries.self ? undefined : placer.reserve(node, request.id, kindOfId(request.id));
+    // A call that its caller cancels at once must not be stored.
+    await Promise.resolve();
+    const first = search.takeFirstCall?.();
     const host = kinds.hosts.of(kindOfId(request.id)).find((one) => one.node === node);
     // An instance that is ending on this node may still hand back earlier messages, which a copy would overtake.
     const isEndingHere = registry.lookup(request.id)?.node === entries.self;
     const call = first && !isEndingHere ? copyOf(first, host?.firstCalls, clock) : undefined;
     const copied = call && first;
     copied?.onCopy('sent');
-    // This node needs no reservation, because its host counts its own wakes.
-    using _reserved = node === entries.self ? undefined : placer.reserve(node, request.id, kindOfId(request.id));
     try {
       const reply = await messaging.callAt(node, hostId, call ? { ...request, call } : request, {
         method: 'wake',
@@ -334,7 +337,8 @@ export class MeshWaker implements Waker {
       });
       const answer = v.parse(wakeReply, reply);
       copied?.onCopy(answer.call);
-      if (answer.is === 'waking') return call ? await this.#ask(node, request) : { is: 'refused', why: 'it is busy' };
+      if (answer.is === 'waking')
+        return call ? await this.#ask(node, request, search) : { is: 'refused', why: 'it is busy' };
       const entry = answer.is === 'awake' && answer.entry !== undefined ? decodeValue(answer.entry) : undefined;
       if (entry?.ok) registry.late?.expect(node, request.id, entry.value);
       if (answer.is === 'awake' && answer.unlisted !== undefined && node !== entries.self)

@@ -54,8 +54,9 @@ interface Write {
 }
 
 interface FirstRun extends Claimed {
-  /** The answer to the run's start. */
+  /** The answer to the run's start, and until when that is trusted (`clock.now`). */
   readonly claimed: Value;
+  readonly until: number;
 }
 
 export class FencedStore implements StateStore {
@@ -72,7 +73,7 @@ export class FencedStore implements StateStore {
    */
   lists: readonly (readonly [list: string, length: number])[] | undefined;
   isDue = false;
-  /** The call that the take has stored and assigned to this node, until any call of the agent begins. */
+  /** The call that the take has stored and assigned to this node, until any call reaches the agent. */
   firstRun: FirstRun | undefined;
   /** The stamp of the agent's deletion, if it had saved nothing since when the record was taken. Otherwise 0. */
   deletedAt = 0;
