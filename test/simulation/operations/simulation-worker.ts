@@ -14,10 +14,11 @@ substitute('node:os', os);
 substitute('node:crypto', crypto);
 substitute('node:zlib', zlib);
 substitute('src/storage/file-lock.ts', fileLock);
-substitute('src/storage/ownership.ts', ownership);
 loadSourcesFrom(workerData.checkout);
 /** The sources of an earlier commit lack some files. */
 const has = (file: string): boolean => existsSync(join(workerData.checkout, file));
+if (has('src/storage/ownership.ts'))
+  substitute('src/storage/ownership.ts', { ...(await import('../../../src/storage/ownership.ts')), ...ownership });
 if (has('src/storage/chunk-file.ts')) {
   substitute('src/storage/chunk-file.ts', (await import('./machine/chunk-files.ts')).chunkFiles);
   await import('./machine/quirks.ts');

@@ -185,6 +185,8 @@ export const fs = inPlaceOf(realFs, {
 });
 
 export const fileLock = {
+  /** A simulated lock is never dropped, so it needs no renewal. */
+  renewalMs: Number.POSITIVE_INFINITY,
   lockFile(path: string) {
     const process = current();
     const file = asFile(openOn(process.machine.disk, path, O_CREAT), path);
