@@ -111,7 +111,7 @@ export class DurableHost implements DurableRuns {
     const runner = this.#runners.get(agent);
     if (runner === undefined) throw rejected(agent, 'agent-gone');
     try {
-      const invited = runner.acceptInvitation(call);
+      const invited = method.startsWith('$') ? runner.acceptInvitation(call) : undefined;
       if (invited !== undefined) return this.#storedCall(call, await invited);
       const id = runIdOf(agent, method, key ?? newId(this.#homes.root.store));
       return this.#storedCall(call, id, await runner.accept(id, call, this.#isNew(id, key)));
