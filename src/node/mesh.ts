@@ -8,6 +8,7 @@ import type { NodeId } from '../base/identity/node-id.ts';
 import { controlLoad } from '../base/load/load-control.ts';
 import type { NodeHealth } from '../base/reporting/finding.ts';
 import { pooledRng, realClock } from '../base/runtime/clock.ts';
+import { withBulkShare } from '../base/runtime/slices.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import { runtimeProblem } from '../base/runtimes.ts';
 import type { AgentId, Value } from '../base/value.ts';
@@ -240,7 +241,9 @@ export async function startNode<Custom>(
 }
 
 const thisMachine: Environment = {
-  clock: realClock,
+  get clock() {
+    return withBulkShare(realClock);
+  },
   get rng() {
     return pooledRng();
   },

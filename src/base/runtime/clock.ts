@@ -3,7 +3,7 @@
  * real time and on a simulator's virtual time. Only `realClock` and `realRng` touch the real ones.
  */
 import { randomBytes } from 'node:crypto';
-import { bulkSlices, type WorkClock } from './slices.ts';
+import type { WorkClock } from './slices.ts';
 
 /** A pending timer. Calling `cancel` after it has fired has no effect. */
 export interface Timer {
@@ -41,7 +41,6 @@ const longWaitMs = 100;
 export const realClock: Clock = {
   now: () => performance.now(),
   wallNow: () => Date.now(),
-  bulk: bulkSlices(performance),
   after(delayMs, fire) {
     const due = performance.now() + delayMs;
     const look = (): void => {

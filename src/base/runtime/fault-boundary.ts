@@ -11,7 +11,6 @@ import { isThenable } from '../catching.ts';
 import { messageOf } from '../errors.ts';
 import { backoffDelay } from './backoff.ts';
 import type { Clock, Timer } from './clock.ts';
-import { bulkSlices } from './slices.ts';
 
 /** A part of a node that is failing. */
 export interface FailingPart {
@@ -43,15 +42,12 @@ interface Failing {
 
 export class FaultBoundary {
   readonly #clock: Clock;
-  /** All parts of a node share this. A node that is left waiting, as under a test's fake timers, holds up no other. */
-  readonly #bulk: Clock['bulk'];
   readonly #onFailure: (part: string, error: unknown, failures: number) => void;
   readonly #failing = new Map<string, Failing>();
   #hasStopped = false;
 
   constructor(clock: Clock, onFailure: (part: string, error: unknown, failures: number) => void) {
     this.#clock = clock;
-    this.#bulk = clock.bulk && bulkSlices(clock);
     this.#onFailure = onFailure;
   }
 
@@ -102,7 +98,7 @@ export class FaultBoundary {
         },
       };
     };
-    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk: this.#bulk };
+    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk: clock.bulk };
   }
 
   /** Records a failure and returns the delay before the retry. */

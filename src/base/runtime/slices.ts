@@ -30,7 +30,7 @@ const leastUseMs = 0.05;
 /** As much of a `Clock` as sliced work needs. */
 export interface WorkClock {
   now(): number;
-  /** The time that long computations share (`inSlices`). A virtual clock has none, since work does not move it. */
+  /** The time that long computations share (`inSlices`). Without it, as on virtual time, they run at once. */
   readonly bulk?: Slices | undefined;
 }
 
@@ -98,9 +98,11 @@ export class Slices {
   }
 }
 
-/** Returns the share of long computations in the real event loop. */
-export const bulkSlices = (clock: WorkClock): Slices =>
-  new Slices({ clock, defer: (run) => void setImmediate(run) }, turnBudget.bulk);
+/** Returns a real clock with a share of its own for long computations. Each node has one, as has each backup or restore. */
+export const withBulkShare = <Real extends WorkClock>(clock: Real): Real => ({
+  ...clock,
+  bulk: new Slices({ clock, defer: (run) => void setImmediate(run) }, turnBudget.bulk),
+});
 
 /**
  * A long computation that yields regularly, so that its caller can let the event loop run. It must not depend on state

@@ -3,6 +3,7 @@
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
+import { withBulkShare } from '../../base/runtime/slices.ts';
 import { feedFileHead, feedRecord, readFeedFile } from '../../crdt/feeds/feed-file.ts';
 import { withMachineForLog } from '../../migrate/load.ts';
 import { dateOf } from '../../protocols/pbft/replicated.ts';
@@ -128,7 +129,7 @@ function* usedOf(known: MachineValues): Generator<KnownValue> {
 async function restoreValues(contents: Contents, homes: ReadonlyMap<Hash, ArchivePart>): Promise<number> {
   const { replayed, values, disks } = contents;
   const marks = new ColdMarks(disks.values);
-  const copies = values === 'copied' ? new ValueStore(disks.values, realClock) : undefined;
+  const copies = values === 'copied' ? new ValueStore(disks.values, withBulkShare(realClock)) : undefined;
   const restore = async (value: ValueReference): Promise<boolean> => {
     const fetch = chunksFrom(async (hash) => homes.get(hash)?.block(hash));
     if (copies !== undefined) {

@@ -6,6 +6,7 @@ import { readSpec } from '../../agents/supervised/specs/entries.ts';
 import { newestOf, type WrittenSpec } from '../../agents/supervised/specs/spec.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { realClock } from '../../base/runtime/clock.ts';
+import { withBulkShare } from '../../base/runtime/slices.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { chunksFrom, inParallel } from '../../protocols/store/archive/blocks.ts';
@@ -31,7 +32,7 @@ export interface NamedStates {
 /** Returns the agents whose latest state or input the archive should have, and lacks. */
 export async function restoreNamedStates(named: NamedStates): Promise<AgentId[]> {
   const { feeds, agreed, part, blocks, isZone, disk } = named;
-  const store = new OwnStore(realClock, async () => disk);
+  const store = new OwnStore(withBulkShare(realClock), async () => disk);
   const restore = async (value: ValueReference): Promise<boolean> => {
     if (agreed.stateOf(value) === 'used') return true;
     // The validators keep a short state in its row.

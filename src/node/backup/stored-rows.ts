@@ -2,6 +2,7 @@
 import { encodeReference } from '../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { realClock } from '../../base/runtime/clock.ts';
+import { withBulkShare } from '../../base/runtime/slices.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../protocols/pbft/effects.ts';
@@ -119,7 +120,7 @@ export async function checkRows(store: PageSource, root: Hash | undefined): Prom
 /** Reads all large values, and returns how many chunks are damaged. Throws `DATA_DIR_UNUSABLE` for other damage. */
 export async function countDamagedChunks(view: ChunkView): Promise<number> {
   requireCounts(view);
-  const values = new ValueStore(new ScratchStore(view), realClock);
+  const values = new ValueStore(new ScratchStore(view), withBulkShare(realClock));
   let count = 0;
   for (const _ of values.check()) if (++count % perTurn === 0) await wait(0);
   return values.damaged.size;
@@ -147,7 +148,7 @@ async function countAll<T>(after: (last: T | undefined) => T[], counts: (item: T
 
 /** Counts the values that the state uses, and that are not whole in the store. */
 export function countMissingValues(known: MachineValues, store: ChunkStore): Promise<number> {
-  const values = new ValueStore(store, realClock);
+  const values = new ValueStore(store, withBulkShare(realClock));
   return countAll<KnownValue>(
     (last) => known.after(last, perTurn),
     (value) => value.state === 'used' && values.holdOf(value.hash, holderOf(value))?.isWhole !== true,
@@ -170,7 +171,7 @@ export function countUnfetchedValues(
   if (!hasFile) return countMissingValues(known, new ScratchStore(store));
   // A value that the store does not hold at all is cold, or was released after the checkpoint.
   const marks = new ColdMarks(new ScratchStore(store));
-  const values = new ValueStore(new ScratchStore(store), realClock);
+  const values = new ValueStore(new ScratchStore(store), withBulkShare(realClock));
   const isInLog = (hold: Hold): boolean => {
     const reference = Buffer.from(encodeReference(hold));
     return log.records.some(({ bytes }) =>

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { realClock } from '../../../src/base/runtime/clock.ts';
 import { FaultBoundary } from '../../../src/base/runtime/fault-boundary.ts';
-import { inSlices, type Sliced, Slices, turnBudget } from '../../../src/base/runtime/slices.ts';
+import { inSlices, type Sliced, Slices, turnBudget, withBulkShare } from '../../../src/base/runtime/slices.ts';
 
 /** Runs streams whose parts are all ready, on the real event loop. Only work moves the clock. */
 async function stream(count: number, parts: number, otherMs: number) {
@@ -36,7 +36,7 @@ it('is not starved by code that blocks each turn', async () => {
 
 it('holds the long computations of all parts of a node to one share of a turn', async () => {
   let now = 0;
-  const boundary = new FaultBoundary({ ...realClock, now: () => now }, () => undefined);
+  const boundary = new FaultBoundary(withBulkShare({ ...realClock, now: () => now }), () => undefined);
   function* work(): Sliced<void> {
     for (let step = 0; step < 100; step++) {
       now += 0.25;

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeLarge } from '../../../../src/base/encoding/codec.ts';
-import { bulkSlices, inSlices } from '../../../../src/base/runtime/slices.ts';
+import { inSlices, withBulkShare } from '../../../../src/base/runtime/slices.ts';
 import { cut, dataBytes, encodeList, type Part, shapeOf } from '../../../../src/protocols/store/values/chunk-tree.ts';
 import { assemble, dataPartsOf } from '../../../../src/protocols/store/values/tree-walk.ts';
 import { ValueStore } from '../../../../src/protocols/store/values/value-store.ts';
@@ -78,7 +78,7 @@ test('an insertion anywhere leaves nearly all chunks as they were', async () => 
 
 test('cutting lets the event loop run, and a small value overtakes a large one', async () => {
   let now = 0;
-  const clock = { now: () => now, bulk: bulkSlices({ now: () => now++ }) };
+  const clock = withBulkShare({ now: () => now++ });
   const order: string[] = [];
   const large = inSlices(clock, cut(noise(3_000_000))).then(() => order.push('large'));
   const small = inSlices(clock, cut(noise(40_000))).then(() => order.push('small'));
