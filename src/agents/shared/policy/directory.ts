@@ -9,8 +9,6 @@ import { messageOf } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { within } from '../../../base/runtime/waiting.ts';
-import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
-import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { type Following, isExpected, isRetryable, parseReply, type Store } from '../../../protocols/store/store.ts';
@@ -24,7 +22,6 @@ import { keepsKind } from './usage.ts';
 
 export interface DirectoryParts {
   readonly clock: Clock;
-  readonly entries: SharedEntries;
   /** The policies screen entries before coordination is made. */
   readonly groups: () => Groups;
   readonly onError: (error: unknown, where: string) => void;
@@ -154,8 +151,7 @@ export class Directory {
     this.#firstRead = undefined;
     if (hasChanged || isFirst) this.#known.update(true);
     // Each node that knows a rule writes the hint, so that it outlasts the hosts.
-    if (hosts.size > 0) this.#parts.entries.set(entryKeys.hasHostRules, true);
-    else if (hasChanged) this.#parts.entries.delete(entryKeys.hasHostRules);
+    if (hosts.size > 0 || hasChanged) this.#known.facts.hintAtHosts(hosts.size > 0);
   }
 
   /** Resolves with whether the root's list has changed. */

@@ -34,6 +34,7 @@ const parts = 16;
 const gatherMs = 2_000;
 const partOf = (text: string): number => [...text].reduce((sum, letter) => sum + letter.charCodeAt(0), 0) % parts;
 const isFactsKey = (key: string): boolean => key.startsWith(entryKeys.homes.prefix);
+export const isHostsHint = (key: string): boolean => key === entryKeys.hasHostRules;
 
 export class Facts {
   /** The kinds whose rule comes from this node's own disk or code. */
@@ -55,6 +56,12 @@ export class Facts {
 
   stop(): void {
     this.#gathering?.cancel();
+  }
+
+  /** Says whether any kind names its hosts. Nodes ask the root for those only once they have seen this hint. */
+  hintAtHosts(areAny: boolean): void {
+    if (areAny) this.#entries.set(entryKeys.hasHostRules, true);
+    else this.#entries.delete(entryKeys.hasHostRules);
   }
 
   /** Takes the facts that other live nodes have under a key. Returns whether any is new. */

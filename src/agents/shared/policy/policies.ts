@@ -7,16 +7,18 @@ import type { Timer } from '../../../base/runtime/clock.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
-import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
+import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
 import { notAHost } from '../../../protocols/store/store.ts';
 import type { HomeRule } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import { isKindKey, kindOfKey } from '../hosts/entries.ts';
 import { Directory, type DirectoryParts } from './directory.ts';
-import { bothRules, Facts } from './facts.ts';
+import { bothRules, Facts, isHostsHint } from './facts.ts';
 import { inOrder } from './host-commands.ts';
 import { type Definition, type Policy, policyOf } from './policy.ts';
+
+type Parts = DirectoryParts & { readonly entries: SharedEntries };
 
 /** How long a node waits for a root that seems reachable, before it goes by what it has heard. Milliseconds. */
 export const patienceMs = 2_000;
@@ -31,14 +33,14 @@ export class Policies {
   byKind: ReadonlyMap<string, Policy> = new Map();
   /** When this node first heard of a kind with a home. */
   homesUsedAt: number | undefined;
-  readonly #parts: DirectoryParts;
+  readonly #parts: Parts;
   readonly #events: Emitter<{ hosts: undefined; homes: undefined }>;
   /** The kinds with a fresh claim, each with the timer that ends the wait for the root. */
   readonly #fresh = new Map<string, Timer>();
   /** Ends this node's subscriptions. It is undefined before the start and after the stop, when no policy changes. */
   #unsubscribes: (() => void)[] | undefined;
 
-  constructor(parts: DirectoryParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
     this.self = parts.entries.self;
     this.#events = new Emitter((error, what) => parts.onError(error, `applying the ${what} of kinds`));
@@ -51,7 +53,7 @@ export class Policies {
     const { entries } = this.#parts;
     const groups = this.#parts.groups();
     const isNews = (key: string): boolean => {
-      if (key === entryKeys.hasHostRules && entries.of(key).size > 0) this.directory.follow('hosts');
+      if (isHostsHint(key) && entries.of(key).size > 0) this.directory.follow('hosts');
       if (!isKindKey(key)) return this.facts.hear(key);
       const claimed = new Set(Array.from(entries.of(key).values(), (offer) => fieldOf(offer, 'home')));
       return bothRules.filter((rule) => claimed.has(rule) && this.#claim(kindOfKey(key), rule)).length > 0;
@@ -62,7 +64,7 @@ export class Policies {
     };
     for (const { store, author, entries: kept } of former) {
       for (const [key, value] of store === 'entries' ? kept : []) {
-        if (key === entryKeys.hasHostRules) this.directory.follow('hosts');
+        if (isHostsHint(key)) this.directory.follow('hosts');
         else this.facts.take(key, value, author === this.self);
       }
     }
@@ -112,7 +114,7 @@ export class Policies {
     const definition: Definition = { hosts: list, home, isDeclared: false, refusal: undefined };
     const haveHostsChanged = (list ?? this.definitions.get(kind)?.hosts) !== undefined;
     this.definitions.set(kind, definition);
-    if (Array.isArray(hosts)) this.#parts.entries.set(entryKeys.hasHostRules, true);
+    if (Array.isArray(hosts)) this.facts.hintAtHosts(true);
     if (home !== undefined) this.facts.firstHand.add(kind);
     this.#claim(kind, home);
     if (hasRules(definition) || this.byKind.has(kind)) this.update(haveHostsChanged);
