@@ -1,6 +1,8 @@
 /** An action that ends at once runs before it is stored. Nothing but the number of commits may show that. */
 import { describe, expect, it, vi } from 'vitest';
 import { allows, defaultLimits } from '../../../src/base/access/grant.ts';
+import { LoadControl } from '../../../src/base/load/load-control.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { checkInput } from '../../../src/control/operation.ts';
 import { type ActionContext, defineAgent, type Mesh } from '../../../src/index.ts';
 import { operationAt } from '../../../src/integrations/http/routes.ts';
@@ -127,6 +129,22 @@ describe('commits', () => {
     await using all = await scene({ step: ({ flow, state }) => flow.step('place', () => state.names.length) });
     const { queries } = await count(async () => expect(await all.signAll(Array(4).fill('step'))).toEqual([2, 3, 4, 5]));
     expect(queries).toEqual({});
+  });
+
+  it('in a backlog, a call is stored when its agent is free, but a slow call holds up none for long', async () => {
+    await using all = await scene({ short: ({ flow }) => flow.sleep(5), slow: ({ flow }) => flow.event('go') });
+    const { store } = (all.host.workflows as HomeWorkflows).root.worker;
+    const load = new LoadControl({ clock: store.clock, rng: seededRng(1), defer: queueMicrotask });
+    for (let waiting = 0; waiting < 256; waiting++) load.unstored.onJoined();
+    Object.assign(store, { load });
+    const open = () => all.caller.workflows.list({ open: true });
+    const shorts = all.signAll(Array(20).fill('short'));
+    await all.sim.advance(60);
+    expect((await open()).length).toBeLessThan(3);
+    await shorts;
+    void all.signAll(['slow', ...Array(19).fill('short')]);
+    await all.sim.advance(150);
+    expect(await open()).toHaveLength(20);
   });
 
   it('validators without the feature get a start and an end', async () => {

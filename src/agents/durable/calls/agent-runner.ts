@@ -56,8 +56,6 @@ interface Traits {
 const maxSteps = 100;
 /** A caller waits this long for a queued call to begin here, before it follows the run and can hear of a cancellation. */
 const queuedMs = 100;
-/** The same on a node with a backlog, where calls begin later and the reads would slow them further. */
-const queuedInBacklogMs = 5_000;
 
 export class AgentRunner {
   /** Set while the end of a call is being stored. Resolves with whether this instance still holds the agent. */
@@ -138,10 +136,9 @@ export class AgentRunner {
       begun.resolve();
     });
     return async () => {
-      const waitMs = worker.store.load?.unstored.backlog === undefined ? queuedMs : queuedInBacklogMs;
       // A repeat may name a run that has long ended.
       if (isNew && ended === undefined && this.#calls.length > 0)
-        await within(worker.store.clock, waitMs, begun.promise);
+        await within(worker.store.clock, queuedMs, begun.promise);
       this.#awaited.delete(id);
       return ended;
     };

@@ -56,12 +56,10 @@ export interface BriefCallsParts {
 /** A round takes no further call after this time, or this size of messages and results. Its first caller is waiting. */
 const roundMs = 10;
 const roundBytes = 16 * 1024;
-/**
- * A call waits for this many commits of other brief calls before it is queued behind them, and at most this long for
- * each. With fewer than two, the queue of an agent that has many callers would never become empty again.
- */
+/** A call waits for this many others. With fewer, the queue of an agent with many callers would never become empty. */
 const maxWaits = 2;
-const waitMs = 1_000;
+/** Each wait lasts about this many commits at most, so no call depends on the end of another to be stored. */
+const commitsPerWait = 8;
 /** How long the date of an answer serves to estimate the present one. Milliseconds. */
 const trustedMs = 30_000;
 
@@ -73,7 +71,9 @@ export class BriefCalls {
   #free: { readonly date: number; readonly sentAt: number; readonly heardAt: number } | undefined;
   /** The number of ordinary starts on their way. */
   #starts = 0;
-  /** Set while a stored call runs that seems to be brief. */
+  /** How long the last ordinary start took. */
+  #commitMs = 0;
+  /** Set while a stored call runs whose end is worth waiting for. */
   #ending: Promise<void> | undefined;
   /** The tentative call whose ordinary start is on its way. */
   #starting: Tentative | undefined;
@@ -90,7 +90,7 @@ export class BriefCalls {
   /** Call it when a stored call begins. */
   onAssigned(workflow: string, { execution, rested }: Begun): void {
     this.#free = undefined;
-    if (!this.#parts.isBrief(workflow)) return;
+    if (!this.#hasBacklog && !this.#parts.isBrief(workflow)) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     const endWait = (): void => {
       if (this.#ending === promise) this.#ending = undefined;
@@ -98,7 +98,7 @@ export class BriefCalls {
     };
     this.#ending = promise;
     execution.over.listen(endWait);
-    void rested.then((end) => end ?? endWait());
+    if (!this.#hasBacklog) void rested.then((end) => end ?? endWait());
   }
 
   /** Returns the execution of a tentative call, if the validators have started its run just as its code has seen it. */
@@ -113,9 +113,12 @@ export class BriefCalls {
   /** Stores one or more of these calls of one subject, from the front. Resolves with their number. */
   async storeSome(calls: readonly Arrival[]): Promise<number> {
     const first = calls[0] as Arrival;
-    for (let waits = 0; waits < maxWaits && this.#mayRunFirst(first); waits++) {
+    for (let waits = 0; waits < maxWaits && this.#isWorthWaiting(first); waits++) {
       const busy = this.round ?? this.#ending;
-      if (busy !== undefined) await within(this.#parts.record.store.clock, waitMs, busy);
+      if (busy === undefined) break;
+      await within(this.#parts.record.store.clock, roundMs + commitsPerWait * this.#commitMs, busy);
+      // A call that has outlasted a wait is slow, so further waits for it gain nothing.
+      if (this.#ending === busy) this.#ending = undefined;
     }
     if (first.isNew === undefined && this.#mayRunFirst(first) && this.#dateIfFree() !== undefined)
       await this.#lookUp(calls);
@@ -132,6 +135,15 @@ export class BriefCalls {
       this.round = undefined;
       over.resolve();
     }
+  }
+
+  get #hasBacklog(): boolean {
+    return this.#parts.record.store.load?.unstored.backlog !== undefined;
+  }
+
+  /** A call that finds its agent free may save a commit. In a backlog, storing would also crowd out the running calls. */
+  #isWorthWaiting(arrival: Arrival): boolean {
+    return this.#mayRunFirst(arrival) || (arrival.call.isAwaited === true && this.#hasBacklog);
   }
 
   #mayRunFirst({ call, workflow, input, isNew }: Arrival): boolean {
@@ -155,7 +167,10 @@ export class BriefCalls {
   async #start(arrival: Arrival): Promise<void> {
     this.#starts += 1;
     if (this.round !== undefined) await this.round;
+    const { clock } = this.#parts.record.store;
+    const sentAt = clock.now();
     await this.#parts.start(arrival);
+    this.#commitMs = clock.now() - sentAt;
     this.#starts -= 1;
     this.#free = undefined;
   }
