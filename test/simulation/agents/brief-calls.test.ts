@@ -1,5 +1,6 @@
 /** An action that ends at once runs before it is stored. Nothing but the number of commits may show that. */
 import { describe, expect, it, vi } from 'vitest';
+import { FencedStore } from '../../../src/agents/shared/states/fenced-store.ts';
 import { allows, defaultLimits } from '../../../src/base/access/grant.ts';
 import { LoadControl } from '../../../src/base/load/load-control.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
@@ -132,14 +133,15 @@ describe('commits', () => {
   });
 
   it('in a backlog, a call is stored when its agent is free, but a slow call holds up none for long', async () => {
+    using writes = vi.spyOn(FencedStore.prototype, 'write');
     await using all = await scene({ short: ({ flow }) => flow.sleep(5), slow: ({ flow }) => flow.event('go') });
-    const { store } = (all.host.workflows as HomeWorkflows).root.worker;
+    const { store } = writes.mock.contexts[0] as FencedStore;
     const load = new LoadControl({ clock: store.clock, rng: seededRng(1), defer: queueMicrotask });
     for (let waiting = 0; waiting < 256; waiting++) load.unstored.onJoined();
     Object.assign(store, { load });
     const open = () => all.caller.workflows.list({ open: true });
     const shorts = all.signAll(Array(20).fill('short'));
-    await all.sim.advance(60);
+    await all.sim.advance(100);
     expect((await open()).length).toBeLessThan(3);
     await shorts;
     void all.signAll(['slow', ...Array(19).fill('short')]);

@@ -225,7 +225,7 @@ export class AgentRunner {
     } catch (error) {
       if (this.#isDeleted) throw rejected(record.id, 'agent-deleted');
       if (!record.isHeld) throw unknownOutcome(record.id, 'agent-gone');
-      if (!isQuorateError(error)) throw error;
+      if (!isQuorateError(error)) record.store.onError(error, `storing the calls of agent '${record.id}'`);
       return undefined;
     }
   }
@@ -247,9 +247,9 @@ export class AgentRunner {
     return traits?.mayLookAhead?.() === true && !record.signal.aborted;
   }
 
-  /** See `OwnedRunsParts.leading`. */
-  leading({ id }: Assignment, entries: readonly Entry[] | undefined): Execution | undefined {
-    return this.#briefCalls.leading(id, entries);
+  /** See `OwnedRunsParts.tentativeOf`. */
+  tentativeOf({ id }: Assignment, entries: readonly Entry[] | undefined): Execution | undefined {
+    return this.#briefCalls.tentativeOf(id, entries);
   }
 
   /** Returns undefined if the run is meant for another instance. */

@@ -49,7 +49,7 @@ export interface BriefCallsParts {
   readonly prepare: (arrival: Arrival, after: Commit | undefined) => Begun;
   /** Sends an ordinary start, and settles the arrival. */
   readonly start: (arrival: Arrival, at?: number) => Promise<void>;
-  /** Sends a command with the changes. Resolves with undefined if it cannot be stored, and rejects if it may have been. */
+  /** Sends a command with the changes. Resolves with undefined if it cannot be stored, and rejects if the agent is lost. */
   readonly commit: (command: Sent, changes: Commit | undefined) => Promise<Answer | undefined>;
 }
 
@@ -102,7 +102,7 @@ export class BriefCalls {
   }
 
   /** Returns the execution of a tentative call, if the validators have started its run just as its code has seen it. */
-  leading(id: string, entries: readonly Entry[] | undefined): Execution | undefined {
+  tentativeOf(id: string, entries: readonly Entry[] | undefined): Execution | undefined {
     const tentative = this.#starting;
     if (tentative?.arrival.id !== id || entries?.[0]?.at !== tentative.at || tentative.execution.isOver)
       return undefined;

@@ -42,7 +42,8 @@ export class DurableHost implements DurableRuns {
   readonly #owned = new PerHome((home) =>
     this.#workflows.at(home).worker.followAgents({
       execute: (assignment) => this.#execute(assignment),
-      leading: (assignment, entries) => this.#runners.get(assignment.agent?.id ?? '')?.leading(assignment, entries),
+      tentativeOf: (assignment, entries) =>
+        this.#runners.get(assignment.agent?.id ?? '')?.tentativeOf(assignment, entries),
     }),
   );
 

@@ -50,9 +50,11 @@ export function beyondLimits(rows: RowReader, subject: string, before: Use, afte
   return check(1, 'openWork', openWork) ?? check(after[2] > before[2] ? 2 : 0, 'storedBytes', storedBytes);
 }
 
-/** Returns whether a subject is below its limit of open work. */
-export const mayOpenWork = (rows: RowReader, subject: string): boolean =>
-  useOf(rows, subject)[1] < (rows.get(limits, [subject])?.[2] ?? Number.POSITIVE_INFINITY);
+/** Returns whether a subject has room for more open work, which takes bytes too. */
+export function mayOpenWork(rows: RowReader, subject: string): boolean {
+  const use = useOf(rows, subject);
+  return beyondLimits(rows, subject, use, [use[0] + 1, use[1] + 1, use[2]]) === undefined;
+}
 
 type Thing = readonly [name: string, key: string];
 

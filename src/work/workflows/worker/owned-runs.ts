@@ -42,7 +42,7 @@ export interface OwnedRunsParts {
   /** Returns an execution that has not started, or undefined if this node does not want the run. */
   readonly execute: (assignment: Assignment) => Execution | undefined;
   /** Returns the execution that began before the run was stored, if it may go on with these entries. */
-  readonly leading?: (assignment: Assignment, entries: readonly Entry[] | undefined) => Execution | undefined;
+  readonly tentativeOf?: (assignment: Assignment, entries: readonly Entry[] | undefined) => Execution | undefined;
 }
 
 /** The least time between two checks of all runs, in milliseconds. Below the interval at which `follow` polls. */
@@ -197,11 +197,11 @@ export class OwnedRuns {
 
   begin(assignment: Assignment, entries: readonly Entry[] | undefined): void {
     this.executions.get(assignment.id)?.stop(notOwner());
-    const led = this.#parts.leading?.(assignment, entries);
-    const execution = led ?? this.#parts.execute(assignment);
+    const tentative = this.#parts.tentativeOf?.(assignment, entries);
+    const execution = tentative ?? this.#parts.execute(assignment);
     if (execution === undefined) return;
     this.executions.set(assignment.id, execution);
-    if (led === undefined) void execution.start(entries);
-    else led.confirm(assignment);
+    if (tentative === undefined) void execution.start(entries);
+    else tentative.confirm(assignment);
   }
 }
