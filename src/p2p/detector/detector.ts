@@ -15,20 +15,22 @@
  * - An accusation is retracted as soon as a frame arrives from the accused node.
  * - Timers, memory and traffic are O(subjects). Effects come in the order they must happen.
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { DetectorEffect, DetectorInput, Evidence, PeerFrame } from './io.ts';
 import { LocalHealth } from './local-health.ts';
 import { Probes } from './probes.ts';
 import {
-  type DetectorTimings,
-  defaultDetectorTimings,
   disputedHelperFactor,
   flapMemoryMs,
+  hangUpMs,
   loneHelperFactor,
   maxFlaps,
   maxStalls,
   minMisses,
   quietMs,
+  redialDelayMs,
+  tickMs,
 } from './timings.ts';
 import {
   askAt,
@@ -53,7 +55,6 @@ import {
 const minFailedDials = 2;
 
 export class FailureDetector {
-  readonly timings: DetectorTimings;
   readonly #watches = new Map<NodeId, Watch>();
   readonly #health: LocalHealth;
   readonly #probes: Probes;
@@ -61,13 +62,11 @@ export class FailureDetector {
   #lastHeardAny = Number.NEGATIVE_INFINITY;
   #effects: DetectorEffect[] = [];
 
-  constructor(now: number, timings: Partial<DetectorTimings> = {}) {
-    this.timings = { ...defaultDetectorTimings, ...timings };
+  constructor(now: number) {
     this.#now = now;
-    this.#health = new LocalHealth(this.timings, now);
+    this.#health = new LocalHealth(now);
     this.#probes = new Probes({
       watches: this.#watches,
-      timings: this.timings,
       health: this.#health,
       emit: (effect) => this.#emit(effect),
     });
@@ -125,7 +124,7 @@ export class FailureDetector {
 
   /** Returns the time by which `step` must be called again. */
   nextWakeAt(): number {
-    let at = this.#now + this.timings.tickMs;
+    let at = this.#now + tickMs;
     for (const watch of this.#watches.values()) {
       if (!watch.dialling) at = Math.min(at, watch.nextAt);
       for (const due of [this.#verdictAt(watch), this.#hangUpAt(watch)]) if (due > this.#now) at = Math.min(at, due);
@@ -224,7 +223,7 @@ export class FailureDetector {
     if (stalled && watch.stalls < maxStalls) watch.stalls += 1;
     else watch.misses += 1;
     if (refused) watch.refusals += 1;
-    watch.nextAt = redialAt(watch, this.timings, this.#now);
+    watch.nextAt = redialAt(watch, this.#now);
     if (watch.status === 'accused') return;
     const flapping = watch.flaps >= maxFlaps && this.#now - watch.flapAt <= flapMemoryMs;
     // A node that joins while the peer exits had no connection to lose, so it trusts a node that had one.
@@ -236,7 +235,7 @@ export class FailureDetector {
       return;
     }
     if (watch.everLinked || watch.misses >= 2) this.#suspect(watch);
-    if (refused && watch.everLinked && watch.refusals === 1) watch.nextAt = this.#now + this.timings.redialDelayMs;
+    if (refused && watch.everLinked && watch.refusals === 1) watch.nextAt = this.#now + redialDelayMs;
   }
 
   #onFrame(peer: NodeId, frame: PeerFrame): void {
@@ -270,7 +269,7 @@ export class FailureDetector {
     // The peer is alive, so a refused dial no longer implies that its process has ended.
     if (!watch.linked) watch.everLinked = false;
     // Keep the redial rate of a lost peer. Otherwise a peer that refutes constantly would make all nodes dial nonstop.
-    if (!watch.dialling) watch.nextAt = redialAt(watch, this.timings, this.#now);
+    if (!watch.dialling) watch.nextAt = redialAt(watch, this.#now);
   }
 
   #onRecheck(): void {
@@ -370,7 +369,7 @@ export class FailureDetector {
   /** Returns when the silence becomes an accusation. Returns infinity if the node is not silent or already accused. */
   #verdictAt(watch: Watch): number {
     if (watch.silentSince === undefined || watch.status === 'accused') return Number.POSITIVE_INFINITY;
-    const limit = silenceLimitMs(watch, this.timings, this.health, this.#now);
+    const limit = silenceLimitMs(watch, this.health, this.#now);
     const from = Math.max(watch.silentSince, watch.affirmedAt);
     // If all other nodes are silent too, the fault is more likely local.
     const alone = this.#watches.size >= 2 && this.#lastHeardAny <= watch.silentSince;
@@ -386,7 +385,7 @@ export class FailureDetector {
   /** Returns when to abort the connection to a silent peer. An open socket proves nothing, and a new one may work. */
   #hangUpAt(watch: Watch): number {
     if (!watch.linked || watch.mutedSince === undefined) return Number.POSITIVE_INFINITY;
-    return watch.mutedSince + extendedTimeoutMs(this.timings.hangUpMs, watch, this.timings, this.health, this.#now);
+    return watch.mutedSince + extendedTimeoutMs(hangUpMs, watch, this.health, this.#now);
   }
 
   #suspect(watch: Watch): void {

@@ -3,7 +3,7 @@
  * against other nodes. So stalls and late timers raise a score that makes all timeouts up to eight times as long. The
  * score falls by one per second. The node also reports its lag to other nodes, which then wait longer for it.
  */
-import { type DetectorTimings, maxHealth } from './timings.ts';
+import { maxHealth, stallMs, tickMs } from './timings.ts';
 
 /** A stall adds one point to the score for each such period. */
 const stallPerPointMs = 500;
@@ -16,14 +16,12 @@ const recoveryMs = 1_000;
 const lagHalfLifeMs = 1_000;
 
 export class LocalHealth {
-  readonly #timings: DetectorTimings;
   #score = 0;
   #scoreAt: number;
   #lagMs = 0;
   #lagAt = 0;
 
-  constructor(timings: DetectorTimings, now: number) {
-    this.#timings = timings;
+  constructor(now: number) {
     this.#scoreAt = now;
   }
 
@@ -57,8 +55,8 @@ export class LocalHealth {
 
   /** Updates the score. Returns true if the time since the last call, normally at most one tick, indicates a stall. */
   noticeStall(previous: number, now: number): boolean {
-    const stalledMs = now - previous - this.#timings.tickMs;
-    if (stalledMs >= this.#timings.stallMs) {
+    const stalledMs = now - previous - tickMs;
+    if (stalledMs >= stallMs) {
       this.#score = Math.min(maxHealth, this.#score + Math.ceil(stalledMs / stallPerPointMs));
       this.#scoreAt = now;
       this.#rememberLag(stalledMs, now);

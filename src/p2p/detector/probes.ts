@@ -2,11 +2,12 @@
  * The detector's probes: those that it sends directly, those that it requests from other nodes (SWIM's ping-req),
  * and those that other nodes request from it. All are bounded. `detector.ts` decides what a silence means.
  */
+
 import { keepNewest } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { DetectorEffect } from './io.ts';
 import type { LocalHealth } from './local-health.ts';
-import { type DetectorTimings, helperCount, helperLeadMs, maxRelays, minMisses } from './timings.ts';
+import { helperCount, helperLeadMs, maxRelays, minMisses, minTimeoutMs, retryMs, silenceMs } from './timings.ts';
 import { extendedTimeoutMs, observeRtt, probeTimeoutMs, usualTimeoutMs, type Watch } from './watch.ts';
 
 /** Probes and requests remembered to match answers with. An answer to an older one is ignored. */
@@ -22,7 +23,6 @@ interface Relay {
 
 export interface ProbesPort {
   readonly watches: ReadonlyMap<NodeId, Watch>;
-  readonly timings: DetectorTimings;
   readonly health: LocalHealth;
   readonly emit: (effect: DetectorEffect) => void;
 }
@@ -46,7 +46,7 @@ export class Probes {
    * running is kept. Otherwise two observers that request probes from each other every second would never count a miss.
    */
   send(watch: Watch, now: number): number {
-    const { timings, health, emit } = this.#port;
+    const { health, emit } = this.#port;
     const to = watch.subject.id;
     const seq = this.#nextSeq();
     keepNewest(this.#sent, seq, { to, at: now }, maxPending);
@@ -56,8 +56,8 @@ export class Probes {
     watch.silentSince ??= now;
     watch.mutedSince ??= now;
     if (isRunning) return seq;
-    const timeout = probeTimeoutMs(watch, timings, health.score, now);
-    watch.nextAt = now + (watch.misses === 0 ? timeout : Math.max(timeout, timings.retryMs));
+    const timeout = probeTimeoutMs(watch, health.score, now);
+    watch.nextAt = now + (watch.misses === 0 ? timeout : Math.max(timeout, retryMs));
     return seq;
   }
 
@@ -68,8 +68,7 @@ export class Probes {
     if (probe?.to === peer) {
       this.#sent.delete(seq);
       // Cap the sample. Otherwise a late ack after one pause would make the next pause harder to detect.
-      if (watch !== undefined)
-        observeRtt(watch, Math.min(2 * usualTimeoutMs(watch, this.#port.timings), now - probe.at));
+      if (watch !== undefined) observeRtt(watch, Math.min(2 * usualTimeoutMs(watch), now - probe.at));
     }
     const relay = this.#relays.get(seq);
     if (relay?.target !== peer) return;
@@ -86,7 +85,7 @@ export class Probes {
 
   /** Asks a few linked nodes to probe a silent subject. */
   askHelpers(watch: Watch, now: number): void {
-    const { watches, timings, health, emit } = this.#port;
+    const { watches, health, emit } = this.#port;
     const { id: target, helpers } = watch.subject;
     const others = [...watches.keys()].filter((id) => id !== target && !helpers.includes(id));
     const linked = [...helpers, ...others].filter((id) => watches.get(id)?.linked === true);
@@ -99,7 +98,7 @@ export class Probes {
     }
     watch.rounds += 1;
     watch.askedAt = now;
-    const waitMs = extendedTimeoutMs(timings.silenceMs, watch, timings, health.score, now) - helperLeadMs;
+    const waitMs = extendedTimeoutMs(silenceMs, watch, health.score, now) - helperLeadMs;
     if (watch.misses < minMisses || watch.helpersDialled || now < (watch.silentSince ?? now) + waitMs) return;
     watch.helpersDialled = true;
     // Only a subject's observers are sure to have a link to it. Connect to two more of them before accusing it.
@@ -126,13 +125,13 @@ export class Probes {
 
   /** Probes `target` on behalf of `asker`. The probe also counts as one of this node's own. */
   onRequest(asker: NodeId, seq: number, target: NodeId | undefined, now: number): void {
-    const { watches, timings } = this.#port;
+    const { watches } = this.#port;
     const watch = target === undefined ? undefined : watches.get(target);
     if (target === undefined || watch?.linked !== true || this.#relays.size >= maxRelays) {
       this.#reply(asker, seq, false);
       return;
     }
-    this.#relays.set(this.send(watch, now), { asker, target, seq, until: now + 2 * timings.minTimeoutMs });
+    this.#relays.set(this.send(watch, now), { asker, target, seq, until: now + 2 * minTimeoutMs });
   }
 
   /** Reports failure for each requested probe that was not answered in time. */

@@ -1,45 +1,31 @@
 /** The timings of the failure detector, in milliseconds. */
-export interface DetectorTimings {
-  /** Bounds of the time a probe may stay unanswered before the next one is sent. From the design: 250 ms to 5 s. */
-  readonly minTimeoutMs: number;
-  readonly maxTimeoutMs: number;
-  /** The minimum time between two probes of a silent subject. */
-  readonly retryMs: number;
-  /**
-   * How long a subject may be silent before it is accused, counted from the first unanswered probe. With 3.5 s,
-   * a process that is paused for 3 s has half a second to answer. A permanent stop is known to all nodes within 5 s,
-   * because two observers send their first probes within 0.8 s of the stop.
-   */
-  readonly silenceMs: number;
-  /**
-   * How long a connection may be silent before it is aborted and redialled. This is half a second less than
-   * `silenceMs`, so that a new connection can prevent the accusation.
-   */
-  readonly hangUpMs: number;
-  /** Wait between the two re-dials that confirm a reset connection: time for a listener to come back. */
-  readonly redialDelayMs: number;
-  /** Longest wait between two dials of a peer that is lost. */
-  readonly maxRedialMs: number;
-  /** The driver calls `step` at least this often. */
-  readonly tickMs: number;
-  /** A call that is this late counts as a stall of the event loop. An estimate: above normal garbage collection. */
-  readonly stallMs: number;
-  /** How long the lag that a peer reported is remembered. */
-  readonly lagMemoryMs: number;
-}
 
-export const defaultDetectorTimings: DetectorTimings = {
-  minTimeoutMs: 250,
-  maxTimeoutMs: 5_000,
-  retryMs: 500,
-  silenceMs: 3_500,
-  hangUpMs: 3_000,
-  redialDelayMs: 100,
-  maxRedialMs: 30_000,
-  tickMs: 500,
-  stallMs: 400,
-  lagMemoryMs: 10_000,
-};
+/** Bounds of the time a probe may stay unanswered before the next one is sent. From the design: 250 ms to 5 s. */
+export const minTimeoutMs = 250;
+export const maxTimeoutMs = 5_000;
+/** The minimum time between two probes of a silent subject. */
+export const retryMs = 500;
+/**
+ * How long a subject may be silent before it is accused, counted from the first unanswered probe. With 3.5 s,
+ * a process that is paused for 3 s has half a second to answer. A permanent stop is known to all nodes within 5 s,
+ * because two observers send their first probes within 0.8 s of the stop.
+ */
+export const silenceMs = 3_500;
+/**
+ * How long a connection may be silent before it is aborted and redialled. This is half a second less than
+ * `silenceMs`, so that a new connection can prevent the accusation.
+ */
+export const hangUpMs = 3_000;
+/** Wait between the two re-dials that confirm a reset connection: time for a listener to come back. */
+export const redialDelayMs = 100;
+/** Longest wait between two dials of a peer that is lost. */
+export const maxRedialMs = 30_000;
+/** The driver calls `step` at least this often. */
+export const tickMs = 500;
+/** A call that is this late counts as a stall of the event loop. An estimate: above normal garbage collection. */
+export const stallMs = 400;
+/** How long the lag that a peer reported is remembered. */
+export const lagMemoryMs = 10_000;
 
 /** The highest local health score. Timeouts are multiplied by 1 + score (Lifeguard, section 4.1: up to 8). */
 export const maxHealth = 7;

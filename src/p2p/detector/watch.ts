@@ -1,12 +1,19 @@
 /** The detector's state for one watched node, and the timeouts computed from it. */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
 import {
-  type DetectorTimings,
   flapMemoryMs,
+  lagMemoryMs,
   maxExcusedLagMs,
+  maxRedialMs,
   maxRefutations,
+  maxTimeoutMs,
+  minTimeoutMs,
   quietMs,
   redialsPerLoss,
+  retryMs,
+  silenceMs,
+  stallMs,
 } from './timings.ts';
 
 const askIntervalMs = 1_000;
@@ -140,48 +147,42 @@ export function observeRtt(watch: Watch, sampleMs: number): void {
 }
 
 /** Returns the lag that the subject reported lately, beyond what every node is allowed. */
-function excusedLagMs(watch: Watch, timings: DetectorTimings, now: number): number {
-  if (now - watch.lagAt > timings.lagMemoryMs) return 0;
-  return Math.min(maxExcusedLagMs, Math.max(0, watch.lagMs - timings.stallMs));
+function excusedLagMs(watch: Watch, now: number): number {
+  if (now - watch.lagAt > lagMemoryMs) return 0;
+  return Math.min(maxExcusedLagMs, Math.max(0, watch.lagMs - stallMs));
 }
 
 /** Returns the normal timeout for an ack, estimated from earlier round trips (RFC 6298). */
-export function usualTimeoutMs(watch: Watch, timings: DetectorTimings): number {
-  const adaptive = watch.rttMs === undefined ? timings.minTimeoutMs : watch.rttMs + 4 * watch.rttVarMs;
-  return Math.max(timings.minTimeoutMs, adaptive);
+export function usualTimeoutMs(watch: Watch): number {
+  const adaptive = watch.rttMs === undefined ? minTimeoutMs : watch.rttMs + 4 * watch.rttVarMs;
+  return Math.max(minTimeoutMs, adaptive);
 }
 
 /** Returns how long one probe may stay unanswered. */
-export function probeTimeoutMs(watch: Watch, timings: DetectorTimings, health: number, now: number): number {
-  const extendedMs = usualTimeoutMs(watch, timings) * (1 + health) + excusedLagMs(watch, timings, now);
-  return Math.min(timings.maxTimeoutMs, extendedMs);
+export function probeTimeoutMs(watch: Watch, health: number, now: number): number {
+  const extendedMs = usualTimeoutMs(watch) * (1 + health) + excusedLagMs(watch, now);
+  return Math.min(maxTimeoutMs, extendedMs);
 }
 
 /** Returns when to redial a disconnected peer. The interval is a fraction of the time for which it has been lost. */
-export function redialAt(watch: Watch, timings: DetectorTimings, now: number): number {
+export function redialAt(watch: Watch, now: number): number {
   const lostMs = now - (watch.silentSince ?? now);
-  const wait = Math.min(timings.maxRedialMs, Math.max(timings.retryMs, lostMs / redialsPerLoss));
+  const wait = Math.min(maxRedialMs, Math.max(retryMs, lostMs / redialsPerLoss));
   // Count from the start of the last dial, because an unanswered dial has already used part of the interval.
   return Math.max(now, watch.dialledAt + wait);
 }
 
 /** Returns the timeout `usualMs`, extended for a new connection, poor local health and the peer's reported lag. */
-export function extendedTimeoutMs(
-  usualMs: number,
-  watch: Watch,
-  timings: DetectorTimings,
-  health: number,
-  now: number,
-): number {
+export function extendedTimeoutMs(usualMs: number, watch: Watch, health: number, now: number): number {
   // A peer that has sent nothing yet may still be setting up its link, which takes longer than any later reply.
   const unproven = watch.linked && !watch.proven ? 2 : 1;
-  return usualMs * unproven * (1 + health) + excusedLagMs(watch, timings, now);
+  return usualMs * unproven * (1 + health) + excusedLagMs(watch, now);
 }
 
 /** Returns how long the silence may last before an accusation: longer for a peer that was accused wrongly. */
-export function silenceLimitMs(watch: Watch, timings: DetectorTimings, health: number, now: number): number {
-  const usualMs = timings.silenceMs * 2 ** Math.min(watch.refutations, maxRefutations);
-  return extendedTimeoutMs(usualMs, watch, timings, health, now);
+export function silenceLimitMs(watch: Watch, health: number, now: number): number {
+  const usualMs = silenceMs * 2 ** Math.min(watch.refutations, maxRefutations);
+  return extendedTimeoutMs(usualMs, watch, health, now);
 }
 
 /** Counts a recovery from an accusation. The count restarts after `flapMemoryMs` without one. */

@@ -17,6 +17,7 @@ import {
   targetKey,
 } from '../../p2p/detector/frames.ts';
 import type { DetectorEffect, DetectorInput, PeerFrame } from '../../p2p/detector/io.ts';
+import { silenceMs, tickMs } from '../../p2p/detector/timings.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import type { Dialer } from './dialer.ts';
 import type { Member } from './membership.ts';
@@ -122,7 +123,7 @@ export class DetectorDriver {
    */
   isCutOff(before: boolean): boolean {
     const { detector } = this;
-    if (this.#host.clock.now() - detector.lastHeardAny < detector.timings.silenceMs) return false;
+    if (this.#host.clock.now() - detector.lastHeardAny < silenceMs) return false;
     const watched = [...detector.watched()];
     return before || (watched.length > 0 && watched.every((id) => detector.status(id) === 'accused'));
   }
@@ -219,7 +220,7 @@ export class DetectorDriver {
   #armWake(): void {
     const { clock, onWake } = this.#host;
     const now = clock.now();
-    this.#tickBy ??= now + this.detector.timings.tickMs;
+    this.#tickBy ??= now + tickMs;
     const at = Math.min(this.detector.nextWakeAt(), this.#tickBy);
     // Unless it is overdue, the timer also moves to a later time, so that an answered probe does not wake the process.
     if (this.#wake !== undefined && (this.#wake.at === at || this.#wake.at <= now)) return;

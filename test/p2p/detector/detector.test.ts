@@ -4,7 +4,7 @@ import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { FailureDetector } from '../../../src/p2p/detector/detector.ts';
 import type { DetectorEffect, DetectorInput } from '../../../src/p2p/detector/io.ts';
-import { probePeriodMs } from '../../../src/p2p/detector/timings.ts';
+import { probePeriodMs, tickMs } from '../../../src/p2p/detector/timings.ts';
 import { connectTimeoutMs } from '../../../src/p2p/network.ts';
 
 const [x, a, b, c] = [1, 2, 3, 4].map((n) => createIdentity(new Uint8Array(32).fill(n)).id) as [
@@ -320,7 +320,7 @@ describe('our own stops', () => {
             const bench = watching();
             bench.answering.clear();
             bench.run(silentMs);
-            bench.now += stopMs + bench.detector.timings.tickMs;
+            bench.now += stopMs + tickMs;
             bench.give(input);
             expect(bench.detector.accused()).toEqual([]);
           },
