@@ -11,17 +11,11 @@ import { notDelivered, unknownOutcome } from './outcome.ts';
 export interface OpenedStream<Item> {
   readonly items: AsyncIterator<Item>;
   readonly first: IteratorResult<Item>;
-  readonly agent: AgentId;
   readonly end: AttemptEnd | undefined;
 }
 
-/** Lets an attempt open the stream and wait for its first item. */
-export interface Opening<Item> {
-  first(open: () => AsyncIterator<Item>, agent: AgentId, end: AttemptEnd | undefined): Promise<OpenedStream<Item>>;
-}
-
-export class GuardedStream<Item> implements AsyncIterator<Item>, Opening<Item> {
-  readonly #open: (opening: Opening<Item>) => Promise<OpenedStream<Item>>;
+export class GuardedStream<Item> implements AsyncIterator<Item> {
+  readonly #open: (opening: GuardedStream<Item>) => Promise<OpenedStream<Item>>;
   #last: Promise<unknown> = Promise.resolve();
   /** The iterator of the current attempt. */
   #items: AsyncIterator<Item> | undefined;
@@ -29,7 +23,7 @@ export class GuardedStream<Item> implements AsyncIterator<Item>, Opening<Item> {
   #left = false;
   #over = false;
 
-  constructor(open: (opening: Opening<Item>) => Promise<OpenedStream<Item>>) {
+  constructor(open: (opening: GuardedStream<Item>) => Promise<OpenedStream<Item>>) {
     this.#open = open;
   }
 
@@ -51,6 +45,7 @@ export class GuardedStream<Item> implements AsyncIterator<Item>, Opening<Item> {
     return { done: true, value: undefined };
   }
 
+  /** Lets an attempt open the stream and wait for its first item. */
   async first(
     open: () => AsyncIterator<Item>,
     agent: AgentId,
@@ -62,7 +57,7 @@ export class GuardedStream<Item> implements AsyncIterator<Item>, Opening<Item> {
     const first = await items.next();
     // The reader stopped before the first item arrived, so it is unknown what the handler has done.
     if (this.#left) throw unknownOutcome(agent, 'cancelled');
-    return { items, first, agent, end };
+    return { items, first, end };
   }
 
   async #step(): Promise<IteratorResult<Item>> {

@@ -4,33 +4,25 @@ import type { CommandResult } from './encoding.ts';
 import type { Message } from './messages.ts';
 import type { Accepted } from './validate.ts';
 
-export interface ClientOptions {
+export type ClientOptions = Readonly<typeof defaultClientOptions>;
+
+export const defaultClientOptions = {
   /**
    * An unanswered request is resent to all validators after this time, or later if commands are usually slow
    * (`retryTimeoutOf`). The delay then doubles twice.
    */
-  readonly retryMs: number;
-  /** The longest delay before the first retry, whatever the usual latency is. */
-  readonly maxRetryMs: number;
-  /** The interval at which a request is also sent to one backup. */
-  readonly showMs: number;
-  /** A command that has no result after this time is abandoned, and its outcome is unknown. */
-  readonly deadlineMs: number;
-  /** A read that has no quorum after this time is ordered instead. The timeout grows with the usual latency. */
-  readonly readTimeoutMs: number;
-  /** The most requests in flight. Further commands are queued and bundled. */
-  readonly maxOutstanding: number;
-  /** The most commands in the queue. */
-  readonly maxQueued: number;
-}
-
-export const defaultClientOptions: ClientOptions = {
   retryMs: 200,
+  /** The longest delay before the first retry, whatever the usual latency is. */
   maxRetryMs: 2_000,
+  /** The interval at which a request is also sent to one backup. */
   showMs: 100,
+  /** A command that has no result after this time is abandoned, and its outcome is unknown. */
   deadlineMs: 5_000,
+  /** A read that has no quorum after this time is ordered instead. The timeout grows with the usual latency. */
   readTimeoutMs: 100,
+  /** The most requests in flight. Further commands are queued and bundled. */
   maxOutstanding: 8,
+  /** The most commands in the queue. */
   maxQueued: 16_384,
 };
 

@@ -22,43 +22,31 @@ import { createReplicated, type Replicated, type Snapshot, takeSnapshot } from '
 import type { ValidationContext } from './validate.ts';
 
 /** Local options. They may differ between replicas. */
-export interface ReplicaOptions {
+export type ReplicaOptions = Readonly<typeof defaultOptions>;
+
+const defaultOptions = {
   /**
    * This replica suspects the primary if a request waits longer than this. A slow group gets more time
    * (adaptive-timeout.ts).
    * A guess: 20 times a slow commit.
    */
-  readonly requestTimeoutMs: number;
-  /** The upper limit of the timeout, which doubles with each view that makes no progress. */
-  readonly maxTimeoutMs: number;
-  /** The interval between status messages of a busy replica. */
-  readonly statusIntervalMs: number;
-  /** The interval between status messages of an idle replica. */
-  readonly idleStatusMs: number;
-  /** The minimum time between two answers to the same peer. */
-  readonly statusGapMs: number;
-  /** The most batches in flight. At this limit requests accumulate; a lone request never waits. */
-  readonly maxInFlight: number;
-  /** A proposal is rejected if its time differs from this replica's estimate by more than this. */
-  readonly maxClockSkewMs: number;
-  readonly maxPending: number;
-  readonly maxPendingBytes: number;
-  readonly maxWaitingReads: number;
-  /** The most non-validator peers tracked. A new one replaces the peer that was answered longest ago. */
-  readonly maxObservers: number;
-}
-
-const defaultOptions: ReplicaOptions = {
   requestTimeoutMs: 500,
+  /** The upper limit of the timeout, which doubles with each view that makes no progress. */
   maxTimeoutMs: 60_000,
+  /** The interval between status messages of a busy replica. */
   statusIntervalMs: 100,
+  /** The interval between status messages of an idle replica. */
   idleStatusMs: 1_000,
+  /** The minimum time between two answers to the same peer. */
   statusGapMs: 5,
+  /** The most batches in flight. At this limit requests accumulate; a lone request never waits. */
   maxInFlight: 2,
+  /** A proposal is rejected if its time differs from this replica's estimate by more than this. */
   maxClockSkewMs: 5_000,
   maxPending: 4_096,
   maxPendingBytes: 64 << 20,
   maxWaitingReads: 1_024,
+  /** The most non-validator peers tracked. A new one replaces the peer that was answered longest ago. */
   maxObservers: 64,
 };
 

@@ -5,40 +5,21 @@ import type { ChunkStore } from '../../../storage/chunk-store.ts';
 import { appendUpdates, type Content, type Extent, writeSnapshot } from '../../../storage/document-records.ts';
 import { writePosition } from './positions.ts';
 
-export interface DocumentCopy {
-  readonly doc: Y.Doc;
-  /** The size that `maxBytes` limits. This node's own edits can take it beyond that, and other nodes then refuse them. */
-  readonly bytes: number;
-  readonly maxBytes: number;
-  /** True if nobody has written to it. */
-  readonly isEmpty: boolean;
-  /** The validators' updates up to this position are exactly this copy. Any change makes it undefined. */
-  readonly position: number | undefined;
-  notePosition(position: number): void;
-  /** Applies an update (V1) from outside, whole or not at all. Never throws. */
-  apply(update: Uint8Array, origin: unknown): Outcome;
-  /** Returns what a document with this state vector lacks, or undefined if the vector is malformed. */
-  diff(stateVector?: Uint8Array): Uint8Array | undefined;
-  /** Resolves when all changes so far are on disk. Rejects with `DATA_DIR_UNUSABLE`; they are then written later. */
-  saved(): Promise<void>;
-  /** Saves the document, and ignores its later changes. It does not destroy `doc`. Idempotent. */
-  close(): Promise<void>;
-}
-
 /** What a copy needs from its store. */
 export interface CopyStore {
-  onChange(copy: StoredCopy): void;
-  onClose(copy: StoredCopy): void;
-  saved(copy: StoredCopy): Promise<void>;
+  onChange(copy: DocumentCopy): void;
+  onClose(copy: DocumentCopy): void;
+  saved(copy: DocumentCopy): Promise<void>;
 }
 
 /** A shorter log is not worth a snapshot. */
 const minLogBytes = 32 << 10;
 
-export class StoredCopy implements DocumentCopy {
+export class DocumentCopy {
   readonly name: string;
   readonly doc: Y.Doc;
   readonly maxBytes: number;
+  /** The validators' updates up to this position are exactly this copy. Any change makes it undefined. */
   position: number | undefined;
   readonly #guarded: GuardedDocument;
   readonly #store: CopyStore;
@@ -61,18 +42,22 @@ export class StoredCopy implements DocumentCopy {
     this.doc.on('update', this.#onUpdate);
   }
 
+  /** True if nobody has written to it. */
   get isEmpty(): boolean {
     return this.doc.store.clients.size === 0 && this.#guarded.stranded.length === 0;
   }
 
+  /** The size that `maxBytes` limits. This node's own edits can take it beyond that, and other nodes then refuse them. */
   get bytes(): number {
     return this.#guarded.bytes;
   }
 
+  /** Applies an update (V1) from outside, whole or not at all. Never throws. */
   apply(update: Uint8Array, origin: unknown): Outcome {
     return this.#guarded.apply(update, origin);
   }
 
+  /** Returns what a document with this state vector lacks, or undefined if the vector is malformed. */
   diff(stateVector?: Uint8Array): Uint8Array | undefined {
     return stateVector === undefined ? this.#guarded.snapshot() : this.#guarded.diff(stateVector);
   }
@@ -83,10 +68,12 @@ export class StoredCopy implements DocumentCopy {
     this.#store.onChange(this);
   }
 
+  /** Resolves when all changes so far are on disk. Rejects with `DATA_DIR_UNUSABLE`; they are then written later. */
   saved(): Promise<void> {
     return this.#store.saved(this);
   }
 
+  /** Saves the document, and ignores its later changes. It does not destroy `doc`. Idempotent. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

@@ -21,7 +21,7 @@ import {
   removeDocument,
   type StoredDocument,
 } from '../../../storage/document-records.ts';
-import { type CopyStore, type DocumentCopy, StoredCopy } from './document-copy.ts';
+import { type CopyStore, DocumentCopy } from './document-copy.ts';
 import { forgetPositions, readPosition, writePosition } from './positions.ts';
 
 export interface DocumentStoreParts {
@@ -49,10 +49,10 @@ export class DocumentStore {
   readonly #openStore: OpenDocuments;
   readonly #alarm: Alarm;
   /** Undefined while the document loads. */
-  readonly #open = new Map<string, StoredCopy | undefined>();
+  readonly #open = new Map<string, DocumentCopy | undefined>();
   /** The copies, open or closed, with changes that no write has taken. */
-  readonly #unwritten = new Map<string, StoredCopy>();
-  #writing: ReadonlySet<StoredCopy> = new Set();
+  readonly #unwritten = new Map<string, DocumentCopy>();
+  #writing: ReadonlySet<DocumentCopy> = new Set();
   #store: ChunkStore | undefined;
   #isDamaged = false;
   /** The end of the queue of tasks. One uses the store at a time, so a failure belongs to that one. */
@@ -100,7 +100,7 @@ export class DocumentStore {
     this.#checkClosed(name);
     this.#open.set(name, undefined);
     let isAwaited = true;
-    const load = async (): Promise<StoredCopy | undefined> => {
+    const load = async (): Promise<DocumentCopy | undefined> => {
       const former = this.#unwritten.get(name);
       const stored = former
         ? { ...former.content(), extent: undefined, isDamaged: false, position: former.position }
@@ -114,7 +114,7 @@ export class DocumentStore {
       return copy;
     };
     try {
-      return (await this.#unlessHung(this.#enqueue(load))) as StoredCopy;
+      return (await this.#unlessHung(this.#enqueue(load))) as DocumentCopy;
     } catch (error) {
       isAwaited = false;
       this.#open.delete(name);
@@ -173,7 +173,7 @@ export class DocumentStore {
     }
   }
 
-  #load(name: string, doc: Y.Doc, { whole, stranded, extent, isDamaged }: StoredDocument): StoredCopy {
+  #load(name: string, doc: Y.Doc, { whole, stranded, extent, isDamaged }: StoredDocument): DocumentCopy {
     const { maxBytes = defaultMaxBytes, onError, log } = this.#parts;
     const guarded = new GuardedDocument(doc, maxBytes, onError);
     try {
@@ -186,7 +186,7 @@ export class DocumentStore {
       const text = `A part of the document '${name}' is lost on this node's disk. That part, and the later changes that build on it, return when a node that has it opens the document.`;
       log('error', text, { document: name });
     }
-    return new StoredCopy(name, guarded, extent, this.#forCopies);
+    return new DocumentCopy(name, guarded, extent, this.#forCopies);
   }
 
   readonly #forCopies: CopyStore = {
@@ -206,7 +206,7 @@ export class DocumentStore {
   #write(): Promise<void> {
     this.#nextWrite ??= this.#enqueue(async () => {
       this.#nextWrite = undefined;
-      const copies = new Set<StoredCopy>();
+      const copies = new Set<DocumentCopy>();
       this.#writing = copies;
       const write = (store: ChunkStore): void => {
         this.#alarm.cancel();
