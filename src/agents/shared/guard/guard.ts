@@ -5,7 +5,7 @@
  * It also keeps the root from creating what lives in another home, and a forgotten home from storing anything.
  * Last, it refuses the work of a subject that is banned, or whose work has been ended.
  *
- * Every command has an entry in `checks`, or belongs to a reducer in `openReducers`. A test holds that.
+ * Every command has an entry in `checks`, or belongs to a reducer that needs none. A test lists those reducers.
  */
 import type { Answer, GuardContext } from '../../../protocols/store/declare.ts';
 import { refusalOfEnded } from '../../../work/endings/refusal.ts';
@@ -128,7 +128,8 @@ type OfKind<Command, Kind> = Command extends { readonly kind: infer Kinds }
     : never
   : never;
 
-const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>> } = {
+/** @internal */
+export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>> } = {
   'hosts.set': byKind,
   'hosts.vote': open,
 
@@ -221,20 +222,6 @@ const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded, Kind>>
   'documents.mark': ({ name }, sender) => ofPrefix(name, sender),
   'documents.disown': ({ name, scope }, sender) => ofPrefix(scope === 'agent' ? `${name}/` : name, sender),
 };
-
-/** These keep nothing of an agent, or ask the machine for an agent's voice themselves. */
-const openReducers = [
-  ...['counter', 'grant', 'machines', 'map', 'quotas', 'sequence', 'sessions', 'storage', 'totals', 'values'],
-  ...['auction', 'barrier', 'proposals', 'standIns', 'subjects'],
-  // It refuses the kinds with hosts itself.
-  'homes',
-  // It passes each of its own commands through this guard.
-  'endings',
-];
-
-/** Returns whether the guard has been told what to do with commands of this kind. @internal */
-export const isDecided = (kind: string): boolean =>
-  Object.hasOwn(checks, kind) || openReducers.includes(kind.slice(0, kind.indexOf('.')));
 
 /** Returns a refusal if the sender may not give this command, which has passed its reducer's schema. */
 export function guard(command: { readonly kind: string }, sender: GuardContext): Answer | undefined {

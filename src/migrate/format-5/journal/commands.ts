@@ -151,19 +151,6 @@ export const headSchema = v.strictObject({
 });
 export type Head = v.InferOutput<typeof headSchema>;
 
-/** `outcome` is the result of an ended run, or the reason why the run is stuck. */
-export const foundSchema = v.strictObject({ head: headSchema, outcome: v.optional(bytes()) });
-/** `next` is the cursor for the next page. */
-export const entriesSchema = v.strictObject({ entries: v.array(entryRow.schema), next: v.optional(integer) });
-export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
-/** The names of the workflows that live nodes define. */
-export const definedSchema = v.array(v.string());
-export const ownedSchema = v.strictObject({
-  /** [id, workflow, version, token, entries]. */
-  runs: v.array(v.tuple([v.string(), v.string(), integer, integer, integer])),
-  next: v.optional(integer),
-});
-
 /** Returns the topic that notifies a node of changes to the runs that it owns. */
 export const nodeTopic = (of: string): string => `journal/node/${of}`;
 /** Returns the topic that reports when a run changes its state or owner, or starts to wait. */

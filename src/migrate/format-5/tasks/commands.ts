@@ -177,25 +177,6 @@ export const taskRecord = v.strictObject({
 });
 export type TaskRecord = v.InferOutput<typeof taskRecord>;
 
-/** Questions that wait for a human, oldest task first. */
-export const openQuestions = v.array(
-  v.strictObject({
-    queue: v.string(),
-    key: v.string(),
-    question: v.string(),
-    holder: v.optional(v.strictObject({ node: knownNode, agent: v.optional(v.string()) })),
-    changedAt: v.number(),
-  }),
-);
-
-/** How many tasks each queue has in each state, in the order of `taskStates`. */
-export const queuesPage = v.strictObject({
-  queues: v.array(v.strictTuple([v.string(), v.array(whole())])),
-  next: v.optional(v.string()),
-});
-
-export const criteriaPage = v.strictObject({ criteria: v.array(bytes()), next: v.optional(turn) });
-
 /** A worker in the wait list of a queue. */
 export const waiterRecord = v.strictObject({ queue, holder, until: v.number() });
 export type Waiter = v.InferOutput<typeof waiterRecord>;

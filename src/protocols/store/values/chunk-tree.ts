@@ -10,7 +10,7 @@
  */
 import { hash } from 'node:crypto';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
-import { inSlices, type Sliced, type WorkClock } from '../../../base/runtime/slices.ts';
+import type { Sliced } from '../../../base/runtime/slices.ts';
 import { allocateChunk } from '../../../p2p/chunks/frames.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 
@@ -116,11 +116,6 @@ export function* cut(value: Uint8Array): Sliced<CutValue> {
     parts = above;
   } while (parts.length > 1);
   return { reference: parts[0] as Part, lists, data, chunk: (name) => lists.get(name) ?? dataChunk(data.get(name)) };
-}
-
-/** Returns the reference that these bytes have in small chunks. */
-export async function referenceTo(value: Uint8Array, clock: WorkClock): Promise<ValueReference> {
-  return (await inSlices(clock, cut(value))).reference;
 }
 
 const dataLevel = Uint8Array.of(0);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isDecided } from '../../../../src/agents/shared/guard/guard.ts';
+import { checks } from '../../../../src/agents/shared/guard/guard.ts';
 import { maxRulesOfNode } from '../../../../src/agents/shared/policy/host-commands.ts';
 import { fencedAfter } from '../../../../src/agents/shared/states/version-vector.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
@@ -53,6 +53,20 @@ function kindsIn(schema: Schema | string): string[] {
   expect(kinds).not.toContain('');
   return kinds;
 }
+
+/** These keep nothing of an agent, or ask the machine for an agent's voice themselves. */
+const openReducers = [
+  ...['counter', 'grant', 'machines', 'map', 'quotas', 'sequence', 'sessions', 'storage', 'totals', 'values'],
+  ...['auction', 'barrier', 'proposals', 'standIns', 'subjects'],
+  // It refuses the kinds with hosts itself.
+  'homes',
+  // It passes each of its own commands through this guard.
+  'endings',
+];
+
+/** Returns whether the guard has been told what to do with commands of this kind. */
+const isDecided = (kind: string): boolean =>
+  Object.hasOwn(checks, kind) || openReducers.includes(kind.slice(0, kind.indexOf('.')));
 
 describe('the guard', () => {
   it('has been told what to do with every kind of command', () => {

@@ -1,6 +1,5 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { referenceTo } from '../../../../src/protocols/store/values/chunk-tree.ts';
 import { ValueStore } from '../../../../src/protocols/store/values/value-store.ts';
 import { MemoryChunkStore } from '../../../../src/storage/chunk-store.ts';
 import { runs } from '../../../simulation/seeds.ts';
@@ -86,7 +85,7 @@ test('a value that shares most of another takes little more space, and outlives 
   const first = await store.put(valueAt(0).bytes);
   const before = chunks.bytes;
   const second = await store.put(valueAt(1).bytes);
-  expect(second).toEqual(await referenceTo(valueAt(1).bytes, stillClock));
+  expect(second).toEqual(cutNow(valueAt(1).bytes).reference);
   expect(chunks.bytes - before).toBeLessThan(20_000);
   store.release(first.hash);
   await store.collect();

@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import type { Value } from '../../../../src/base/value.ts';
-import * as former from '../../../../src/migrate/format-5/journal/commands.ts';
 import { stuckTopic } from '../../../../src/work/workflows/journal/commands.ts';
 import { costly, runs } from '../../../simulation/seeds.ts';
+import * as former from './format-5-answers.ts';
 import { FormerMachine, Journals, nodes } from './journals.ts';
 import { opening, resolved, scripts } from './scripts.ts';
 

@@ -1,22 +1,48 @@
 /** Below the limits of format 5, rows behave like its reducer, from the start or after a conversion at any point. */
+
 import fc from 'fast-check';
 import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import * as released from '../../../../../src/migrate/format-5/tasks/commands.ts';
 import { decodeStored } from '../../../../../src/protocols/store/client/answers.ts';
+import { bytes, integer, knownNode, whole } from '../../../../../src/protocols/store/machine/shapes.ts';
 import { costly, seeds } from '../../../../simulation/seeds.ts';
 import { day, nothing, Replica } from './replica.ts';
 import { play, queues, type Step, steps } from './steps.ts';
 
+// The clients of format 5 parse answers with these schemas.
+
+/** Questions that wait for a human, oldest task first. */
+const openQuestions = v.array(
+  v.strictObject({
+    queue: v.string(),
+    key: v.string(),
+    question: v.string(),
+    holder: v.optional(v.strictObject({ node: knownNode, agent: v.optional(v.string()) })),
+    changedAt: v.number(),
+  }),
+);
+
+/** How many tasks each queue has in each state, in the order of `taskStates`. */
+const queuesPage = v.strictObject({
+  queues: v.array(v.strictTuple([v.string(), v.array(whole())])),
+  next: v.optional(v.string()),
+});
+
+const criteriaPage = v.strictObject({
+  criteria: v.array(bytes()),
+  next: v.optional(v.strictTuple([integer, whole()])),
+});
+
 /** Everything that a released client can read, checked with its schemas. */
 function seen(replica: Replica): unknown {
   return {
-    queues: v.parse(released.queuesPage, replica.query({ kind: 'tasks.queues' })),
-    questions: v.parse(released.openQuestions, replica.query({ kind: 'tasks.questions' })),
+    queues: v.parse(queuesPage, replica.query({ kind: 'tasks.queues' })),
+    questions: v.parse(openQuestions, replica.query({ kind: 'tasks.questions' })),
     each: queues.map((queue) => ({
       tasks: v.parse(v.array(released.taskRecord), replica.list(queue)),
       byState: released.taskStates.map((state) => replica.list(queue, state).map(({ key }) => key)),
-      criteria: v.parse(released.criteriaPage, replica.query({ kind: 'tasks.criteria', queue })),
+      criteria: v.parse(criteriaPage, replica.query({ kind: 'tasks.criteria', queue })),
     })),
   };
 }
