@@ -27,8 +27,6 @@ export class Endpoint<Node extends ConnectedNode = ConnectedNode> {
   handshake!: Handshake;
   /** False once this side knows that the connection is over. */
   alive = true;
-  /** True when the peer announced the close. */
-  byeReceived = false;
   /** True if a firewall has lost the connection's state. All traffic is dropped, and neither side is notified. */
   forgotten = false;
   /** The number of deliveries that have arrived here. See `Network.progress`. */
@@ -145,9 +143,7 @@ export function handshakeOf(endpoint: Endpoint, mine: Hello, events: HandshakeEv
   return new Handshake(mine, {
     ...events,
     send: (frame) => endpoint.transmit(() => endpoint.other.handshake.receive(frame)),
-    onBye: () => {
-      endpoint.byeReceived = true;
-    },
+    onBye: () => undefined,
     onPong: () => {
       for (const waiter of endpoint.pongWaiters.splice(0)) waiter(true);
     },

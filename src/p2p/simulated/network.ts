@@ -344,7 +344,6 @@ export class SimulatedNetwork implements Network {
 
   #closeConnection(endpoint: Endpoint): void {
     endpoint.transmit(() => {
-      endpoint.other.byeReceived = true;
       endpoint.other.network.#lost(endpoint.other, true);
     });
     this.#lost(endpoint, true);

@@ -31,14 +31,6 @@ import type { SendOn } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
 import type { WaitingCalls } from './waiting-calls.ts';
 
-export interface DispatcherCounters {
-  /** The number of invocations started, and (`failures`) how many of their handlers threw. */
-  invocations: number;
-  failures: number;
-  /** The number of messages rejected before they reached a handler. */
-  refused: number;
-}
-
 export interface DispatcherOptions extends AgentQueuesOptions {
   /** Creates the `context.mesh` of a handler. */
   readonly scoped: (invocation: Invocation) => Messaging;
@@ -62,7 +54,8 @@ const resolved = Promise.resolve();
 
 export class Dispatcher implements RunHost {
   readonly clock: Clock;
-  readonly counters: DispatcherCounters = { invocations: 0, failures: 0, refused: 0 };
+  /** The number of messages rejected before they reached a handler. */
+  refused = 0;
   readonly queues: AgentQueues;
   readonly keyed: KeyedRuns;
   confirm: Confirm | undefined;
@@ -173,7 +166,6 @@ export class Dispatcher implements RunHost {
       for (let check = this.#nextCheck(invocation); check !== undefined; check = this.#nextCheck(invocation)) {
         if (!(await check) || !invocation.isWanted) return;
       }
-      this.counters.invocations += 1;
       const parts = { runs: this.durable as DurableRuns, results: this.#results, waiting: this.waiting };
       await answerDurably(parts, invocation, method, invocation.confirmedSender);
     } catch (error) {
@@ -323,7 +315,7 @@ export class Dispatcher implements RunHost {
   }
 
   #refuse(invocation: Invocation, error: QuorateError): void {
-    this.counters.refused += 1;
+    this.refused += 1;
     invocation.end();
     invocation.fail(error);
   }
@@ -359,7 +351,6 @@ export class Dispatcher implements RunHost {
     }
     invocation.phase = 'running';
     invocation.index = queue.running.push(invocation) - 1;
-    this.counters.invocations += 1;
     try {
       const { begin } = this.#options;
       const result = begin === undefined ? invocation.runHandler() : runTraced(invocation, begin(invocation));
@@ -388,7 +379,6 @@ export class Dispatcher implements RunHost {
   }
 
   #failed(queue: AgentQueue, invocation: Invocation, thrown: unknown): void {
-    this.counters.failures += 1;
     this.threw(invocation, thrown);
     const error = handlerFailed(invocation.agent, invocation.method, thrown);
     invocation.activity?.end(error);

@@ -64,10 +64,7 @@ export interface MessagingStatus {
   /** The number of queued and running messages for local agents. */
   readonly active: number;
   readonly retries: number;
-  readonly invocations: number;
-  readonly handlerFailures: number;
   readonly refused: number;
-  readonly draining: boolean;
 }
 
 /** Wraps each call to an agent by its id. */
@@ -186,15 +183,11 @@ export class LocalMessaging implements Messaging {
   }
 
   status(): MessagingStatus {
-    const { invocations, failures, refused } = this.dispatcher.counters;
     return {
       mailboxes: this.dispatcher.queues.mailboxes(),
       active: this.dispatcher.active,
       retries: this.router.retries,
-      invocations,
-      handlerFailures: failures,
-      refused,
-      draining: this.dispatcher.draining,
+      refused: this.dispatcher.refused,
     };
   }
 

@@ -18,7 +18,6 @@ export interface ClockReading {
 
 /** The time-related state of a replica. */
 export interface Timekeeping {
-  readonly replicated: { readonly time: number };
   /** The last time agreed on since this replica started. */
   agreed: ClockReading | undefined;
   /** This replica's estimate of the agreed time. Each view resets it to `agreed`. */

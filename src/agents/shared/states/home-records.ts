@@ -74,11 +74,7 @@ export class HomeRecords {
     yield* merged(homes, (home) => this.at(home).saved(prefix, options), idOf, onAbsent);
   }
 
-  count(kind: string, options?: OrderingOptions): Promise<number> {
-    return sumOf(this.#homes.all(kind), (home) => this.at(home).count(kind, options));
-  }
-
-  /** Like `count` for several kinds. A home that is absent for one of them counts for none. */
+  /** Counts the agents of each kind. A home that is absent for one of them counts for none. */
   async counts(kinds: readonly string[], { onAbsent, ...options }: OrderingOptions & AcrossHomes): Promise<number[]> {
     const homesOf = kinds.map((kind) => this.#homes.all(kind));
     const countIn = (home: Home): Promise<number[]> =>

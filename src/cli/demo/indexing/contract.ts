@@ -11,7 +11,6 @@ export interface IndexRequest {
 
 /** Terms and counts are two parallel lists, which takes half the space of a list of pairs. */
 export interface IndexReply {
-  readonly batch: number;
   readonly files: number;
   readonly words: number;
   readonly postings: number;

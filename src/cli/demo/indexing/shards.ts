@@ -28,7 +28,7 @@ export class Shards {
     const left = this.#paceMs - (performance.now() - started);
     if (left > 0) await sleep(left, undefined, { signal });
     await this.#save([...this.#shards.keys()]);
-    return { batch, ...totals, terms: [...terms.keys()], counts: [...terms.values()] };
+    return { ...totals, terms: [...terms.keys()], counts: [...terms.values()] };
   };
 
   readonly search = ({ terms, batches }: SearchRequest): SearchReply => {

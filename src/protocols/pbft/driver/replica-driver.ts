@@ -50,7 +50,6 @@ export interface ReplicaStatus {
   readonly primary: NodeId;
   /** False while the group changes its view. */
   readonly active: boolean;
-  readonly suspecting: boolean;
   readonly executed: number;
   /** How many batches this replica lags behind, according to its peers. */
   readonly behind: number;
@@ -227,13 +226,12 @@ export class ReplicaDriver {
   }
 
   status(): ReplicaStatus {
-    const { group, view, active, suspecting, log } = this.#state;
+    const { group, view, active, log } = this.#state;
     return {
       epoch: group.epoch,
       view,
       primary: primaryOf(group, view),
       active,
-      suspecting,
       executed: executedBy(this.#state),
       behind: behind(this.#state),
       stable: log.low,

@@ -143,15 +143,15 @@ export class HeadObject {
   }
 
   /** Finds out whether the current group runs, without writing. That takes at most a lease. */
-  async observe(clock: Clock, signal?: AbortSignal): Promise<Sighting & { readonly isLive: boolean }> {
-    const first = await this.read(signal);
+  async observe(clock: Clock): Promise<Sighting & { readonly isLive: boolean }> {
+    const first = await this.read();
     const isLongGone = clock.wallNow() - (first.object?.modifiedAt ?? 0) > leaseMs + maxSkewMs;
     const end = isLongGone ? Number.NEGATIVE_INFINITY : clock.now() + leaseMs;
-    for (let seen = first, readAt = clock.now(); ; seen = await this.read(signal)) {
+    for (let seen = first, readAt = clock.now(); ; seen = await this.read()) {
       if (seen.object === undefined || seen.head?.isReleased === true) return { ...seen, isLive: false };
       const isLive = seen.head?.beat !== first.head?.beat;
       if (isLive || readAt >= end) return { ...seen, isLive };
-      await pause(clock, watchMs, signal);
+      await pause(clock, watchMs);
       readAt = clock.now();
     }
   }

@@ -65,8 +65,8 @@ export class Certifier {
     }
   }
 
-  onCertified(from: NodeId, frame: Certified): boolean {
-    return this.#questions.answer(from, frame.id, frame);
+  onCertified(from: NodeId, frame: Certified): void {
+    this.#questions.answer(from, frame.id, frame);
   }
 }
 

@@ -130,8 +130,8 @@ export class GroupFinder {
     return this.#said.values().find((said) => idOf(said) === group);
   }
 
-  /** Resolves with the group, or with undefined when it is still to be learnt. */
-  async start(): Promise<GroupDefinition | undefined> {
+  /** Follows the group if it is known already, and asks the peers for theirs. */
+  async start(): Promise<void> {
     const { founders, meshName, network } = this.#parts;
     // The operator's configuration and the saved group take precedence over what peers report.
     const saved = await this.#remembered();
@@ -150,7 +150,6 @@ export class GroupFinder {
     if (definition !== undefined) this.#follow(definition, own === undefined ? (this.#heard?.from ?? []) : []);
     for (const peer of network.peers()) this.#ask(peer);
     if (definition !== undefined && saved === undefined) await this.#remember(definition);
-    return definition;
   }
 
   /** Founds the group with one validator, unless a group is known by now. Rejects if it cannot be saved. */

@@ -208,12 +208,12 @@ export class ValueReplicator {
   }
 
   /** Resolves once every value that is in use now is on this disk, or is released, or is on no validator's. */
-  complete(signal?: AbortSignal): Promise<void> {
+  complete(): Promise<void> {
     if (this.#stopping.signal.aborted) return Promise.reject(this.#stopping.signal.reason);
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#waiting.push(resolve);
     this.#sweepIn(0);
-    return untilAborted(untilAborted(promise, this.#stopping.signal), signal);
+    return untilAborted(promise, this.#stopping.signal);
   }
 
   /** Afterwards the store is not used any more. */
