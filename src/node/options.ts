@@ -392,7 +392,11 @@ export interface CoordinationOptions {
    * @defaultValue a third of the free disk space, adjusted as that changes. Without a disk, an eighth of the memory
    */
   readonly quotaBytes?: number;
-  /** @deprecated Leave it out: larger chunks made no save faster, and are no longer written. `true` logs a warning. */
+  /**
+   * Has no effect, because larger chunks made no save faster. `true` logs a warning.
+   * @defaultValue false
+   * @deprecated Leave it out. Values that were stored with it still open.
+   */
   readonly largeChunks?: boolean;
 }
 

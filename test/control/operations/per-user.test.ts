@@ -86,7 +86,7 @@ it('searches awake and sleeping agents by criteria, and for a client only below 
   expect(await quorate('agents search')).toMatch(/^4 .*no agent 'search'/);
 
   const api = await apiOf(mesh);
-  const typed = await api.send(`agents/durable/search`, {
+  const typed = await api.send('agents/search', {
     method: 'POST',
     body: '{"where":"kind=judge  custom.language=py"}',
   });
