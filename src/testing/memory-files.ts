@@ -1,4 +1,5 @@
 /** An in-memory disk for the logs of simulated nodes. It survives simulated restarts and never fails. */
+import { getOrInsert } from '../base/collections/maps.ts';
 import type { GroupDefinition } from '../protocols/store/group/definition.ts';
 import type { StoreFiles, StoreName } from '../protocols/store/group/state/stores.ts';
 import { type ChunkStore, MemoryChunkStore } from '../storage/chunk-store.ts';
@@ -95,9 +96,7 @@ export class MemoryStores implements StoreFiles {
   }
 
   async openStore(_: GroupDefinition, name: StoreName): Promise<ChunkStore> {
-    const store = this.#stores.get(name) ?? new MemoryChunks(this.#delay);
-    this.#stores.set(name, store);
-    return store;
+    return getOrInsert(this.#stores, name, () => new MemoryChunks(this.#delay));
   }
 
   async removeStore(_: GroupDefinition, name: StoreName): Promise<void> {

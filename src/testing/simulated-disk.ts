@@ -1,4 +1,5 @@
 /** The storage of a simulated node for one home: its validator's logs and stores, its feed journal and its documents. */
+import { getOrInsert } from '../base/collections/maps.ts';
 import type { Identity } from '../base/identity/identity.ts';
 import type { Clock } from '../base/runtime/clock.ts';
 import { withMachineForLog } from '../migrate/load.ts';
@@ -101,12 +102,10 @@ export class SimulatedDisk implements ValidatorFiles {
   }
 
   #filesOf(group: GroupDefinition): GroupFiles {
-    const files = this.#groups.get(idOf(group)) ?? {
+    return getOrInsert(this.#groups, idOf(group), () => ({
       log: new MemoryFiles(this.#delay),
       stores: new MemoryStores(this.#delay),
       beganAt: undefined,
-    };
-    this.#groups.set(idOf(group), files);
-    return files;
+    }));
   }
 }

@@ -66,14 +66,14 @@ export class Sorted<T> {
   /** Returns the position of the first element that is at least `item`, or else the end of the last block. */
   #placeOf(item: T): { readonly index: number; readonly block: T[]; readonly at: number } {
     const isBelow = (other: T | undefined): boolean => this.#compare(other as T, item) < 0;
-    const index = countOf(this.#blocks.length - 1, (n) => isBelow(this.#blocks[n]?.at(-1)));
+    const index = partitionPoint(this.#blocks.length - 1, (n) => isBelow(this.#blocks[n]?.at(-1)));
     const block = this.#blocks[index] ?? [];
-    return { index, block, at: countOf(block.length, (n) => isBelow(block[n])) };
+    return { index, block, at: partitionPoint(block.length, (n) => isBelow(block[n])) };
   }
 }
 
 /** Counts the numbers below `most` for which `isLow` is true, by binary search. They must form a prefix. */
-function countOf(most: number, isLow: (n: number) => boolean): number {
+export function partitionPoint(most: number, isLow: (n: number) => boolean): number {
   let [low, high] = [0, most];
   while (low < high) {
     const middle = (low + high) >>> 1;

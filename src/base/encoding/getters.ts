@@ -6,6 +6,7 @@
  * throws that error when the receiver reads it.
  */
 import { ignorePromise } from '../catching.ts';
+import { getOrInsert } from '../collections/maps.ts';
 import { describeThrown, reviveThrown, type Thrown } from '../thrown.ts';
 import type { Value } from '../value.ts';
 import { type Fields, gettersField } from './extensions.ts';
@@ -29,16 +30,13 @@ function namesIn(prototype: object | null): readonly string[] {
   const parent: object | null = prototype && Object.getPrototypeOf(prototype);
   // The root is `Object.prototype`, perhaps of another realm.
   if (prototype === null || parent === null) return [];
-  let names = namesByPrototype.get(prototype);
-  if (names === undefined) {
+  return getOrInsert(namesByPrototype, prototype, () => {
     const own = Object.entries(Object.getOwnPropertyDescriptors(prototype));
-    names = [
+    return [
       ...own.flatMap(([name, { get }]) => (get !== undefined && travels(name) ? [name] : [])),
       ...namesIn(parent).filter((name) => !Object.hasOwn(prototype, name)),
     ];
-    namesByPrototype.set(prototype, names);
-  }
-  return names;
+  });
 }
 
 /** Returns the names of the getters that travel with an instance. */

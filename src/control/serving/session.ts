@@ -1,5 +1,6 @@
 /** A serving session defines one client's offers on this node, and removes them when the client drains or is lost. */
 import { warnUnless } from '../../base/catching.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { copies } from '../../base/copies.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { forwarded, HostLost } from '../../base/forwarding.ts';
@@ -20,9 +21,7 @@ const stages = [['agent'], ['kind'], ['workflow', 'queue']] as const;
 const byNode = new WeakMap<Mesh['access'], { readonly pools: Map<string, Pool>; readonly resuming: Resuming }>();
 
 function sharedOn(mesh: Mesh) {
-  const shared = byNode.get(mesh.access) ?? { pools: new Map<string, Pool>(), resuming: new Resuming(mesh) };
-  byNode.set(mesh.access, shared);
-  return shared;
+  return getOrInsert(byNode, mesh.access, () => ({ pools: new Map<string, Pool>(), resuming: new Resuming(mesh) }));
 }
 
 function poolOf(mesh: Mesh, offer: Offer): Pool {

@@ -5,6 +5,7 @@
  * throws only later, halfway through the honest update that deletes one of them.
  */
 import * as Y from 'yjs';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { maxDepth, Refusal } from './limits.ts';
 import {
   type DeleteSet,
@@ -101,9 +102,7 @@ class Layout {
     const clock = Math.max(id.clock, from);
     const len = endOf(struct) - 1 - clock;
     if (len > 0) {
-      const ranges = this.overwritten.clients.get(id.client) ?? [];
-      ranges.push({ clock, len });
-      this.overwritten.clients.set(id.client, ranges);
+      getOrInsert(this.overwritten.clients, id.client, () => []).push({ clock, len });
     }
     return list;
   }

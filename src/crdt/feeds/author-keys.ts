@@ -1,6 +1,7 @@
 /** An LRU cache of imported public keys, keyed by their raw bytes. Importing a key costs about 25 µs. */
 import type { KeyObject } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { type NodeId, nodeIdFromPublicKey, verifyKeyFromPublicKey } from '../../base/identity/node-id.ts';
 
 export class AuthorKey {
@@ -29,11 +30,6 @@ export class AuthorKeys {
 
   get(raw: Uint8Array): AuthorKey {
     const text = Buffer.from(raw.buffer, raw.byteOffset, raw.length).toString('latin1');
-    let known = this.#known.get(text);
-    if (known === undefined) {
-      known = new AuthorKey(raw);
-      this.#known.set(text, known);
-    }
-    return known;
+    return getOrInsert(this.#known, text, () => new AuthorKey(raw));
   }
 }

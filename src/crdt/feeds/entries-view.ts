@@ -9,6 +9,7 @@
  * - `of(key)` holds exactly the entries of visible authors, and no undefined value;
  * - each call that changes `of(key)` or `hiddenOf(key)` notifies the listener once, after all its changes are applied.
  */
+import { getOrInsert, SetMap } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 
@@ -25,7 +26,7 @@ export class EntriesView {
   /** Key → author → value, of visible authors. */
   readonly #visible = new Map<string, Map<NodeId, Value>>();
   /** Author → its keys in `#visible`. */
-  readonly #keysOf = new Map<NodeId, Set<string>>();
+  readonly #keysOf = new SetMap<NodeId, string>();
   /** Author → key → value, of hidden authors. */
   readonly #hidden = new Map<NodeId, Map<string, Value>>();
   readonly #onKeys: (keys: ReadonlySet<string>) => void;
@@ -109,23 +110,15 @@ export class EntriesView {
   }
 
   #write(author: NodeId, key: string, value: Value): boolean {
-    let entries = this.#visible.get(key);
     if (value === undefined) {
+      const entries = this.#visible.get(key);
       if (entries === undefined || !entries.delete(author)) return false;
       if (entries.size === 0) this.#visible.delete(key);
-      const keys = this.#keysOf.get(author);
-      keys?.delete(key);
-      if (keys?.size === 0) this.#keysOf.delete(author);
+      this.#keysOf.remove(author, key);
       return true;
     }
-    if (entries === undefined) {
-      entries = new Map();
-      this.#visible.set(key, entries);
-    }
-    entries.set(author, value);
-    const keys = this.#keysOf.get(author);
-    if (keys === undefined) this.#keysOf.set(author, new Set([key]));
-    else keys.add(key);
+    getOrInsert(this.#visible, key, () => new Map()).set(author, value);
+    this.#keysOf.add(author, key);
     return true;
   }
 }

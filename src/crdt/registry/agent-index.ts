@@ -6,6 +6,8 @@
  * Buckets are sorted by id, so results are ordered, but they are sorted lazily. Additions and removals are buffered
  * until the next read, which walks the bucket anyway. So the cost of a change does not depend on the number of agents.
  */
+import { getOrInsert } from '../../base/collections/maps.ts';
+import { partitionPoint } from '../../base/collections/sorted.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { IndexedField, Test } from './criteria.ts';
 import type { AgentRecord } from './record.ts';
@@ -37,14 +39,7 @@ function keysOf(record: AgentRecord, field: BucketField): readonly string[] {
 
 /** Returns the index that `id` has, or would have, in the sorted bucket. */
 function position(bucket: readonly Slot[], id: AgentId): number {
-  let low = 0;
-  let high = bucket.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((bucket[middle] as Slot).id < id) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(bucket.length, (at) => (bucket[at] as Slot).id < id);
 }
 
 /** A set of slots that is read in order of their ids. */
@@ -139,13 +134,7 @@ export class AgentIndex {
         if (bucket?.size === 0) buckets.delete(key);
       }
       for (const key of now) {
-        if (old.includes(key)) continue;
-        let bucket = buckets.get(key);
-        if (bucket === undefined) {
-          bucket = new Bucket();
-          buckets.set(key, bucket);
-        }
-        bucket.add(slot);
+        if (!old.includes(key)) getOrInsert(buckets, key, () => new Bucket()).add(slot);
       }
     }
   }

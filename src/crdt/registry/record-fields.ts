@@ -8,6 +8,7 @@
  */
 import type { OptionNames } from '../../base/checks/arguments.ts';
 import { freezeMap } from '../../base/collections/frozen.ts';
+import { memoized } from '../../base/collections/maps.ts';
 import { copyFields } from '../../base/encoding/field-names.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -69,16 +70,7 @@ const preferences = {
  * copies. Interning saves memory and makes comparisons cache-friendly. It is only an optimisation, so the table is
  * cleared when it is full.
  */
-const shared = new Map<string, string>();
-const maxShared = 4096;
-
-function share(name: string): string {
-  const known = shared.get(name);
-  if (known !== undefined) return known;
-  if (shared.size >= maxShared) shared.clear();
-  shared.set(name, name);
-  return name;
-}
+const share = memoized(4_096, (name: string): string => name);
 
 type Reader<T> = (value: unknown, problems: Problems) => T | undefined;
 

@@ -5,6 +5,7 @@
  */
 import { IncomingMessage, Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { SetMap } from '../../base/collections/maps.ts';
 import { subnetOf } from '../../base/identity/subnet.ts';
 import { SlicedSocket } from './sliced-socket.ts';
 
@@ -106,12 +107,12 @@ class LimitedRequest extends IncomingMessage {
 class ConnectionSlots {
   most = fewConnections;
   /** The connections of each address, oldest first. */
-  readonly #byAddress = new Map<string, Set<Socket>>();
+  readonly #byAddress = new SetMap<string, Socket>();
   #taken = 0;
 
   take(socket: Socket): void {
     const address = subnetOf(socket.remoteAddress ?? '');
-    this.#byAddress.set(address, (this.#byAddress.get(address) ?? new Set()).add(socket));
+    this.#byAddress.add(address, socket);
     this.#taken += 1;
     socket.once('close', () => this.#leave(address, socket));
     if (this.#taken > this.most) this.#makeRoom();
@@ -131,9 +132,6 @@ class ConnectionSlots {
   }
 
   #leave(address: string, socket: Socket): void {
-    const there = this.#byAddress.get(address);
-    if (there?.delete(socket) !== true) return;
-    this.#taken -= 1;
-    if (there.size === 0) this.#byAddress.delete(address);
+    if (this.#byAddress.remove(address, socket)) this.#taken -= 1;
   }
 }

@@ -14,6 +14,8 @@
  * - `subjectsOf` is its exact inverse over the members.
  */
 import { createHash } from 'node:crypto';
+import { memoized } from '../../base/collections/maps.ts';
+import { partitionPoint } from '../../base/collections/sorted.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 
 /**
@@ -107,33 +109,22 @@ export class Rings {
   }
 }
 
-/** A cache of node hashes, shared by all rings in the process. */
-const places = new Map<NodeId, RingPosition>();
 const maxPositions = 65_536;
 
-function positionOf(id: NodeId): RingPosition {
-  const known = places.get(id);
-  if (known !== undefined) return known;
+/** Hashes a node id for each ring. All rings in the process share the results. */
+const positionOf = memoized(maxPositions, (id: NodeId): RingPosition => {
   const at = Array.from({ length: ringCount }, (_, ring) =>
     createHash('sha256').update(Uint8Array.of(ring)).update(id).digest().readBigUInt64BE(0),
   );
-  const position = { id, at };
-  if (places.size >= maxPositions) places.clear();
-  places.set(id, position);
-  return position;
-}
+  return { id, at };
+});
 
 /** Returns the index that `position` has, or would have, on a ring. Equal hashes are ordered by id. */
 function indexIn(order: readonly RingPosition[], ring: number, position: RingPosition): number {
   const at = position.at[ring] as bigint;
-  let low = 0;
-  let high = order.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    const other = order[middle] as RingPosition;
+  return partitionPoint(order.length, (index) => {
+    const other = order[index] as RingPosition;
     const otherAt = other.at[ring] as bigint;
-    if (otherAt < at || (otherAt === at && other.id < position.id)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+    return otherAt < at || (otherAt === at && other.id < position.id);
+  });
 }

@@ -8,6 +8,7 @@
  *
  * Invariant. At most `maxSlots` connections wait. An evicted connection is notified once.
  */
+import { SetMap } from '../../base/collections/maps.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 
 /** Enough for a mesh whose nodes all start at once. */
@@ -25,7 +26,7 @@ interface Slot {
 export class PendingConnections {
   readonly #clock: Clock;
   /** Each set is in order of arrival. */
-  readonly #byAddress = new Map<string, Set<Slot>>();
+  readonly #byAddress = new SetMap<string, Slot>();
   #taken = 0;
 
   constructor(clock: Clock) {
@@ -36,7 +37,7 @@ export class PendingConnections {
   enter(address: string, lose: () => void): (() => void) | undefined {
     if (this.#taken >= maxSlots && !this.#evictFor(address)) return undefined;
     const slot = { address, since: this.#clock.now(), lose };
-    this.#byAddress.set(address, (this.#byAddress.get(address) ?? new Set()).add(slot));
+    this.#byAddress.add(address, slot);
     this.#taken += 1;
     return () => this.#leave(slot);
   }
@@ -70,10 +71,6 @@ export class PendingConnections {
   }
 
   #leave(slot: Slot): void {
-    const { address } = slot;
-    const there = this.#byAddress.get(address);
-    if (there?.delete(slot) !== true) return;
-    this.#taken -= 1;
-    if (there.size === 0) this.#byAddress.delete(address);
+    if (this.#byAddress.remove(slot.address, slot)) this.#taken -= 1;
   }
 }

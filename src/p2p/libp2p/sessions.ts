@@ -6,6 +6,7 @@
  * other as soon as it has no channels. A direct connection is always preferred to a relayed one.
  */
 import type { Connection } from '@libp2p/interface';
+import { SetMap } from '../../base/collections/maps.ts';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duplicate, type Sibling } from '../handshake/hello.ts';
@@ -35,7 +36,7 @@ export interface SessionsPort extends Omit<PeerSessionPort, 'sibling' | 'opening
 export class Sessions {
   readonly #port: SessionsPort;
   readonly #byConnection = new Map<Connection, PeerSession>();
-  readonly #byPeer = new Map<NodeId, Set<PeerSession>>();
+  readonly #byPeer = new SetMap<NodeId, PeerSession>();
   /** Peers that `onAdmitted` announced and `onGone` has not. */
   readonly #connected = new Set<NodeId>();
   readonly #openings: Allowances;
@@ -88,12 +89,7 @@ export class Sessions {
       onAdmitted: (admitted) => this.#onAdmitted(admitted),
     });
     this.#byConnection.set(connection, session);
-    let sessions = this.#byPeer.get(peer);
-    if (sessions === undefined) {
-      sessions = new Set();
-      this.#byPeer.set(peer, sessions);
-    }
-    sessions.add(session);
+    this.#byPeer.add(peer, session);
     return session;
   }
 
@@ -104,8 +100,7 @@ export class Sessions {
     const wasAdmitted = session.handshake.admitted;
     this.#byConnection.delete(connection);
     const others = this.#byPeer.get(peer);
-    others?.delete(session);
-    if (others?.size === 0) this.#byPeer.delete(peer);
+    this.#byPeer.remove(peer, session);
     session.onClosed();
     if (!wasAdmitted) return;
     const last = this.#connected.has(peer) && ![...(others ?? [])].some((other) => other.handshake.admitted);

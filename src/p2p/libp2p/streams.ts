@@ -1,6 +1,7 @@
 /** A node's channels: which protocols it accepts, from which peers, and how many channels at a time. */
 
 import type { Connection, Libp2p, Stream } from '@libp2p/interface';
+import { addCount } from '../../base/collections/maps.ts';
 import { asError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -104,11 +105,9 @@ export class Streams {
       this.#port.refused(peer, `more than ${open} channels of ${protocol}`);
       return;
     }
-    handler.open.set(peer, open + 1);
+    addCount(handler.open, peer, 1);
     const channel = this.#newChannel(stream, session, handler.limits.maxFrameBytes, () => {
-      const left = (handler.open.get(peer) ?? 1) - 1;
-      if (left > 0) handler.open.set(peer, left);
-      else handler.open.delete(peer);
+      addCount(handler.open, peer, -1);
     });
     try {
       handler.onChannel(channel);

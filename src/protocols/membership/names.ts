@@ -1,5 +1,6 @@
 /** Display names of nodes. The end of the id is appended to a name that is not unique. */
 
+import { addCount } from '../../base/collections/maps.ts';
 import { endOfId } from '../../base/identity/node-id.ts';
 
 /**
@@ -14,16 +15,14 @@ export class NodeNames {
     if (this.#names.get(id) === name) return;
     this.delete(id);
     this.#names.set(id, name);
-    this.#holders.set(name, (this.#holders.get(name) ?? 0) + 1);
+    addCount(this.#holders, name, 1);
   }
 
   delete(id: string): void {
     const name = this.#names.get(id);
     if (name === undefined) return;
     this.#names.delete(id);
-    const others = (this.#holders.get(name) as number) - 1;
-    if (others === 0) this.#holders.delete(name);
-    else this.#holders.set(name, others);
+    addCount(this.#holders, name, -1);
   }
 
   textOf(id: string): string {

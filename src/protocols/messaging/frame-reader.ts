@@ -4,6 +4,7 @@
  * exceeds its budget is paused.
  */
 
+import { addCount } from '../../base/collections/maps.ts';
 import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
@@ -46,16 +47,12 @@ export class FrameReader {
 
   /** Pauses the channel until `until` resolves and all its other pauses have ended. */
   async pause(channel: Channel, until: Promise<unknown>): Promise<void> {
-    this.#paused.set(channel, (this.#paused.get(channel) ?? 0) + 1);
+    addCount(this.#paused, channel, 1);
     channel.pause();
     await until;
-    const others = (this.#paused.get(channel) ?? 1) - 1;
-    if (others > 0) this.#paused.set(channel, others);
-    else {
-      this.#paused.delete(channel);
-      // Resume even if the channel has closed, because a paused channel does not emit its close event.
-      channel.resume();
-    }
+    const others = addCount(this.#paused, channel, -1);
+    // Resume even if the channel has closed, because a paused channel does not emit its close event.
+    if (others === 0) channel.resume();
   }
 
   #allowed(channel: Channel): Promise<void> {

@@ -1,6 +1,7 @@
 /** The types of `ref`, and the small proxy behind it. */
 
 import type { Arrived } from '../../base/arrived.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { hasExtraArgument } from '../../base/extra-argument.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -80,12 +81,7 @@ export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria):
       // `await` reads `then`, `JSON.stringify` reads `toJSON`, and `String` reads methods of `Object.prototype`.
       if (typeof name !== 'string' || name === 'then' || name === 'toJSON') return undefined;
       if (name in Object.prototype) return Reflect.get(Object.prototype, name);
-      let method = methods.get(name);
-      if (method === undefined) {
-        method = refMethod(messaging, target, name);
-        methods.set(name, method);
-      }
-      return method;
+      return getOrInsert(methods, name, () => refMethod(messaging, target, name));
     },
   }) as AgentRef<Api>;
 }

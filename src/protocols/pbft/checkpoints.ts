@@ -9,11 +9,12 @@
  * - A replica signs a checkpoint only after the executed batches are on disk. So every proof has f + 1 honest signers
  *   that can recompute the state after a crash. New views start from that state, and drop what came before.
  */
+import { getOrInsert } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { encodeMessage, encodeStable, headDigest } from './encoding.ts';
 import { type Group, isValidator, quorumOf } from './group.ts';
 import { collectGarbage } from './log.ts';
-import { type Checkpoint, type CheckpointProof, checkpointBytes, type Digest, type Message } from './messages.ts';
+import { type Checkpoint, type CheckpointProof, checkpointBytes, type Message } from './messages.ts';
 import { resetForNewView } from './pending.ts';
 import { type Snapshot, takeSnapshot } from './replicated.ts';
 import {
@@ -110,11 +111,7 @@ export function resumeCheckpoints(turn: Turn): void {
 }
 
 function votesFor(state: ReplicaState, seq: number): Map<NodeId, Checkpoint> {
-  const known = state.checkpoints.get(seq);
-  if (known !== undefined) return known;
-  const fresh = new Map<NodeId, Checkpoint>();
-  state.checkpoints.set(seq, fresh);
-  return fresh;
+  return getOrInsert(state.checkpoints, seq, () => new Map<NodeId, Checkpoint>());
 }
 
 export function onCheckpoint(turn: Turn, vote: Checkpoint): void {
@@ -131,12 +128,7 @@ export function checkStable(turn: Turn, seq: number): void {
   const { state } = turn;
   const snapshot = state.snapshots.get(seq);
   if (snapshot === undefined) return; // This replica lags. Peers answer its status with the proof.
-  const byDigest = new Map<Digest, Checkpoint[]>();
-  for (const vote of state.checkpoints.get(seq)?.values() ?? []) {
-    const same = byDigest.get(vote.digest) ?? [];
-    same.push(vote);
-    byDigest.set(vote.digest, same);
-  }
+  const byDigest = Map.groupBy(state.checkpoints.get(seq)?.values() ?? [], (vote) => vote.digest);
   const certified = [...byDigest].find(([, same]) => same.length >= quorumOf(state.group));
   if (certified === undefined) return;
   const own = headDigest(snapshot.head);

@@ -8,6 +8,7 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../base/catching.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { decodeAnyForm, encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
@@ -152,11 +153,9 @@ export class Finds {
       return known === undefined ? this.#ask({ criteria: target }, 'matching agents') : undefined;
     }
     if (registry.lookup(target) !== undefined) return undefined;
-    const running = this.#running.get(target);
-    if (running !== undefined) return running;
-    const asked = this.#ask({ ids: [target] }, `agent '${target}'`).finally(() => this.#running.delete(target));
-    this.#running.set(target, asked);
-    return asked;
+    return getOrInsert(this.#running, target, () =>
+      this.#ask({ ids: [target] }, `agent '${target}'`).finally(() => this.#running.delete(target)),
+    );
   }
 
   /**

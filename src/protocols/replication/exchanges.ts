@@ -3,6 +3,7 @@
  * Nothing is sent periodically. Envelopes that are new to this node are forwarded.
  */
 
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
@@ -131,9 +132,7 @@ export class Exchanges {
         reject(new QuorateError('PEER_UNREACHABLE', `${peer} is not connected.`, { peer }));
         return;
       }
-      const waiting = this.#waiters.get(peer) ?? [];
-      waiting.push({ resolve, reject });
-      this.#waiters.set(peer, waiting);
+      getOrInsert(this.#waiters, peer, () => []).push({ resolve, reject });
       this.request(peer, 'urgent');
     });
   }

@@ -6,6 +6,7 @@
  * Concurrency is limited because a joining node that asked all its neighbours at once would get everything from each.
  */
 
+import { getOrInsert } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
@@ -79,19 +80,14 @@ export class SyncScheduler {
   }
 
   #state(peer: NodeId): PeerState {
-    let state = this.#peers.get(peer);
-    if (state === undefined) {
-      state = {
-        running: false,
-        wanted: undefined,
-        lastStart: Number.NEGATIVE_INFINITY,
-        fruitless: 0,
-        after: '',
-        timer: undefined,
-      };
-      this.#peers.set(peer, state);
-    }
-    return state;
+    return getOrInsert(this.#peers, peer, () => ({
+      running: false,
+      wanted: undefined,
+      lastStart: Number.NEGATIVE_INFINITY,
+      fruitless: 0,
+      after: '',
+      timer: undefined,
+    }));
   }
 
   #arm(peer: NodeId, state: PeerState): void {

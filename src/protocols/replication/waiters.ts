@@ -1,5 +1,6 @@
 /** Callers that wait for a feed to reach a position. */
 
+import { SetMap } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { StoreName } from '../../crdt/feeds/feeds.ts';
@@ -12,7 +13,7 @@ interface Waiter {
 }
 
 export class Waiters {
-  readonly #waiting = new Map<string, Set<Waiter>>();
+  readonly #waiting = new SetMap<string, Waiter>();
 
   get count(): number {
     let count = 0;
@@ -23,15 +24,10 @@ export class Waiters {
   /** Resolves when `reached` is called with this position or a later one. Rejects with the signal's reason. */
   wait(author: NodeId, store: StoreName, position: Position, signal: AbortSignal): Promise<void> {
     const name = `${author}/${store}`;
-    const waiters = this.#waiting.get(name) ?? new Set<Waiter>();
-    this.#waiting.set(name, waiters);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const waiter: Waiter = { position, resolve, reject };
-    waiters.add(waiter);
-    return untilAborted(promise, signal).finally(() => {
-      waiters.delete(waiter);
-      if (waiters.size === 0 && this.#waiting.get(name) === waiters) this.#waiting.delete(name);
-    });
+    this.#waiting.add(name, waiter);
+    return untilAborted(promise, signal).finally(() => this.#waiting.remove(name, waiter));
   }
 
   reached(author: NodeId, store: StoreName, position: Position): void {

@@ -7,10 +7,11 @@
  * the next highest hash takes over. When a node joins or leaves, only the keys that it owns move.
  */
 import { hash } from 'node:crypto';
+import { memoized } from '../../base/collections/maps.ts';
 
 /** The size of the hash cache. A hash costs a microsecond, and the same ones are needed repeatedly. */
 const maxRemembered = 16_384;
-const draws = new Map<string, string>();
+const drawOf = memoized(maxRemembered, (text: string): string => hash('sha256', text, 'hex'));
 
 /**
  * Returns the owner of `key` among `nodes`, regardless of their order, or undefined if there are none.
@@ -31,14 +32,4 @@ export function ownerOf<Node extends string>(key: string, nodes: Iterable<Node>,
     highest = draw;
   }
   return owner;
-}
-
-function drawOf(text: string): string {
-  let draw = draws.get(text);
-  if (draw === undefined) {
-    if (draws.size >= maxRemembered) draws.clear();
-    draw = hash('sha256', text, 'hex');
-    draws.set(text, draw);
-  }
-  return draw;
 }

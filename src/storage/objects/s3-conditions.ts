@@ -1,5 +1,6 @@
 /** Finds out which conditions of a write a server honours, because some ignore them and report success. */
 import { ignoring } from '../../base/catching.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { isUnsupported } from './s3-errors.ts';
 
 export type Header = 'If-None-Match' | 'If-Match';
@@ -54,9 +55,7 @@ export class Conditions {
   }
 
   #trial(header: Header): Promise<boolean> {
-    const trial = this.#trials.get(header) ?? this.#run(header);
-    this.#trials.set(header, trial);
-    return trial;
+    return getOrInsert(this.#trials, header, () => this.#run(header));
   }
 
   async #run(header: Header): Promise<boolean> {

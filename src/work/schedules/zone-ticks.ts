@@ -4,6 +4,7 @@
  * That keeps a tick through a cut, and lets `overlap` see the real work.
  */
 import { ignoring, reportUnless } from '../../base/catching.ts';
+import { addCount } from '../../base/collections/maps.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import { queuesPage, taskStates } from '../../protocols/coordination/primitives/tasks/commands.ts';
@@ -65,18 +66,12 @@ export class ZoneTicks {
     while (!stopping.aborted && (this.#open.get(queue) ?? 0) < maxOpen) {
       const task = await inRoot.take({ wait: false });
       if (task === undefined) return;
-      this.#count(queue, 1);
+      addCount(this.#open, queue, 1);
       void this.#passOn(inRoot, task, stopping)
         .catch(ignoring((error) => stopping.aborted || isQuorateError(error, 'GRANT_LOST')))
         .catch(this.#onError)
-        .finally(() => this.#count(queue, -1));
+        .finally(() => addCount(this.#open, queue, -1));
     }
-  }
-
-  #count(queue: string, change: number): void {
-    const open = (this.#open.get(queue) ?? 0) + change;
-    if (open === 0) this.#open.delete(queue);
-    else this.#open.set(queue, open);
   }
 
   async #passOn(inRoot: Tasks, task: Task, stopping: AbortSignal): Promise<void> {

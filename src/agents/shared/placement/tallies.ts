@@ -1,4 +1,5 @@
 /** Counts agents by node and kind, so that placing one more agent does not visit the others. Pure. */
+import { addCount } from '../../../base/collections/maps.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';
 
@@ -11,10 +12,7 @@ class Tally {
   count(id: AgentId, beganMs: number, change: 1 | -1): void {
     if (change > 0) this.ids.add(id);
     else this.ids.delete(id);
-    const second = Math.floor(beganMs / 1_000);
-    const count = (this.#began.get(second) ?? 0) + change;
-    if (count > 0) this.#began.set(second, count);
-    else this.#began.delete(second);
+    addCount(this.#began, Math.floor(beganMs / 1_000), change);
   }
 
   /** Returns how many agents began at that time or later, to the second. Forgets the earlier times. */

@@ -5,6 +5,7 @@
  * forgotten, only a tombstone is left of its record. The feeds bound the records whose specs they hold; `#evict` bounds
  * the others.
  */
+import { SetMap } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { stampToMs } from '../../../base/runtime/hlc.ts';
@@ -96,7 +97,7 @@ export class KnownAgents {
   readonly running = new Tallies();
   readonly #all = new Map<AgentId, Writable>();
   /** Parent → agents that end with it. */
-  readonly #children = new Map<AgentId, Set<AgentId>>();
+  readonly #children = new SetMap<AgentId, AgentId>();
   /** The records whose spec is in no feed, the oldest first, and their bytes. */
   readonly #spare = new Map<Writable, number>();
   #spareBytes = 0;
@@ -203,10 +204,8 @@ export class KnownAgents {
     if (host !== undefined) this.placed.count(host, kind, id, beganMs(current.spec), change);
     if (host !== undefined && run !== undefined) this.running.count(host, kind, id, beganMs(current.spec), change);
     if (parent === undefined) return;
-    const children = this.#children.get(parent) ?? new Set();
-    include(children, id, change > 0);
-    if (children.size > 0) this.#children.set(parent, children);
-    else this.#children.delete(parent);
+    if (change > 0) this.#children.add(parent, id);
+    else this.#children.remove(parent, id);
   }
 }
 

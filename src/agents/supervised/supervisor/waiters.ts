@@ -1,4 +1,5 @@
 /** The callers that wait for an agent. A change of one agent wakes only those that wait for it. */
+import { SetMap } from '../../../base/collections/maps.ts';
 import { stopped } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
@@ -10,7 +11,7 @@ interface Waiter {
 
 export class Waiters {
   readonly #clock: Clock;
-  readonly #byId = new Map<AgentId, Set<Waiter>>();
+  readonly #byId = new SetMap<AgentId, Waiter>();
   #hasStopped = false;
 
   constructor(clock: Clock) {
@@ -28,7 +29,7 @@ export class Waiters {
     if (this.#hasStopped) throw stopped();
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const leave = (): void => {
-      if (waiters.delete(waiter) && waiters.size === 0) this.#byId.delete(id);
+      this.#byId.remove(id, waiter);
       timer.cancel();
       signal?.removeEventListener('abort', abort);
     };
@@ -48,8 +49,7 @@ export class Waiters {
     };
     const abort = (): void => fail(signal?.reason);
     const waiter = { look, fail };
-    const waiters = this.#byId.get(id) ?? new Set();
-    this.#byId.set(id, waiters.add(waiter));
+    this.#byId.add(id, waiter);
     const timer = this.#clock.after(timeoutMs, () => look(true));
     signal?.addEventListener('abort', abort);
     await promise;

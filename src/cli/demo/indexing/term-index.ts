@@ -1,4 +1,5 @@
 /** Counts the words of texts, and builds an inverted index for searching them. */
+import { getOrInsert } from '../../../base/collections/maps.ts';
 
 export interface TextFile {
   readonly path: string;
@@ -37,11 +38,7 @@ export class TermIndex {
     const words = wordsOf(file.text);
     this.#wordsOfFile.set(file.path, words.length);
     for (const word of words) {
-      let files = this.#postings.get(word);
-      if (files === undefined) {
-        files = new Map();
-        this.#postings.set(word, files);
-      }
+      const files = getOrInsert(this.#postings, word, () => new Map());
       files.set(file.path, (files.get(file.path) ?? 0) + 1);
     }
   }

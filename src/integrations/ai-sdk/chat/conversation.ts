@@ -1,6 +1,7 @@
 /** One chat while its agent is awake: what its turns and the methods of its pages share. */
 import type { UIMessage } from 'ai';
 import * as v from 'valibot';
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import { type Surroundings, surroundings } from '../../../base/forwarding.ts';
 import type { AgentList, LocalContext, Stream, Streams, Workflows } from '../../../index.ts';
 import { Files } from './files.ts';
@@ -59,9 +60,7 @@ export class Conversation {
   readonly report = (error: unknown): undefined => void this.context.keepAwake(Promise.reject(error));
 
   stopOf(run: string): Stop {
-    const stop = this.stops.get(run) ?? new Stop();
-    this.stops.set(run, stop);
-    return stop;
+    return getOrInsert(this.stops, run, () => new Stop());
   }
 
   /** The run of an alarm, or a rerun, is shown once it has begun. */

@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import type { UIMessage, UIMessageChunk } from 'ai';
 import { ignoring } from '../../../base/catching.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import { passive } from '../../../base/forwarding.ts';
 import { type Clock, every, pause } from '../../../base/runtime/clock.ts';
 import { type Flow, isQuorateError, type Mesh, type Stream } from '../../../index.ts';
@@ -25,9 +26,7 @@ const ticks = new WeakMap<Clock, Promise<unknown>>();
 
 /** All answers of a node wait for the same tick, so that their tokens share a command. */
 function nextTick(clock: Clock): Promise<unknown> {
-  const tick = ticks.get(clock) ?? pause(clock, storeEveryMs).then(() => ticks.delete(clock));
-  ticks.set(clock, tick);
-  return tick;
+  return getOrInsert(ticks, clock, () => pause(clock, storeEveryMs).then(() => ticks.delete(clock)));
 }
 
 interface LiveParts {

@@ -3,6 +3,7 @@
  * A source runs only while a monitor needs it.
  */
 
+import { SetMap } from '../../../base/collections/maps.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { every } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
@@ -30,7 +31,7 @@ export class Monitors {
   readonly #options: MonitorsOptions;
   readonly #monitors = new Instances<MeshMonitor>('monitor');
   /** Monitors of `callLatency` by agent; those of all agents under ''. */
-  readonly #callMeters = new Map<AgentId | '', Set<Recorder>>();
+  readonly #callMeters = new SetMap<AgentId | '', Recorder>();
 
   constructor(options: MonitorsOptions) {
     this.#options = options;
@@ -96,12 +97,8 @@ export class Monitors {
   }
 
   #meterCalls(record: Recorder, agent: AgentId | ''): () => void {
-    const meters = this.#callMeters.get(agent) ?? new Set();
-    this.#callMeters.set(agent, meters.add(record));
-    return () => {
-      meters.delete(record);
-      if (meters.size === 0 && this.#callMeters.get(agent) === meters) this.#callMeters.delete(agent);
-    };
+    this.#callMeters.add(agent, record);
+    return () => void this.#callMeters.remove(agent, record);
   }
 }
 

@@ -1,4 +1,5 @@
 /** The batches that a validator has executed, and keeps in memory until the archive has them. Pure. */
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { Batch, CheckpointProof } from '../../pbft/messages.ts';
@@ -53,9 +54,7 @@ export class Backlog {
   }
 
   onUsed(seq: number, value: ValueReference): void {
-    const values = this.#early.get(seq) ?? [];
-    values.push(value);
-    this.#early.set(seq, values);
+    getOrInsert(this.#early, seq, () => []).push(value);
   }
 
   add(seq: number, { bytes, digest, time }: Batch, at: number): void {

@@ -3,6 +3,7 @@
  * is decoded once and reaches only the waits for its key, and their reads take turns.
  */
 import * as v from 'valibot';
+import { SetMap } from '../../../base/collections/maps.ts';
 import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import type { Value } from '../../../base/value.ts';
 
@@ -14,7 +15,7 @@ export interface TopicListener {
 type Subscribe = (topic: string, listener: TopicListener) => () => void;
 
 interface Topic {
-  readonly byKey: Map<string, Set<TopicListener>>;
+  readonly byKey: SetMap<string, TopicListener>;
   readonly unsubscribe: () => void;
 }
 
@@ -34,12 +35,9 @@ export class KeyedWaits {
   /** Passes on the topic's gaps, and its events that have this `key`, until the returned function is called. */
   subscribe(name: string, key: string, listener: TopicListener): () => void {
     const { byKey, unsubscribe } = this.#topics.get(name) ?? this.#open(name);
-    const listeners = byKey.get(key) ?? new Set();
-    byKey.set(key, listeners.add(listener));
+    byKey.add(key, listener);
     return () => {
-      if (!listeners.delete(listener) || listeners.size > 0) return;
-      byKey.delete(key);
-      if (byKey.size > 0) return;
+      if (!byKey.remove(key, listener) || byKey.size > 0) return;
       this.#topics.delete(name);
       unsubscribe();
     };
@@ -56,7 +54,7 @@ export class KeyedWaits {
   }
 
   #open(name: string): Topic {
-    const byKey: Topic['byKey'] = new Map();
+    const byKey: Topic['byKey'] = new SetMap();
     const unsubscribe = this.#subscribe(name, {
       onEvent(payload) {
         if (v.is(keyed, payload)) for (const listener of byKey.get(payload.key) ?? []) listener.onEvent(payload);

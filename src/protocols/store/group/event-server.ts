@@ -1,4 +1,5 @@
 /** A validator's table of event subscriptions. */
+import { SetMap } from '../../../base/collections/maps.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { MachineEvent } from '../machine/machine.ts';
 import type { GroupFrame } from './frames.ts';
@@ -16,8 +17,8 @@ const maxPeers = 4_096;
 
 export class EventServer {
   readonly #send: (to: NodeId, frame: GroupFrame) => void;
-  readonly #byTopic = new Map<string, Set<NodeId>>();
-  readonly #byPeer = new Map<NodeId, Set<string>>();
+  readonly #byTopic = new SetMap<string, NodeId>();
+  readonly #byPeer = new SetMap<NodeId, string>();
 
   constructor(send: (to: NodeId, frame: GroupFrame) => void) {
     this.#send = send;
@@ -27,20 +28,18 @@ export class EventServer {
     const topics = this.#byPeer.get(peer) ?? new Set<string>();
     const full = topics.size >= maxTopicsPerPeer && !topics.has(topic);
     if (full || (topics.size === 0 && this.#byPeer.size >= maxPeers)) return;
-    this.#byPeer.set(peer, topics.add(topic));
-    this.#byTopic.set(topic, (this.#byTopic.get(topic) ?? new Set()).add(peer));
+    this.#byPeer.add(peer, topic);
+    this.#byTopic.add(topic, peer);
     this.#send(peer, { type: 'subscribed', topic });
   }
 
   unsubscribe(peer: NodeId, topic: string): void {
-    const topics = this.#byPeer.get(peer);
-    if (topics?.delete(topic) !== true) return;
-    if (topics.size === 0) this.#byPeer.delete(peer);
-    this.#dropPeer(peer, topic);
+    this.#byPeer.remove(peer, topic);
+    this.#byTopic.remove(topic, peer);
   }
 
   forget(peer: NodeId): void {
-    for (const topic of this.#byPeer.get(peer) ?? []) this.#dropPeer(peer, topic);
+    for (const topic of this.#byPeer.get(peer) ?? []) this.#byTopic.remove(topic, peer);
     this.#byPeer.delete(peer);
   }
 
@@ -57,11 +56,5 @@ export class EventServer {
   /** Notifies all subscribers that events were skipped, because the whole state was replaced. */
   gap(): void {
     for (const peer of this.#byPeer.keys()) this.#send(peer, { type: 'gap' });
-  }
-
-  #dropPeer(peer: NodeId, topic: string): void {
-    const peers = this.#byTopic.get(topic);
-    peers?.delete(peer);
-    if (peers?.size === 0) this.#byTopic.delete(topic);
   }
 }

@@ -12,6 +12,7 @@
  * A node has at most one home, so the sender of `/guest` tells which group is meant. A node thus handles a fixed number
  * of protocols, all before the network starts, however many homes it follows.
  */
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { chunkProtocol } from '../../../p2p/chunks/frames.ts';
 import type { Channel, Network } from '../../../p2p/network.ts';
@@ -169,9 +170,7 @@ class PeersOfHome {
   }
 
   #of(peer: NodeId): PeerOfHome {
-    const known = this.#connected.get(peer) ?? { spokeAsOutsider: undefined, channels: new Map() };
-    this.#connected.set(peer, known);
-    return known;
+    return getOrInsert(this.#connected, peer, () => ({ spokeAsOutsider: undefined, channels: new Map() }));
   }
 }
 

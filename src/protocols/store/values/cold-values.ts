@@ -5,6 +5,7 @@
  * believed until the archive contradicts it.
  */
 import { ignoring } from '../../../base/catching.ts';
+import { addCount } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { Semaphore } from '../../../base/runtime/semaphore.ts';
@@ -98,11 +99,9 @@ export class ColdValues {
   /** Keeps a value on the disk while it is being stored. */
   filling(value: ValueReference): Disposable {
     const key = keyOf(value);
-    this.#fills.set(key, (this.#fills.get(key) ?? 0) + 1);
+    addCount(this.#fills, key, 1);
     const end = (): void => {
-      const left = (this.#fills.get(key) as number) - 1;
-      if (left > 0) this.#fills.set(key, left);
-      else this.#fills.delete(key);
+      addCount(this.#fills, key, -1);
       if (this.#parts.signal.aborted) return;
       if (this.#isHere(value)) {
         this.#gone.delete(key);

@@ -1,5 +1,6 @@
 /** The traffic of large values in one group: this node's uploads and loads, and those of others if it is a validator. */
 import * as v from 'valibot';
+import { SetMap } from '../../../base/collections/maps.ts';
 import { encodePayload } from '../../../base/encoding/codec.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
@@ -60,7 +61,7 @@ export class GroupValues implements ValueCarrier {
   readonly #pushes: Pushes;
   readonly #uploads = new Set<Upload>();
   /** The values that are being fetched from each uploader. */
-  readonly #keeping = new Map<NodeId, Set<string>>();
+  readonly #keeping = new SetMap<NodeId, string>();
 
   /** Must be called before the network starts. */
   constructor(parts: GroupValuesParts) {
@@ -240,10 +241,9 @@ export class GroupValues implements ValueCarrier {
     const replicator = this.#parts.replicator();
     const keeping = this.#keeping.get(from) ?? new Set();
     if (replicator === undefined || keeping.has(keyOf(value)) || keeping.size >= maxKeepsPerPeer) return undefined;
-    this.#keeping.set(from, keeping.add(keyOf(value)));
+    this.#keeping.add(from, keyOf(value));
     const type = await replicator.keep(value, from, staged);
-    keeping.delete(keyOf(value));
-    if (keeping.size === 0) this.#keeping.delete(from);
+    this.#keeping.remove(from, keyOf(value));
     return type;
   }
 }

@@ -1,4 +1,5 @@
 /** Pushed chunks in a validator's memory. None reaches the disk unless a reserved value has it. */
+import { addCount } from '../../../base/collections/maps.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../../base/runtime/clock.ts';
 import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
@@ -67,8 +68,6 @@ export class Staging {
   #charge(peer: NodeId, staged: Staged, bytes: number): void {
     staged.bytes += bytes;
     this.#total += bytes;
-    const ofPeer = (this.#bytes.get(peer) ?? 0) + bytes;
-    if (ofPeer > 0) this.#bytes.set(peer, ofPeer);
-    else this.#bytes.delete(peer);
+    addCount(this.#bytes, peer, bytes);
   }
 }

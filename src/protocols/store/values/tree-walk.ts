@@ -4,6 +4,7 @@
  * The tree may be hostile. Each chunk must have the level and the size that its parent gives it, and a level may not
  * have more parts than `cut` can make. So the work is bounded by the declared size, whatever the tree repeats.
  */
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { inSlices, type Sliced, type WorkClock } from '../../../base/runtime/slices.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
@@ -83,9 +84,7 @@ export async function assemble(reference: ValueReference, fetch: FetchChunks): P
   const ranges = new Map<Hash, { readonly at: number; readonly bytes: number }[]>();
   let at = 0;
   for (const { hash, bytes } of parts) {
-    const known = ranges.get(hash) ?? [];
-    known.push({ at, bytes });
-    ranges.set(hash, known);
+    getOrInsert(ranges, hash, () => []).push({ at, bytes });
     at += bytes;
   }
   const value = new Uint8Array(reference.bytes);

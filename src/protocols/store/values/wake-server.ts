@@ -1,5 +1,5 @@
 /** A validator's side of waking cold values. */
-import { keepNewest } from '../../../base/collections/maps.ts';
+import { keepNewest, SetMap } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
@@ -15,7 +15,7 @@ const maxPeers = 1_024;
 export class WakeServer {
   readonly #channels: PeerChannels;
   readonly #replicator: () => ValueReplicator | undefined;
-  readonly #waking = new Map<NodeId, Set<string>>();
+  readonly #waking = new SetMap<NodeId, string>();
   /** The latest cold values whose top list each peer has asked for in vain. */
   readonly #missed = new Map<NodeId, Map<Hash, ValueReference>>();
 
@@ -30,10 +30,9 @@ export class WakeServer {
     if (cold === undefined) return answer(this.#replicator()?.isCold(value) ? 'stranded' : 'unknown');
     const waking = this.#waking.get(peer) ?? new Set();
     if (waking.has(key) || waking.size >= maxPerPeer) return answer(cold.progressOf(value) ?? 'unavailable');
-    this.#waking.set(peer, waking.add(key));
+    this.#waking.add(peer, key);
     answer(await cold.wake(value));
-    waking.delete(key);
-    if (waking.size === 0) this.#waking.delete(peer);
+    this.#waking.remove(peer, key);
   }
 
   /** A peer without this protocol only keeps asking for the top list. Opening a channel shows whether this is one. */
