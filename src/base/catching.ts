@@ -97,3 +97,14 @@ export function neverUnhandled<Call extends (...given: never[]) => Promise<unkno
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
 }
+
+/** Runs a callback. What it throws is uncaught, as with a listener of any event, and the caller goes on. */
+export function callUncaught(call: () => void): void {
+  try {
+    call();
+  } catch (error) {
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+}

@@ -1,7 +1,7 @@
 /** Keeps a `Y.Doc` level with the mesh: one watch at a time, beside which one edit and one state are on their way. */
 import { Awareness, applyAwarenessUpdate, encodeAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import * as Y from 'yjs';
-import { isOneOf } from '../base/catching.ts';
+import { callUncaught, isOneOf } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Client, RequestOptions } from './client.ts';
 import { after, backoff } from './connection.ts';
@@ -107,7 +107,7 @@ class Link {
     });
     // A listener that throws would leave the transaction unfinished, and the document would report no more edits.
     const emit = doc.emit.bind(doc);
-    doc.emit = (event, values) => guard(() => emit(event, values));
+    doc.emit = (event, values) => callUncaught(() => emit(event, values));
     doc.on('update', (update, origin) => {
       if (origin === this) return;
       this.#edits += 1;
@@ -163,8 +163,8 @@ class Link {
       const known = this.#start && { generation: this.#start.generation, vector: Y.encodeStateVector(doc) };
       try {
         for await (const news of this.#client.subscribe<News>('documents/watch', { name, ...known }, { signal })) {
-          guard(() => news.update && Y.applyUpdate(doc, news.update, this));
-          guard(() => news.awareness && applyAwarenessUpdate(awareness, news.awareness, this));
+          callUncaught(() => news.update && Y.applyUpdate(doc, news.update, this));
+          callUncaught(() => news.awareness && applyAwarenessUpdate(awareness, news.awareness, this));
           // Otherwise a state that returns after a partition would count as old.
           if (news.awareness) this.#forgetAbsent();
           if (news.start) this.#begin(news.start, signal);
@@ -178,7 +178,7 @@ class Link {
       this.#watch.abort();
       if (this.#start) this.#unsent = undefined;
       const others = [...awareness.getStates().keys()].filter((id) => id !== awareness.clientID);
-      guard(() => removeAwarenessStates(awareness, others, this));
+      callUncaught(() => removeAwarenessStates(awareness, others, this));
       this.#forgetAbsent();
       if (doc.isSynced) doc.emit('sync', [false, doc]);
       await this.#until(() => false, { timeoutMs: pauses.next() });
@@ -203,7 +203,7 @@ class Link {
     // A writer also hands in the edits of others that were lost with a node.
     if (this.#start && (canWrite || !doc.isSaved)) this.#offer('edits');
     this.#start = start;
-    guard(() => awareness.setLocalState(awareness.getLocalState()));
+    callUncaught(() => awareness.setLocalState(awareness.getLocalState()));
     void this.#send('state', signal, () => {
       const own = encodeAwarenessUpdate(awareness, [awareness.clientID]);
       return this.#client.request('documents/present', { name, visit, awareness: own }, { signal });
@@ -298,14 +298,3 @@ class Link {
 }
 
 const isDeletion = (error: unknown): boolean => (error as Partial<QuorateError>).data?.['reason'] === 'deleted';
-
-/** Runs the application's listeners. What they throw is uncaught, as with any event, and the document goes on. */
-function guard(run: () => void): void {
-  try {
-    run();
-  } catch (error) {
-    queueMicrotask(() => {
-      throw error;
-    });
-  }
-}

@@ -1,15 +1,11 @@
 /** Checks the name of a time zone. */
 import * as v from 'valibot';
+import { attempt } from '../catching.ts';
 import type { Warn } from '../reporting/warn-once.ts';
 
 /** Returns this machine's name for a zone, so that aliases are equal. Undefined if it does not know the zone. */
 export function knownZone(timeZone: string): string | undefined {
-  try {
-    return new Intl.DateTimeFormat('en-US', { timeZone }).resolvedOptions().timeZone;
-  } catch (error) {
-    if (error instanceof RangeError) return undefined;
-    throw error;
-  }
+  return attempt(() => new Intl.DateTimeFormat('en-US', { timeZone }).resolvedOptions().timeZone, RangeError);
 }
 
 /** Abbreviations that `Intl` accepts for one zone, although people use them for others, or expect summer time. */

@@ -1,6 +1,7 @@
 /** `quorate verify`: verifies a certificate file offline, against the validators that the user trusts. */
 
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { attempt } from '../../base/catching.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { endOfId, isNodeId } from '../../base/identity/node-id.ts';
 import type { Certificate, CertificateTrust } from '../../certificates.ts';
 import { argument, names, option, text, wholeFrom } from '../../control/field.ts';
@@ -80,10 +81,5 @@ async function prove(certificate: Certificate, trust: CertificateTrust, json: bo
 
 /** Returns the result of `read`, or undefined if the certificate is valid but of a different kind. */
 function ifSo<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (isQuorateError(error, 'CERTIFICATE_INVALID')) return undefined;
-    throw error;
-  }
+  return attempt(read, 'CERTIFICATE_INVALID');
 }

@@ -1,5 +1,5 @@
 /** The validator checks of `quorate doctor`: whether a quorum answers, and whether any validator lags. */
-import { isQuorateError } from '../../base/errors.ts';
+import { attempt } from '../../base/catching.ts';
 import { type Finding, fail, needed, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 
@@ -23,7 +23,7 @@ export async function diagnoseAgreement(
   signal: AbortSignal,
   isEdge = true,
 ): Promise<Finding[]> {
-  const set = known(validators);
+  const set = attempt(() => validators.list(), 'NO_VALIDATORS');
   const ofMesh =
     set === undefined
       ? withoutValidators(pending)
@@ -60,15 +60,6 @@ const adviceOnSilent = (names: readonly string[]): string =>
   `Check ${names.join(', ')}: the group tolerates fewer failures until they answer.`;
 
 const decidesNothing = 'nothing can be decided: ';
-
-function known(validators: Validators): ValidatorSet | undefined {
-  try {
-    return validators.list();
-  } catch (error) {
-    if (isQuorateError(error, 'NO_VALIDATORS')) return undefined;
-    throw error;
-  }
-}
 
 /** Reports a mesh without validators. That is a failure only if commands are waiting for agreement. */
 function withoutValidators(pending: number): Finding {

@@ -5,6 +5,7 @@
  */
 import type { StandardSchemaWithJSON } from '@modelcontextprotocol/server';
 import * as z from 'zod';
+import { attempt } from '../../base/catching.ts';
 
 export function lenient<Fields extends z.ZodRawShape>(
   fields: Fields,
@@ -34,10 +35,5 @@ const meant = (value: unknown): unknown =>
 
 /** Parses JSON of the protocol itself, in which tags mean nothing. Returns undefined if it is not JSON. */
 export function plainJsonIn(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch (error) {
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
-  }
+  return attempt(() => JSON.parse(text), SyntaxError);
 }

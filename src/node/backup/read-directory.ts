@@ -6,6 +6,7 @@
  */
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { attempt } from '../../base/catching.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
@@ -126,7 +127,7 @@ class DirectoryReader {
       const unfetched = mustHave ? await countUnfetchedValues(log, ofRows, ofValues, present.includes(values)) : 0;
       if (unfetched > 0 && waitMs !== fetchWaitsMs.at(-1)) continue;
       if (unfetched > 0) this.#options.onLoss(`${this.#pathOf(values)} lacks ${unfetched} of the large values in use`);
-      if (mustHave) this.#options.onCold?.(name, unlessDamaged(() => countColdValues(ofValues)) ?? 0);
+      if (mustHave) this.#options.onCold?.(name, attempt(() => countColdValues(ofValues), isDamage) ?? 0);
       return log;
     }
     throw new Error(`reading ${path} takes too long while its validator runs. Try again when the machine is less busy`);
@@ -156,27 +157,18 @@ class DirectoryReader {
 
   *#recordsOf(store: string, view: ChunkView): Generator<StoredRecord> {
     let damaged = 0;
-    let names = unlessDamaged(() => view.names('', namesAtOnce));
+    let names = attempt(() => view.names('', namesAtOnce), isDamage);
     while (names !== undefined && names.length > 0) {
       for (const name of names) {
-        const bytes = unlessDamaged(() => view.get(name));
+        const bytes = attempt(() => view.get(name), isDamage);
         if (bytes !== undefined && matchesName([name, bytes])) yield [name, bytes];
         else damaged++;
       }
       const last = names.at(-1) as string;
-      names = unlessDamaged(() => view.names(last, namesAtOnce));
+      names = attempt(() => view.names(last, namesAtOnce), isDamage);
     }
     if (names === undefined) this.#options.onLoss(`${this.#pathOf(store)} is damaged`);
     else if (damaged > 0) this.#options.onLoss(`${this.#pathOf(store)} has damaged records (${damaged})`);
-  }
-}
-
-function unlessDamaged<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (isDamage(error)) return undefined;
-    throw error;
   }
 }
 

@@ -6,6 +6,7 @@
  */
 
 import type { Unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
+import { reportUnless } from '../../base/catching.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { printable } from '../../base/reporting/printable.ts';
@@ -70,11 +71,7 @@ export class StuckWork {
   async #look(): Promise<void> {
     if (this.#isLooking) return;
     this.#isLooking = true;
-    try {
-      await this.#readRuns();
-    } catch (error) {
-      if (!isExpected(error)) this.#parts.onError(error, 'looking for runs that cannot go on');
-    }
+    await this.#readRuns().catch(reportUnless(this.#parts.onError, 'looking for runs that cannot go on', isExpected));
     this.#isLooking = false;
     this.#log();
   }

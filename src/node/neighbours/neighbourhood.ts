@@ -356,13 +356,8 @@ async function isLocked(path: string): Promise<boolean> {
   return (await hasOwner(path)) && !(await isFree(path));
 }
 
-export async function takeIfFree(path: string): Promise<Taken | undefined> {
-  try {
-    return await take(path);
-  } catch (error) {
-    if (isQuorateError(error, 'DATA_DIR_LOCKED')) return undefined;
-    throw error;
-  }
+export function takeIfFree(path: string): Promise<Taken | undefined> {
+  return take(path).catch(ignoring('DATA_DIR_LOCKED'));
 }
 
 export async function isFree(path: string): Promise<boolean> {

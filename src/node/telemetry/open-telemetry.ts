@@ -1,6 +1,6 @@
 /** Exports a node's activity to OpenTelemetry: spans linked across nodes, durations, and `mesh.status()`. */
 import type { BatchObservableCallback, Context, Histogram, Meter, Span, Tracer } from '@opentelemetry/api';
-import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { isQuorateError, messageOf, readable } from '../../base/errors.ts';
 import type { Activity, Facts, TraceContext, Work } from '../../base/reporting/telemetry.ts';
 import type { ResolvedOptions } from '../options.ts';
 import { figures, type NodeTelemetry, type Now } from './figures.ts';
@@ -193,12 +193,7 @@ class TracedActivity implements Activity {
 /** Returns a low-cardinality value for `error.type`. */
 const typeOf = (error: unknown): string => {
   if (isQuorateError(error)) return error.code;
-  // biome-ignore lint/plugin/no-swallowed-errors: applications can throw anything, even a revoked proxy.
-  try {
-    return error instanceof Error ? error.name : '_OTHER';
-  } catch {
-    return '_OTHER';
-  }
+  return readable(() => (error instanceof Error ? error.name : undefined)) ?? '_OTHER';
 };
 
 function written(span: Span, { isSpanContextValid }: Api): TraceContext | undefined {

@@ -19,7 +19,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { isOneOf } from '../../../base/catching.ts';
+import { callUncaught, isOneOf } from '../../../base/catching.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import { type LogFile, type LogFiles, openLogFiles } from '../../../storage/log-files.ts';
 import type { LogRecord } from '../effects.ts';
@@ -226,7 +226,7 @@ class FileLog implements WriteAheadLog {
   listen(listener: LogListener): void {
     this.#listeners.push(listener);
     const error = this.#failure;
-    if (error !== undefined) queueMicrotask(() => notify(() => listener.onFailed(error)));
+    if (error !== undefined) queueMicrotask(() => callUncaught(() => listener.onFailed(error)));
   }
 
   #drain(): void {
@@ -248,7 +248,7 @@ class FileLog implements WriteAheadLog {
       const position = this.durable;
       // Start the next write before the listeners handle this one.
       writing = this.#writeNext();
-      if (batch.length > 0) for (const listener of this.#listeners) notify(() => listener.onDurable(position));
+      if (batch.length > 0) for (const listener of this.#listeners) callUncaught(() => listener.onDurable(position));
       writing ??= this.#writeNext();
     }
     this.#draining = undefined;
@@ -340,7 +340,7 @@ class FileLog implements WriteAheadLog {
     this.#failure = error;
     this.#queue = [];
     void this.#parts.discard();
-    for (const listener of this.#listeners) notify(() => listener.onFailed(error));
+    for (const listener of this.#listeners) callUncaught(() => listener.onFailed(error));
   }
 
   close(): Promise<void> {
@@ -369,16 +369,6 @@ class FileLog implements WriteAheadLog {
 
 const sizeOf = (records: readonly LogRecord[]): number => records.reduce((sum, record) => sum + frameBytes(record), 0);
 
-function notify(call: () => void): void {
-  try {
-    call();
-  } catch (error) {
-    queueMicrotask(() => {
-      throw error;
-    });
-  }
-}
-
 /**
  * Creates a log that is lost with the process. It is for tests, and for groups that explicitly treat a restarted
  * validator as a new one. When `append` returns, the record counts as durable and the listeners have been notified.
@@ -400,7 +390,7 @@ export function createMemoryLog(): WriteAheadLog {
       appended++;
       if (closed) return appended;
       durable = appended;
-      for (const listener of listeners) notify(() => listener.onDurable(durable));
+      for (const listener of listeners) callUncaught(() => listener.onDurable(durable));
       return appended;
     },
     listen(listener) {

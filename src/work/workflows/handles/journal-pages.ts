@@ -1,6 +1,7 @@
 /** Reads a journal in pages, and makes sure that all of them are of one run: its id may go to another meanwhile. */
 import type * as v from 'valibot';
-import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { ignoring } from '../../../base/catching.ts';
+import { QuorateError } from '../../../base/errors.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { CommandClient, Sent } from '../../../protocols/store/store.ts';
 import { type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
@@ -60,15 +61,10 @@ export async function* entriesOf(
 }
 
 /** Loads a value. Returns undefined if its run has dropped it since it was read. */
-export async function loadIfKept(
+export function loadIfKept(
   client: CommandClient,
   stored: Uint8Array,
   options: OrderingOptions | undefined,
 ): Promise<Uint8Array | undefined> {
-  try {
-    return await client.load(stored, options);
-  } catch (error) {
-    if (isQuorateError(error, 'NOT_FOUND')) return undefined;
-    throw error;
-  }
+  return client.load(stored, options).catch(ignoring('NOT_FOUND'));
 }

@@ -6,7 +6,7 @@
  * and compared with what the reader has seen, and the chain resumes from there.
  */
 import type * as v from 'valibot';
-import { ignorePromise } from '../../../../base/catching.ts';
+import { ignorePromise, ignoring } from '../../../../base/catching.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
@@ -154,12 +154,7 @@ class MapSource {
   async load(stored: Uint8Array): Promise<Uint8Array | undefined> {
     const { client } = this.#target;
     const retrying = { signal: this.#stopped.signal, retryUnsent: true, withinMs: Number.POSITIVE_INFINITY };
-    try {
-      return await client.retry((options) => client.load(stored, options), retrying);
-    } catch (error) {
-      if (isReleased(error)) return undefined;
-      throw error;
-    }
+    return await client.retry((options) => client.load(stored, options), retrying).catch(ignoring(isReleased));
   }
 
   /** Returns the next change of any key, or undefined if the chain is broken. */

@@ -1,4 +1,5 @@
 /** The stores of this process's validator. A candidate fills them, and its validator goes on with them. */
+import { attempt } from '../../../../base/catching.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { Clock } from '../../../../base/runtime/clock.ts';
 import { type ChunkStore, type Hash, hashOf, isDamage } from '../../../../storage/chunk-store.ts';
@@ -64,14 +65,9 @@ export class ValidatorStores {
   /** Returns a page for a peer. A failed store has none; its validator reports the failure. */
   page(hash: Hash): Uint8Array | undefined {
     this.servedAt = this.#clock.now();
-    try {
-      const page = this.#open.get('rows')?.get(hash);
-      // A damaged page would make this node look like a liar.
-      return page !== undefined && hashOf(page) === hash ? page : undefined;
-    } catch (error) {
-      if (error instanceof QuorateError) return undefined;
-      throw error;
-    }
+    const page = attempt(() => this.#open.get('rows')?.get(hash), QuorateError);
+    // A damaged page would make this node look like a liar.
+    return page !== undefined && hashOf(page) === hash ? page : undefined;
   }
 
   async close(): Promise<void> {
