@@ -117,16 +117,7 @@ export interface ResolvedSimulation {
 
 /** Validates the options. Throws `INVALID_OPTIONS` (with `data.fields`), or `INVALID_ARGUMENT` for an unknown one. */
 export function resolveSimulation(options: SimulationOptions): ResolvedSimulation {
-  refuseUnknown('simulateMesh', options, {
-    nodes: true,
-    seed: true,
-    latency: true,
-    zoneLatency: true,
-    loss: true,
-    validators: true,
-    realTime: true,
-    replay: true,
-  });
+  refuseUnknown('simulateMesh', options, Object.fromEntries(Object.keys(schema.entries).map((name) => [name, true])));
   const parsed = v.safeParse(schema, options);
   if (!parsed.success) throw wrongOptions(problemsIn(parsed.issues));
   const { nodes, validators, ...rest } = parsed.output;

@@ -7,7 +7,7 @@
  * until the next read, which walks the bucket anyway. So the cost of a change does not depend on the number of agents.
  */
 import { getOrInsert } from '../../base/collections/maps.ts';
-import { partitionPoint } from '../../base/collections/sorted.ts';
+import { byText, partitionPoint } from '../../base/collections/sorted.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { IndexedField, Test } from './criteria.ts';
 import type { AgentRecord } from './record.ts';
@@ -27,7 +27,7 @@ const smallBucket = 64;
 /** Up to this many buffered changes, single insertions cost less than a pass over the bucket. */
 const fewChanges = 8;
 
-const byId = (a: Slot, b: Slot): number => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
+const byId = (a: Slot, b: Slot): number => byText(a.id, b.id);
 
 const nothing: readonly string[] = [];
 

@@ -3,6 +3,7 @@
  * to the node listed in the registry. The transport authenticates the caller, so the caller itself follows an agent
  * that moved, and no intermediate node forwards the call (decision record 0012).
  */
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { within } from '../../base/runtime/waiting.ts';
@@ -28,7 +29,7 @@ import { PendingCalls, RemoteCall, type RemoteCallHost } from './remote-call.ts'
 import { RemoteStream } from './remote-stream.ts';
 import type { Located } from './router.ts';
 import { laneHeaderBytes, SharedChannel } from './shared-channel.ts';
-import { StreamChannels } from './stream-channels.ts';
+import { StreamChannels, type StreamChannelsOptions } from './stream-channels.ts';
 
 /** The format that the first release with marked keys and causes announces. */
 const marksFormat = 9;
@@ -222,36 +223,20 @@ export class ClusterMessaging extends LocalMessaging {
   }
 
   #channelsTo(peer: NodeId): StreamChannels {
-    let channels = this.#streamChannels.get(peer);
-    if (channels === undefined) {
-      channels = new StreamChannels({
-        peer,
-        network: this.#options.network,
-        clock: this.clock,
-        ensureConnected: this.#options.ensureConnected,
-        onMalformed: (from, channel, reason) => this.#onMalformed(from, channel, reason),
-      });
-      this.#streamChannels.set(peer, channels);
-    }
-    return channels;
+    return getOrInsert(this.#streamChannels, peer, () => new StreamChannels(this.#wayTo(peer)));
   }
 
   #link(peer: NodeId): PeerLink {
-    let link = this.#links.get(peer);
-    if (link === undefined) {
-      link = new PeerLink({
-        peer,
-        network: this.#options.network,
-        clock: this.clock,
-        limits: this.limits,
-        reader: this.#reader,
-        ensureConnected: this.#options.ensureConnected,
-        onMalformed: (from, channel, reason) => this.#onMalformed(from, channel, reason),
-        onStray: (from) => this.#onStray(from),
-      });
-      this.#links.set(peer, link);
-    }
-    return link;
+    return getOrInsert(this.#links, peer, () => {
+      const onStray = (from: NodeId): void => this.#onStray(from);
+      return new PeerLink({ ...this.#wayTo(peer), limits: this.limits, reader: this.#reader, onStray });
+    });
+  }
+
+  /** Returns what both calls and streams need to reach a peer. */
+  #wayTo(peer: NodeId): StreamChannelsOptions {
+    const { network, ensureConnected } = this.#options;
+    return { peer, network, clock: this.clock, ensureConnected, onMalformed: this.#onMalformed.bind(this) };
   }
 
   #makeCallHost(): RemoteCallHost {

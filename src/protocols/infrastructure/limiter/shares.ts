@@ -11,6 +11,8 @@
  * - A demand is capped at `maxClaimFactor` times the median demand or the equal share, whichever is larger. So when the
  * honest nodes want the whole rate, k malicious nodes out of n get at most `4k / (n + 3k)` of it instead of `k / n`.
  */
+import { sum } from '../../../base/collections/weighted.ts';
+
 export type Distribution = 'weightedByCapacity' | 'equal' | 'byDemand';
 
 export interface Claim {
@@ -85,8 +87,6 @@ function pour(rate: number, demands: readonly number[], weights: readonly number
   }
   return shares;
 }
-
-const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0);
 
 function lowerMedian(numbers: readonly number[]): number {
   const sorted = [...numbers].sort((a, b) => a - b);
