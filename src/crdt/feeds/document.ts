@@ -21,15 +21,12 @@ import { sameBytes } from '../../base/encoding/byte-fields.ts';
 import { decodeMeasured } from '../../base/encoding/codec.ts';
 import { atOnce, type Sliced } from '../../base/runtime/slices.ts';
 import type { Value } from '../../base/value.ts';
+import type { FeedChange } from './feeds.ts';
 import { type FeedLimits, keyMemoryBytes } from './limits.ts';
 import { type CheckedUpdate, checkUpdate, checkUpdateInSlices, itemsPerSlice, rootName } from './update-check.ts';
 
 /** A change of one entry. `value` is undefined if the entry was deleted. */
-export interface EntryChange {
-  readonly key: string;
-  readonly value: Value;
-  readonly previous: Value;
-}
+export type EntryChange = Omit<FeedChange, 'author' | 'store'>;
 
 /**
  * Why an update was refused. `malformed`: no honest author writes it, whatever its settings are.

@@ -12,13 +12,10 @@
 import { getOrInsert, SetMap } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
+import type { FeedChange } from './feeds.ts';
 
 /** One author's entry under a key became `value`, or was deleted (`value` undefined). */
-export interface EntryWrite {
-  readonly author: NodeId;
-  readonly key: string;
-  readonly value: Value;
-}
+export type EntryWrite = Pick<FeedChange, 'author' | 'key' | 'value'>;
 
 const none: ReadonlyMap<NodeId, Value> = new Map();
 

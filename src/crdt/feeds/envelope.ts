@@ -162,13 +162,8 @@ function contentHash(bytes: Uint8Array, payloadHash: Uint8Array): Uint8Array {
   return sha256(content);
 }
 
-export interface Draft {
+export interface Draft extends Omit<Header, 'authorKey'> {
   readonly mesh: Uint8Array;
-  readonly kind: EnvelopeKind;
-  readonly store: StoreName;
-  readonly epoch: number;
-  readonly seq: number;
-  readonly previous: Uint8Array;
   readonly payload: Uint8Array;
 }
 

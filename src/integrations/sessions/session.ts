@@ -9,7 +9,7 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { acquire } from '../../control/shell/acquire.ts';
-import type { Value } from '../../index.ts';
+import type { Task, Value } from '../../index.ts';
 import type { Checkout } from './checkout.ts';
 import { mainCheckout } from './git.ts';
 
@@ -28,15 +28,7 @@ interface Granted {
 }
 
 /** A task as its worker gets it. */
-export interface TakenTask {
-  readonly key: string;
-  readonly token: number;
-  readonly input: Value;
-  readonly group?: string | undefined;
-  /** The last note of the previous worker. */
-  readonly note: Value;
-  readonly failures: number;
-}
+export type TakenTask = Pick<Task<Value>, 'key' | 'token' | 'input' | 'group' | 'note' | 'failures'>;
 
 export type TaskAction = 'progress' | 'finish' | 'fail' | 'giveBack' | 'askHuman';
 

@@ -6,7 +6,7 @@
 import * as v from 'valibot';
 import { ignoring, reportUnless, whenSettled } from '../../base/catching.ts';
 import { encodeValue } from '../../base/encoding/codec.ts';
-import type { Clock } from '../../base/runtime/clock.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { accessMap } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
@@ -41,12 +41,10 @@ const entrySchema = v.object({
 });
 export type Entry = v.InferOutput<typeof entrySchema>;
 
-export interface LedgerParts {
+export interface LedgerParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly coordination: Pick<Coordination, 'map'>;
   /** Sets this ledger's keys apart from the others in the map. */
   readonly prefix?: string;
-  readonly clock: Clock;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 export const keyPrefix = 'key/';

@@ -7,16 +7,14 @@ import type { IdentityProvider, TokenVerifier } from '../../base/access/identity
 import { checked } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
-import type { Clock } from '../../base/runtime/clock.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { KeySet } from './key-set.ts';
 import * as tokens from './tokens.ts';
 import { anyIssuer, isVerifier, type Trusted } from './trusted.ts';
 
-export interface ProviderParts {
-  readonly clock: Clock;
+export interface ProviderParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly options: { readonly logger: Logger };
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 const verifyMs = 10_000;

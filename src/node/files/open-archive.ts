@@ -5,17 +5,11 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { JournalMirror } from '../../protocols/replication/feed-journal.ts';
 import type { ArchiveOwner, ArchiveSource, ValidatorArchive } from '../../protocols/store/archive/archive.ts';
 import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
+import type { ResolvedOptions } from '../options.ts';
 import { readClaims } from './claims-file.ts';
 
 interface ArchiveOptions {
-  readonly archive?:
-    | {
-        readonly url: string;
-        readonly keepMs: number;
-        readonly coldAfterMs: number;
-        readonly takeOver?: boolean | undefined;
-      }
-    | undefined;
+  readonly archive?: ResolvedOptions['archive'];
   readonly encryptionKey?: string | readonly string[] | undefined;
   readonly mesh: string;
   readonly dataDir?: string | undefined;

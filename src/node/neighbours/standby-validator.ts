@@ -5,7 +5,8 @@
 
 import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
-import { type Clock, delay, pause } from '../../base/runtime/clock.ts';
+import { delay, pause } from '../../base/runtime/clock.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import { isFree, type Seat } from './neighbourhood.ts';
 
@@ -32,16 +33,14 @@ export interface SecondNode {
   stop(): Promise<void>;
 }
 
-export interface StandbyParts {
+export interface StandbyParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly validatorDir: string;
-  readonly clock: Clock;
   readonly membership: Pick<Membership, 'on'>;
   /** Rejects when this process cannot run the validator at present. */
   readonly check: () => Promise<void>;
   /** Starts the node whose data directory is the validator's directory. Rejects with `DATA_DIR_LOCKED` if another process was first. */
   readonly start: (signal: AbortSignal) => Promise<SecondNode>;
   readonly seat: Pick<Seat, 'isLast' | 'isWanted' | 'keep'>;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 export class StandbyValidator {

@@ -5,7 +5,8 @@
 import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
-import { type Clock, every, type Rng, type Timer } from '../../base/runtime/clock.ts';
+import { every, type Timer } from '../../base/runtime/clock.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import { TokenBucket } from '../../base/runtime/token-bucket.ts';
 import { Deadline } from '../../base/runtime/waiting.ts';
 import { openTimeoutMs } from '../../p2p/channels/outbound-channel.ts';
@@ -23,16 +24,13 @@ const budget = { rate: 500, capacity: 5_000, tokens: 5_000 };
 const maxLoaded = 8;
 const [firstPauseMs, lastPauseMs] = [50, 5_000];
 
-export interface LinkParts {
+export interface LinkParts extends Runtime {
   readonly self: NodeId;
-  readonly clock: Clock;
-  readonly rng: Rng;
   readonly open: (peer: NodeId, signal: AbortSignal) => Promise<Channel>;
   readonly mayHold: (peer: NodeId, name: string) => boolean;
   /** Takes a frame about a document that has no session on this link. */
   readonly onFrame: (link: Link, wire: DocumentChannel, frame: Frame) => void;
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
-  readonly onError: (error: unknown, where: string) => void;
   /** Nothing has used the link for a while, and it has stopped. */
   readonly onIdle: (link: Link) => void;
 }

@@ -5,7 +5,8 @@
 import * as Y from 'yjs';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Logger } from '../../base/reporting/log.ts';
-import { type Clock, every, type Rng } from '../../base/runtime/clock.ts';
+import { every } from '../../base/runtime/clock.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { DocumentCopy } from './copies/document-copy.ts';
 import type { DocumentStore } from './copies/document-store.ts';
 import type { ClientState } from './frames.ts';
@@ -17,13 +18,10 @@ import { Presence } from './presence.ts';
 /** Just before the timer of y-protocols would. That timer is real, and so too slow for a simulation. */
 const renewMs = 14_000;
 
-export interface LoadedDocumentParts {
+export interface LoadedDocumentParts extends Runtime {
   readonly store: DocumentStore;
   readonly holders: Holders;
-  readonly clock: Clock;
-  readonly rng: Rng;
   readonly logger: Logger;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 /** Passes changes on to the peers. `origin` is a handle, or what a peer's change was applied with. */

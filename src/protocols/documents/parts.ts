@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { checkCall, checked, numberFrom, text } from '../../base/checks/arguments.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Logger } from '../../base/reporting/log.ts';
-import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { orderingOptions } from '../store/store.ts';
@@ -13,13 +13,10 @@ import { generationIn } from './keys.ts';
 import { maxNameBytes } from './limits.ts';
 import type { UpdateLog } from './update-log.ts';
 
-export interface DocumentsParts {
+export interface DocumentsParts extends Runtime {
   readonly entries: SharedEntries;
   readonly updateLog: UpdateLog;
-  readonly clock: Clock;
-  readonly rng: Rng;
   readonly logger: Logger;
-  readonly onError: (error: unknown, where: string) => void;
   /** Undefined in a single process, which keeps its documents in memory. */
   readonly member: Member | undefined;
 }

@@ -3,7 +3,8 @@
  * have changed enough to affect placement, so a node under steady load sends nothing.
  */
 import { cpus } from 'node:os';
-import { type Clock, every } from '../../base/runtime/clock.ts';
+import { every } from '../../base/runtime/clock.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 
 /** The CPU times of the machine since it booted. */
 export interface CpuTimes {
@@ -17,12 +18,10 @@ export interface CapacitySource {
   freeMemoryBytes(): number;
 }
 
-export interface CapacityMeterOptions {
-  readonly clock: Clock;
+export interface CapacityMeterOptions extends Pick<Runtime, 'clock' | 'onError'> {
   /** The values of the `capacity` option. They are announced together with the measured ones. */
   readonly fixed: Readonly<Record<string, number>>;
   readonly announce: (capacity: Readonly<Record<string, number>>) => void;
-  readonly onError: (error: unknown, where: string) => void;
   /** Default: this machine. */
   readonly source?: CapacitySource;
 }

@@ -73,11 +73,8 @@ class RequestWindow {
   }
 }
 
-export interface ClientState {
-  readonly self: NodeId;
-  readonly sign: (bytes: Uint8Array) => Uint8Array;
+export interface ClientState extends Pick<ClientSetup, 'self' | 'sign' | 'context'> {
   readonly options: ClientOptions;
-  readonly context: ValidationContext & { readonly groups: Map<number, Group> };
   group: Group;
   /** True once a validator of `group` has said that requests need no signature (unsigned.ts). */
   isInvited: boolean;

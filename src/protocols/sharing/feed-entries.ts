@@ -1,8 +1,8 @@
 /** Shared entries for a cluster: one store of the signed feeds, read by `LiveNodeFeeds` into an `EntriesView`. */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { Value } from '../../base/value.ts';
 import type { Feeds, StoreName } from '../../crdt/feeds/feeds.ts';
 import { holdsAll, isGone, type Membership } from '../membership/membership.ts';
@@ -10,14 +10,12 @@ import { isLive, LiveNodeFeeds } from './live-node-feeds.ts';
 import type { Liveness, Screen, SharedEntries } from './shared-entries.ts';
 import { ViewedEntries } from './shared-entries.ts';
 
-export interface FeedEntriesOptions {
+export interface FeedEntriesOptions extends Pick<Runtime, 'clock' | 'onError'> {
   readonly store: Extract<StoreName, 'variables' | 'entries'>;
   readonly feeds: Feeds;
   readonly membership: Membership;
-  readonly clock: Clock;
   /** Called when the entries of all nodes are needed. Omit it if this node already replicates them all. */
   readonly onHoldAll?: ((store: StoreName) => void) | undefined;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 export class FeedEntries extends ViewedEntries implements SharedEntries {

@@ -7,7 +7,8 @@
  */
 
 import { ignoring, isOneOf } from '../../../base/catching.ts';
-import type { Clock, Timer } from '../../../base/runtime/clock.ts';
+import type { Timer } from '../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
 import {
@@ -26,15 +27,13 @@ import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import { backlogIds, backlogSchema, maxRelisted, staleTopic } from '../../shared/states/commands.ts';
 import { isNewerState, openState } from '../../shared/states/stored-form.ts';
 
-export interface IndexerParts {
-  readonly clock: Clock;
+export interface IndexerParts extends Pick<Runtime, 'clock' | 'onError'> {
   /** The name of the home whose validators `client` asks. */
   readonly home: string;
   readonly client: CommandClient;
   readonly records: Pick<AgentRecords, 'peek'>;
   readonly entries: Pick<SharedEntries, 'self' | 'onKey'>;
   readonly hosts: KindHosts;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 /** How long changes gather: of the hosts, and of agents that hosts with other code keep saving. Milliseconds. */

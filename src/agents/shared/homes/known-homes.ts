@@ -2,8 +2,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ignoring } from '../../../base/catching.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
-import type { Clock } from '../../../base/runtime/clock.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
@@ -27,15 +27,13 @@ import type { Delay } from './new-keys.ts';
 import { PinCache } from './pin-cache.ts';
 import { Pins } from './pins.ts';
 
-export interface KnownHomesParts {
-  readonly clock: Clock;
+export interface KnownHomesParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly groups: Groups;
   /** This node is an edge device, so its home takes no spread agents for its sake. */
   readonly isEdge: boolean;
   readonly entries: SharedEntries;
   readonly registry: Pick<LocalRegistry, 'query' | 'lookup'>;
   readonly policies: Policies;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 /** A delayed search is repeated after each change, and this often. Milliseconds. */

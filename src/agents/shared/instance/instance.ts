@@ -8,7 +8,8 @@ import { isOneOf, neverUnhandled, reportUnless, whenSettled } from '../../../bas
 import type { OnThrown } from '../../../base/reporting/log.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
-import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import { pause } from '../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import { type Thrown, withCauses } from '../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
@@ -26,14 +27,12 @@ import type { StateStore } from '../states/state-store.ts';
 import { type CallRunner, HandOver } from './hand-over.ts';
 import { Memory } from './memory.ts';
 
-export interface InstanceParts {
-  readonly clock: Clock;
+export interface InstanceParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly registry: Pick<LocalRegistry, 'host'>;
   readonly messaging: Pick<LocalMessaging, 'hold' | 'whenIdle' | 'progressOf' | 'dispatcher' | 'sendQueues'>;
   /** Returns undefined if the agent has no durable calls. Throws if it has durable methods, but cannot run them. */
   readonly attachRunner: (config: KindConfig, handler: AgentHandler, memory: Memory) => CallRunner | undefined;
   readonly startChild: (parent: AgentId) => Agents['start'];
-  readonly onError: (error: unknown, where: string) => void;
   readonly onThrown?: OnThrown | undefined;
   readonly warn?: Warn | undefined;
 }

@@ -10,7 +10,7 @@
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Clock } from '../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { Policies } from '../../shared/policy/policies.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
@@ -28,14 +28,12 @@ import type { SavedStates } from '../saves/saved-states.ts';
 import { freshSpec, nextRun, type Spec } from '../specs/spec.ts';
 import type { SpecStore } from '../specs/spec-store.ts';
 
-export interface StateReplicatorParts {
-  readonly clock: Clock;
+export interface StateReplicatorParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly specs: SpecStore;
   readonly states: SavedStates;
   readonly records: Pick<AgentRecords, 'delete'>;
   readonly policies: Pick<Policies, 'allows'>;
   readonly check: (id: AgentId) => void;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 /** The most agents that are worked on at a time. Few, so that a backlog delays no other command. */

@@ -3,8 +3,9 @@ import { keepNewest } from '../../../base/collections/maps.ts';
 import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
 import { encodeReference, type ValueReference } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
-import { type Clock, every, pause } from '../../../base/runtime/clock.ts';
+import { every, pause } from '../../../base/runtime/clock.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { entryKeys } from '../../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
@@ -15,13 +16,11 @@ import { IdFilter } from '../../shared/states/id-filter.ts';
 import { includes, maxStateBytes, type SaveName } from '../../shared/states/version-vector.ts';
 import type { OwnStore } from './own-store.ts';
 
-export interface OrderedStatesParts {
-  readonly clock: Clock;
+export interface OrderedStatesParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly client: CommandClient;
   readonly status: () => Pick<OrderingStatus, 'group' | 'present' | 'quorum'>;
   readonly entries: SharedEntries;
   readonly store: OwnStore;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 /** The entry in which a node tells the version of its filter. */

@@ -10,7 +10,7 @@ import {
 } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Clock } from '../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { Deadline } from '../../../base/runtime/waiting.ts';
 import { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
 import type { Channel, Network } from '../../../p2p/network.ts';
@@ -24,14 +24,12 @@ export const maxHandedOver = 16;
 const transferMs = 10_000;
 const slowestBytesPerMs = 250;
 
-export interface StatePeersParts {
+export interface StatePeersParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly network: Network;
-  readonly clock: Clock;
   readonly store: OwnStore;
   /** A store of this size takes no more values from peers. */
   readonly maxStoreBytes: number;
   readonly ensureConnected: (peer: NodeId, signal: AbortSignal) => Promise<void>;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 export class StatePeers {

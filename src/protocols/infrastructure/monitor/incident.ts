@@ -44,11 +44,7 @@ export function latestOf(said: ReadonlyMap<NodeId, AlertState>): AlertState | un
   return latest;
 }
 
-export interface Evaluation {
-  readonly level: AlertLevel;
-  readonly value: number | undefined;
-  readonly threshold: number | undefined;
-}
+export type Evaluation = Pick<AlertState, 'level' | 'value' | 'threshold'>;
 
 export interface IncidentSource {
   /** The prefix of incident ids: the monitor's id, plus the zone or node for a narrower scope. */

@@ -10,20 +10,16 @@ import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { stepClient } from '../client.ts';
 import type { ClientInput, CommandOutcome } from '../client-contract.ts';
-import { type ClientState, createClient } from '../client-state.ts';
+import { type ClientSetup, type ClientState, createClient } from '../client-state.ts';
 import { type Packet, type SendPacket, sendPackets } from '../encoding.ts';
 import { type Group, quorumOf, weakQuorumOf } from '../group.ts';
 import type { CatchUp } from '../messages.ts';
-import { type Accepted, inspect, type SignatureClaim, type ValidationContext, type Verdict } from '../validate.ts';
+import { type Accepted, inspect, type SignatureClaim, type Verdict } from '../validate.ts';
 import type { SignatureVerifier } from './verifier.ts';
 
 type NameOf = (node: NodeId) => string;
 
-export interface ClientDriverParts {
-  readonly self: NodeId;
-  readonly sign: (bytes: Uint8Array) => Uint8Array;
-  readonly context: ValidationContext & { readonly groups: Map<number, Group> };
-  readonly group: Group;
+export interface ClientDriverParts extends Pick<ClientSetup, 'self' | 'sign' | 'context' | 'group'> {
   readonly clock: Clock;
   readonly verifier: SignatureVerifier;
   /** Returns a node's display name. */

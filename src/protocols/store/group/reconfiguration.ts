@@ -7,7 +7,8 @@
 
 import { whenSettled } from '../../../base/catching.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { type Clock, every } from '../../../base/runtime/clock.ts';
+import { every } from '../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { Membership } from '../../membership/membership.ts';
 import { type Group, isValidator, quorumOf } from '../../pbft/group.ts';
 import type { OrderingOptions } from '../options.ts';
@@ -29,11 +30,10 @@ import {
 /** The role by which a member offers to become a validator. */
 export const validatorRole = 'validator';
 
-export interface ReconfigurationParts {
+export interface ReconfigurationParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly ordering: GroupOrdering;
   readonly membership: Membership;
   readonly offers: Offers;
-  readonly clock: Clock;
   /** As `coordination.promoteUpTo`. */
   readonly upTo: number;
   /** The validators and the f that the options ask for. */
@@ -45,7 +45,6 @@ export interface ReconfigurationParts {
   readonly isCandidate: boolean;
   readonly isConnected: (peer: NodeId) => boolean;
   readonly ensureConnected: (peer: NodeId) => Promise<void>;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 const lookMs = 1_000;

@@ -8,6 +8,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { Identity } from '../../../base/identity/identity.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { PeerChannels, type PeerChannelsOptions } from '../../../p2p/channels/peer-channels.ts';
 import { DeferredRequests, type RequestHandler } from '../../../p2p/limits/deferred-requests.ts';
 import { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
@@ -70,9 +71,8 @@ export function isBulk(bytes: Uint8Array): boolean {
 }
 
 /** The shared dependencies of a group's parts. */
-export interface GroupTools {
+export interface GroupTools extends Pick<Runtime, 'clock' | 'onError'> {
   readonly identity: Identity;
-  readonly clock: Clock;
   readonly traffic: GroupTraffic;
   readonly verifier: SignatureVerifier;
   /** Signs like `identity.sign`, and caches the signature as valid. */
@@ -84,7 +84,6 @@ export interface GroupTools {
   readonly wouldDiverge?: ((validator: NodeId, machine: CoordinationMachine) => boolean) | undefined;
   readonly makeArchive?: MakeArchive | undefined;
   readonly replicateValues: GroupValues['replicatorFor'];
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 export interface TrafficParts {

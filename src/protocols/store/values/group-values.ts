@@ -5,7 +5,8 @@ import { encodePayload } from '../../../base/encoding/codec.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { type Clock, every } from '../../../base/runtime/clock.ts';
+import { every } from '../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import { PeerChannels, type PeerChannelsOptions } from '../../../p2p/channels/peer-channels.ts';
 import { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
@@ -39,9 +40,8 @@ export const graceMs = 5_000;
 
 const knownAnswer = v.strictTuple([v.array(v.boolean())]);
 
-export interface GroupValuesParts {
+export interface GroupValuesParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly network: PeerChannelsOptions['network'];
-  readonly clock: Clock;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
   /** Returns the validators of an epoch, by default the current one. */
   readonly group: (epoch?: number) => Group | undefined;
@@ -50,7 +50,6 @@ export interface GroupValuesParts {
   /** Reads the agreed state, linearizably. */
   readonly query: (query: Uint8Array, signal: AbortSignal) => Promise<Uint8Array>;
   readonly onMalformed: (peer: NodeId) => void;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 export class GroupValues implements ValueCarrier {

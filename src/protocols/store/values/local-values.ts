@@ -1,6 +1,7 @@
 /** The large values of a single process, in memory. */
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import { pause } from '../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { type Hash, MemoryChunkStore } from '../../../storage/chunk-store.ts';
 import type { MachineValues } from '../machine/row-store.ts';
 import type { UploadOptions, ValueCarrier } from './carrier.ts';
@@ -11,11 +12,9 @@ import { ValueReplicator } from './value-replicator.ts';
 /** Short, because released values take memory, and no reader is far away. Milliseconds. */
 const graceMs = 1_000;
 
-export interface LocalValuesParts {
+export interface LocalValuesParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly self: NodeId;
   readonly values: MachineValues;
-  readonly clock: Clock;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 export class LocalValues implements ValueCarrier {

@@ -10,8 +10,9 @@
  */
 
 import { QuorateError, stopped } from '../../../base/errors.ts';
-import type { Clock, Timer } from '../../../base/runtime/clock.ts';
+import type { Timer } from '../../../base/runtime/clock.ts';
 import type { HybridClock } from '../../../base/runtime/hlc.ts';
+import type { Runtime } from '../../../base/runtime/runtime.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Atoms, MapChange, StrongMap } from '../../coordination/primitives/atoms/atoms.ts';
 import type { OrderingOptions } from '../../store/options.ts';
@@ -26,12 +27,10 @@ const retryMs = 1_000;
 /** How many void entries one proposal tries to replace. Bounded, because a malicious member can keep writing them. */
 const maxPutAside = 3;
 
-export interface MapAgreementsTools {
+export interface MapAgreementsTools extends Pick<Runtime, 'clock' | 'onError'> {
   readonly coordination: Pick<Atoms, 'map'>;
-  readonly clock: Clock;
   /** Rejects timestamps that are too far ahead. */
   readonly hlc: Pick<HybridClock, 'observe'>;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 interface Followed {

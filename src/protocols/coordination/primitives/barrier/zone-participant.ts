@@ -10,8 +10,6 @@ import type { Clock } from '../../../../base/runtime/clock.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Certificate } from '../../../store/certificates/certificate.ts';
 import { decodeCertificate } from '../../../store/certificates/certificate-codec.ts';
-import type { Store } from '../../../store/store.ts';
-import type { MutableCounters } from './barrier.ts';
 import type { BarrierView } from './barrier-view.ts';
 import {
   arrivalBytes,
@@ -24,8 +22,9 @@ import {
   type Outcome,
   participantOf,
 } from './commands.ts';
-import type { Attempt, AttemptWithNonce, GroupClient } from './group-client.ts';
+import type { Attempt, AttemptWithNonce } from './group-client.ts';
 import { Mailbox } from './mailbox.ts';
+import type { AggregatorParts } from './zone-aggregator.ts';
 import type { OverFrame, ZoneFrame } from './zone-frames.ts';
 
 /**
@@ -53,13 +52,9 @@ export interface RelayedAttempt extends Attempt {
   isTaken: boolean;
 }
 
-export interface ParticipantParts {
-  readonly store: Store;
-  readonly group: GroupClient;
+export interface ParticipantParts extends AggregatorParts {
   readonly aggregator: (barrier: string) => NodeId;
-  readonly send: (to: NodeId, frame: ZoneFrame) => boolean;
   readonly check: CheckCertificate;
-  readonly counters: MutableCounters;
 }
 
 export class ZoneParticipant {

@@ -9,20 +9,18 @@ import { pause } from '../../../../base/runtime/clock.ts';
 import type { Value } from '../../../../base/value.ts';
 import { maxLeaseMs } from '../../../store/declare.ts';
 import type { Following, KeptLease, Store } from '../../../store/store.ts';
-import { grantLost, isRetryable, type Lease, type LossReason, parseReply, unwrap } from '../../../store/store.ts';
+import { grantLost, isRetryable, type LossReason, parseReply, unwrap } from '../../../store/store.ts';
+import type { Acquired } from './acquisition.ts';
 import { lockStatus } from './commands.ts';
 import { graceMs, graceTopic } from './grace.ts';
 import type { Leadership, Permit } from './locks.ts';
 
-export interface HeldLockParts {
+export interface HeldLockParts extends Acquired {
   readonly store: Store;
   readonly name: string;
-  readonly id: string;
-  readonly token: number;
   readonly count: number;
   readonly value: Value;
   readonly leaseMs: number;
-  readonly lease: Lease;
   readonly onEnd: (lock: HeldLock) => void;
 }
 

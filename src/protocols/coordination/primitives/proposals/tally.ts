@@ -7,7 +7,7 @@
 import { hash } from 'node:crypto';
 import { quorum } from '../../../pbft/group.ts';
 import type { ParticipantRecord, VoteRecord } from './commands.ts';
-import type { DecisionRule } from './proposals.ts';
+import type { DecisionRule, Tally } from './proposals.ts';
 
 export interface Countable {
   readonly rule: DecisionRule;
@@ -15,11 +15,7 @@ export interface Countable {
   readonly participants: readonly ParticipantRecord[];
 }
 
-export interface Threshold {
-  readonly counts: 'weight' | 'participants';
-  readonly needed: number;
-  readonly total: number;
-}
+export type Threshold = Pick<Tally, 'counts' | 'needed' | 'total'>;
 
 export function thresholdOf(rule: DecisionRule, participants: readonly { readonly weight: number }[]): Threshold {
   const heads = participants.length;

@@ -4,7 +4,8 @@ import * as v from 'valibot';
 import { encodePayload } from '../../../../base/encoding/codec.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Clock, pause } from '../../../../base/runtime/clock.ts';
+import { pause } from '../../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../../base/runtime/runtime.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import { reach } from '../../../../p2p/channels/outbound-channel.ts';
 import type { Channel, Network } from '../../../../p2p/network.ts';
@@ -42,14 +43,12 @@ export type Readiness = v.InferOutput<typeof answer>;
 /** `old`: it is connected, and lacks this protocol or the format. `silent`: it is connected, and has not answered in time. */
 export type Answer = Readiness | 'old' | 'silent' | 'absent';
 
-export interface ReadinessParts {
+export interface ReadinessParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly network: Pick<Network, 'self' | 'handle' | 'open' | 'isConnected'>;
-  readonly clock: Clock;
   readonly ensureConnected: (peer: NodeId, signal: AbortSignal) => Promise<void>;
   /** Returns this node's readiness, and starts to copy if `from` may ask for that. */
   readonly look: (from: NodeId, group: string, seq: number) => Readiness;
   readonly isStopping: () => boolean;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 export class ReadinessExchange {

@@ -5,7 +5,7 @@
  */
 import { QuorateError } from '../../../../base/errors.ts';
 import { Alarm } from '../../../../base/runtime/alarm.ts';
-import type { Clock } from '../../../../base/runtime/clock.ts';
+import type { Runtime } from '../../../../base/runtime/runtime.ts';
 import { eraseAfterMs } from '../../../../storage/erasure.ts';
 import { keepRepliesMs } from '../../../pbft/sessions.ts';
 
@@ -15,8 +15,7 @@ const leastPages = 32;
 /** How long other commands have to reach the checkpoint, in milliseconds. */
 const waitMs = 5_000;
 
-export interface ReclaimerParts {
-  readonly clock: Clock;
+export interface ReclaimerParts extends Pick<Runtime, 'clock' | 'onError'> {
   /** The number of batches between checkpoints. */
   readonly interval: number;
   /** Returns the number of pages that only checkpoints still refer to. */
@@ -24,7 +23,6 @@ export interface ReclaimerParts {
   /** Returns how many validators tick before this node, or Infinity if it is not a validator. */
   readonly rank: () => number;
   readonly tick: () => Promise<unknown>;
-  readonly onError: (error: unknown, where: string) => void;
 }
 
 export class Reclaimer {
