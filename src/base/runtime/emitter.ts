@@ -3,6 +3,7 @@
  * callback never reaches the caller and never ends the process.
  */
 import { isThenable } from '../catching.ts';
+import { SetMap } from '../collections/maps.ts';
 import { QuorateError } from '../errors.ts';
 
 export type Listener<T> = (event: T) => void;
@@ -23,7 +24,7 @@ export function callListener<Args extends unknown[]>(
 
 /** A typed event emitter for cores and drivers. Listeners are called in the order in which they were added. */
 export class Emitter<Events extends object> {
-  readonly #listeners = new Map<keyof Events, Set<Listener<never>>>();
+  readonly #listeners = new SetMap<keyof Events, Listener<never>>();
   readonly #onListenerError: (error: unknown, type: string) => void;
 
   constructor(onListenerError: (error: unknown, type: string) => void) {
@@ -36,17 +37,8 @@ export class Emitter<Events extends object> {
    */
   on<K extends keyof Events>(type: K, listener: Listener<Events[K]>): () => void {
     if (typeof listener !== 'function') throw new QuorateError('INVALID_ARGUMENT', 'The listener must be a function.');
-    let listeners = this.#listeners.get(type);
-    if (listeners === undefined) {
-      listeners = new Set();
-      this.#listeners.set(type, listeners);
-    }
-    listeners.add(listener as Listener<never>);
-    return () => {
-      const left = this.#listeners.get(type);
-      left?.delete(listener as Listener<never>);
-      if (left?.size === 0) this.#listeners.delete(type);
-    };
+    this.#listeners.add(type, listener as Listener<never>);
+    return () => void this.#listeners.remove(type, listener as Listener<never>);
   }
 
   emit<K extends keyof Events>(type: K, event: Events[K]): void {

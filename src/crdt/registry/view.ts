@@ -16,6 +16,7 @@
  *   to another node: that is a `down` and an `up`.
  */
 
+import { getOrInsert, SetMap } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -47,7 +48,7 @@ export interface ViewEvents {
 
 export class RegistryView {
   readonly #slots = new Map<AgentId, ClaimSlot>();
-  readonly #slotsOf = new Map<NodeId, Set<ClaimSlot>>();
+  readonly #slotsOf = new SetMap<NodeId, ClaimSlot>();
   readonly #hidden = new Set<NodeId>();
   readonly #index = new AgentIndex((id) => this.#slots.get(id));
   readonly #events: Emitter<ViewEvents>;
@@ -120,20 +121,14 @@ export class RegistryView {
   }
 
   #claim(record: AgentRecord): ClaimSlot {
-    let slot = this.#slots.get(record.id);
-    if (slot === undefined) {
-      slot = { id: record.id, record: undefined, claims: [] };
-      this.#slots.set(record.id, slot);
-    }
+    const slot = getOrInsert(this.#slots, record.id, () => ({ id: record.id, record: undefined, claims: [] }));
     const at = slot.claims.findIndex((claim) => claim.node === record.node);
     if (at >= 0) {
       slot.claims[at] = record;
       return slot;
     }
     slot.claims.push(record);
-    const slots = this.#slotsOf.get(record.node);
-    if (slots === undefined) this.#slotsOf.set(record.node, new Set([slot]));
-    else slots.add(slot);
+    this.#slotsOf.add(record.node, slot);
     return slot;
   }
 
@@ -142,9 +137,7 @@ export class RegistryView {
     const at = slot?.claims.findIndex((claim) => claim.node === author) ?? -1;
     if (slot === undefined || at < 0) return undefined;
     slot.claims.splice(at, 1);
-    const slots = this.#slotsOf.get(author);
-    slots?.delete(slot);
-    if (slots?.size === 0) this.#slotsOf.delete(author);
+    this.#slotsOf.remove(author, slot);
     if (slot.claims.length === 0) this.#slots.delete(id);
     return slot;
   }

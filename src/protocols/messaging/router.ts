@@ -3,6 +3,7 @@
  * chooses an agent by criteria, applies this node's call policy, and makes the retries and fallbacks.
  */
 
+import { addCount } from '../../base/collections/maps.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { passive } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -430,14 +431,11 @@ export class Router {
   /** Wakes the agent, or waits until it runs again. */
   async #untilRegistered(outgoing: Outgoing): Promise<void> {
     const { agent } = outgoing;
-    const counts = this.#awaitingRecord;
-    counts.set(agent, (counts.get(agent) ?? 0) + 1);
+    addCount(this.#awaitingRecord, agent, 1);
     try {
       await (this.sendQueues.takes(agent) ? this.sendQueues.awake(outgoing) : this.managed.absence(outgoing));
     } finally {
-      const left = (counts.get(agent) ?? 0) - 1;
-      if (left > 0) counts.set(agent, left);
-      else counts.delete(agent);
+      addCount(this.#awaitingRecord, agent, -1);
     }
   }
 

@@ -8,6 +8,7 @@
  * Invariant: an agent has a queue only while a message to it waits here, or is on its way to another node.
  */
 
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -200,21 +201,16 @@ export class SendQueues {
   }
 
   #queueOf(agent: AgentId): SendQueue {
-    let queue = this.#queues.get(agent);
-    if (queue === undefined) {
-      queue = {
-        waiting: new Map(),
-        inFlight: new Set(),
-        address: undefined,
-        isFinding: false,
-        isForNewWork: true,
-        refusedSeq: Number.POSITIVE_INFINITY,
-        why: undefined,
-        watchers: new Set(),
-      };
-      this.#queues.set(agent, queue);
-    }
-    return queue;
+    return getOrInsert(this.#queues, agent, () => ({
+      waiting: new Map(),
+      inFlight: new Set(),
+      address: undefined,
+      isFinding: false,
+      isForNewWork: true,
+      refusedSeq: Number.POSITIVE_INFINITY,
+      why: undefined,
+      watchers: new Set(),
+    }));
   }
 
   #onChange(agent: AgentId, queue: SendQueue): void {

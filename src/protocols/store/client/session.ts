@@ -7,6 +7,7 @@
  */
 
 import * as v from 'valibot';
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import { encodePayload } from '../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { duration } from '../../../base/reporting/duration.ts';
@@ -145,12 +146,8 @@ export class Sessions {
   keep(holding: Holding): KeptLease {
     const { leaseMs, marginMs = 0 } = holding;
     const key = leaseMs + marginMs / leaseMs;
-    let session = this.#open.get(key);
-    if (session === undefined) {
-      session = new Session(this.#client, this.#runtime, holding, () => this.#open.delete(key));
-      this.#open.set(key, session);
-    }
-    return session.add(holding);
+    const begin = (): Session => new Session(this.#client, this.#runtime, holding, () => this.#open.delete(key));
+    return getOrInsert(this.#open, key, begin).add(holding);
   }
 
   /** Closes the empty sessions. Call it after a series of holdings, so that no timer is left. */
