@@ -93,12 +93,12 @@ const errorMessages = {
 export const barrierError = (refusal: Answer & { ok: false }): Error => refusalError(refusal, errorMessages);
 
 export class GroupClient {
+  readonly counters: MutableCounters;
   readonly #store: Store;
-  readonly #counters: MutableCounters;
 
   constructor(store: Store, counters: MutableCounters) {
     this.#store = store;
-    this.#counters = counters;
+    this.counters = counters;
   }
 
   async open(
@@ -159,7 +159,7 @@ export class GroupClient {
    * the outcome from their renewals.
    */
   async counted(at: GenerationRef): Promise<Counted | undefined> {
-    this.#counters.toGroup += 1;
+    this.counters.toGroup += 1;
     try {
       const answer = await this.#store.client.query({ kind: 'barrier.counted', at });
       return parseReply(v.optional(countedSchema), accepted(answer, errorMessages));
@@ -170,20 +170,20 @@ export class GroupClient {
   }
 
   async status(id: string, options: OrderingOptions): Promise<v.InferOutput<typeof statusSchema> | undefined> {
-    this.#counters.toGroup += 1;
+    this.counters.toGroup += 1;
     const answer = await this.#store.client.query({ kind: 'barrier.status', id }, options);
     return isGone(answer) ? undefined : parseReply(statusSchema, accepted(answer, errorMessages));
   }
 
   /** Resolves with the config of a barrier and its present generation, or undefined if there is no such barrier. */
   async terms(id: string, options: OrderingOptions): Promise<v.InferOutput<typeof termsSchema> | undefined> {
-    this.#counters.toGroup += 1;
+    this.counters.toGroup += 1;
     const answer = await this.#store.client.query({ kind: 'barrier.terms', id }, options);
     return isGone(answer) ? undefined : parseReply(termsSchema, accepted(answer, errorMessages));
   }
 
   certify(at: GenerationRef): Promise<Certificate> {
-    this.#counters.toGroup += 1;
+    this.counters.toGroup += 1;
     return this.#store.client.certify({ kind: 'barrier.counted', at });
   }
 
@@ -204,7 +204,7 @@ export class GroupClient {
   }
 
   #submit(command: Sent, options: OrderingOptions): Promise<Answer> {
-    this.#counters.toGroup += 1;
+    this.counters.toGroup += 1;
     return this.#store.client.submit(command, options);
   }
 }

@@ -62,10 +62,9 @@ export class OrderedBarriers implements Barriers {
   #attempt = 0;
 
   constructor(store: Store, zone?: ZoneParts) {
-    const { counters } = this;
     this.#store = store;
-    this.#group = new GroupClient(store, counters);
-    this.#relay = zone && new ZoneRelay({ ...zone, store, group: this.#group, counters });
+    this.#group = new GroupClient(store, this.counters);
+    this.#relay = zone && new ZoneRelay(store, this.#group, zone);
   }
 
   async barrier(options: BarrierOptions): Promise<Barrier> {
@@ -141,7 +140,6 @@ export class OrderedBarriers implements Barriers {
         zone: barrier.config.strategy === 'hierarchical' ? this.#relay?.participant : undefined,
         as,
         nextAttempt: (above) => this.#nextAttempt(above),
-        counters: this.counters,
         stopping: this.#stopping.signal,
       });
       return passageOf(barrier, await waiter.run(this.#store.client.timeoutOf(options.timeoutMs), options.signal));

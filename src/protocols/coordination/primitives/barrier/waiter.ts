@@ -11,7 +11,6 @@ import { firstOf } from '../../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';
 import { isRetryable } from '../../../store/store.ts';
-import type { MutableCounters } from './barrier.ts';
 import type { BarrierView } from './barrier-view.ts';
 import { type Announcement, endedOf, type GenerationRef, keyOf, maxReports, type Outcome } from './commands.ts';
 import type { ArrivalAnswer, ArrivalState, GroupClient } from './group-client.ts';
@@ -29,7 +28,6 @@ export interface WaiterParts {
   readonly zone: ZoneParticipant | undefined;
   readonly as: string;
   readonly nextAttempt: (above: number) => number;
-  readonly counters: MutableCounters;
   /** Aborts when the mesh stops. */
   readonly stopping: AbortSignal;
 }
@@ -161,8 +159,8 @@ export class BarrierWaiter {
 
   /** Submits the arrival, and retries until the validators answer. */
   async #submit(): Promise<ArrivalState> {
-    const { barrier, store, counters } = this.#parts;
-    counters.arrivedDirectly += 1;
+    const { barrier, store, group } = this.#parts;
+    group.counters.arrivedDirectly += 1;
     for (;;) {
       const answer = await store.client.retry((within) => this.#arrive(within), this.#retryOptions);
       if (answer.state === 'other-generation') {

@@ -6,11 +6,11 @@
 
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { Alarm } from '../../../../base/runtime/alarm.ts';
 import type { Timer } from '../../../../base/runtime/clock.ts';
 import { Allowances } from '../../../../p2p/limits/allowance.ts';
 import { encodeCertificate } from '../../../store/certificates/certificate-codec.ts';
 import type { Store } from '../../../store/store.ts';
-import type { MutableCounters } from './barrier.ts';
 import {
   endedOf,
   type GenerationRef,
@@ -50,9 +50,8 @@ interface Batch {
   /** True once the aggregator has begun to forward the outcome. */
   isConcluded: boolean;
   share: number;
-  timer: Timer | undefined;
-  /** When `timer` is due. */
-  flushAt: number;
+  /** The participant with the shortest delay sets this alarm, so that no node can make the others wait. */
+  readonly flush: Alarm;
   readonly forget: Timer;
   readonly unsubscribe: () => void;
 }
@@ -63,7 +62,6 @@ const maxCertificateBytes = maxZoneMessageBytes - 64 * 1024;
 export interface AggregatorParts {
   readonly store: Store;
   readonly group: GroupClient;
-  readonly counters: MutableCounters;
   readonly send: (to: NodeId, frame: ZoneFrame) => boolean;
 }
 
@@ -83,7 +81,7 @@ export class ZoneAggregator {
     const batch = this.#admit(from, frame);
     const { at, as, attempt, time, signature } = frame;
     if (batch === undefined) {
-      this.#parts.counters.refused += 1;
+      this.#parts.group.counters.refused += 1;
       this.#parts.send(from, { t: 'refused', at, as, attempt });
       return;
     }
@@ -94,7 +92,7 @@ export class ZoneAggregator {
     batch.share = Math.max(batch.share, frame.share);
     this.#parts.send(from, { t: 'taken', at, as, attempt });
     if (batch.share > 0 && batch.entries.size >= batch.share) this.#flush(batch);
-    else this.#flushWithin(batch, frame.patienceMs);
+    else batch.flush.setBy(this.#parts.store.clock.now() + frame.patienceMs);
   }
 
   stop(): void {
@@ -128,8 +126,7 @@ export class ZoneAggregator {
       outcome: undefined,
       isConcluded: false,
       share: 0,
-      timer: undefined,
-      flushAt: 0,
+      flush: new Alarm(store.clock, () => this.#flush(batch)),
       forget: store.clock.after(forgetMs, () => this.#drop(batch)),
       unsubscribe: group.subscribe(at.id, {
         onEnd: (ended) => {
@@ -142,19 +139,8 @@ export class ZoneAggregator {
     return batch;
   }
 
-  /** The participant with the shortest delay sets the time, so that no node can make the others wait. */
-  #flushWithin(batch: Batch, delayMs: number): void {
-    const { clock } = this.#parts.store;
-    const flushAt = clock.now() + delayMs;
-    if (batch.timer !== undefined && batch.flushAt <= flushAt) return;
-    batch.timer?.cancel();
-    batch.flushAt = flushAt;
-    batch.timer = clock.after(delayMs, () => this.#flush(batch));
-  }
-
   #flush(batch: Batch): void {
-    batch.timer?.cancel();
-    batch.timer = undefined;
+    batch.flush.cancel();
     const keys = [...batch.unsent];
     batch.unsent.clear();
     for (let from = 0; from < keys.length; from += maxRelayedArrivals) {
@@ -166,8 +152,8 @@ export class ZoneAggregator {
     const { at, entries } = batch;
     const { zone } = this.#parts.store;
     const arrivals = keys.flatMap((key) => entries.get(key) ?? []);
-    this.#parts.counters.relayCommands += 1;
-    this.#parts.counters.relayed += arrivals.length;
+    this.#parts.group.counters.relayCommands += 1;
+    this.#parts.group.counters.relayed += arrivals.length;
     batch.inFlight += 1;
     try {
       const { status, refused } = await this.#parts.group.relay({ at, zone, arrivals });
@@ -235,8 +221,7 @@ export class ZoneAggregator {
   }
 
   #drop(batch: Batch): void {
-    batch.timer?.cancel();
-    batch.timer = undefined;
+    batch.flush.cancel();
     batch.forget.cancel();
     batch.unsubscribe();
     if (this.#batches.get(keyOf(batch.at)) === batch) this.#batches.delete(keyOf(batch.at));

@@ -24,6 +24,7 @@ import {
 } from './commands.ts';
 import type { Attempt, AttemptWithNonce } from './group-client.ts';
 import { Mailbox } from './mailbox.ts';
+import type { NetworkZoneLink } from './network-zone-link.ts';
 import type { AggregatorParts } from './zone-aggregator.ts';
 import type { OverFrame, ZoneFrame } from './zone-frames.ts';
 
@@ -53,7 +54,7 @@ export interface RelayedAttempt extends Attempt {
 }
 
 export interface ParticipantParts extends AggregatorParts {
-  readonly aggregator: (barrier: string) => NodeId;
+  readonly link: Pick<NetworkZoneLink, 'aggregator'>;
   readonly check: CheckCertificate;
 }
 
@@ -71,7 +72,7 @@ export class ZoneParticipant {
   }
 
   isAggregator(node: NodeId, barrier: string): boolean {
-    return this.#parts.aggregator(barrier) === node;
+    return this.#parts.link.aggregator(barrier) === node;
   }
 
   /** Notes that an aggregator did not forward an outcome. The first time is tolerated: it may have been in flight. */
@@ -92,7 +93,7 @@ export class ZoneParticipant {
     barrier: BarrierView,
     signal: AbortSignal,
   ): Promise<RelayedAttempt | undefined> {
-    const by = this.#parts.aggregator(arrival.at.id);
+    const by = this.#parts.link.aggregator(arrival.at.id);
     if ((this.#distrusted.get(by) ?? 0) > this.#clock.now()) return undefined;
     const relayed: RelayedAttempt = { ...arrival, by, mailbox: new Mailbox(this.#clock), isTaken: false };
     this.#waiting.add(relayed);
@@ -159,7 +160,7 @@ export class ZoneParticipant {
   }
 
   #certified({ at, certificate }: OverFrame): Counted | undefined {
-    const { check, counters } = this.#parts;
+    const { check, group } = this.#parts;
     if (certificate === null) return undefined;
     try {
       const { query, statement } = check(decodeCertificate(certificate));
@@ -169,7 +170,7 @@ export class ZoneParticipant {
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
     }
-    counters.refused += 1;
+    group.counters.refused += 1;
     return undefined;
   }
 

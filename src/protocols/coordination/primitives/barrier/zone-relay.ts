@@ -13,31 +13,18 @@ export interface ZoneParts {
   readonly check: CheckCertificate;
 }
 
-export interface ZoneRelayParts extends ZoneParts {
-  readonly store: Store;
-  readonly group: GroupClient;
-  readonly counters: MutableCounters;
-}
-
 export class ZoneRelay {
   readonly participant: ZoneParticipant;
   readonly #aggregator: ZoneAggregator;
   readonly #counters: MutableCounters;
   readonly #link: NetworkZoneLink;
 
-  constructor({ store, group, counters, link, check }: ZoneRelayParts) {
-    this.#counters = counters;
+  constructor(store: Store, group: GroupClient, { link, check }: ZoneParts) {
+    this.#counters = group.counters;
     this.#link = link;
     const send = (to: NodeId, frame: ZoneFrame): boolean => this.#send(to, frame);
-    this.participant = new ZoneParticipant({
-      store,
-      group,
-      counters,
-      send,
-      check,
-      aggregator: (barrier) => link.aggregator(barrier),
-    });
-    this.#aggregator = new ZoneAggregator({ store, group, counters, send });
+    this.participant = new ZoneParticipant({ store, group, send, link, check });
+    this.#aggregator = new ZoneAggregator({ store, group, send });
     link.listen({
       onMessage: (from, bytes) => this.#receive(from, bytes),
       onGone: (node) => this.participant.onGone(node),
