@@ -3,7 +3,7 @@ import { checkCall } from '../../base/checks/arguments.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import { Homed } from '../homes/homed.ts';
-import { type Homes, PerHome } from '../homes/homes.ts';
+import { type Home, type Homes, PerHome } from '../homes/homes.ts';
 import { homesUnder, merged, sumOf } from '../homes/listing.ts';
 import { inHomes, type OwnedResources } from '../owned-resources.ts';
 import { isDry } from './dry.ts';
@@ -31,7 +31,7 @@ export class HomeStreams implements Streams {
   }
 
   get<T>(name: string, retention?: StreamRetention): Stream<T> {
-    return this.#handle((streams) => streams.get<T>(name, retention), undefined);
+    return this.#handle(name, retention);
   }
 
   async *list(options?: ListStreamsOptions): AsyncGenerator<StreamStatus, void> {
@@ -48,15 +48,14 @@ export class HomeStreams implements Streams {
   async deleteAll(prefix: string, options?: OrderingOptions): Promise<number> {
     checkCall('deleteAll', prefixArguments, options, { prefix });
     const homes = await homesUnder(this.#homes, prefix, options);
-    return sumOf(homes, (home) => this.#all.at(home).deleteAll(prefix, options));
+    return sumOf(homes, (home) => this.#all.at(home).deleteAll(prefix, 'any', options));
   }
 
   of(owner: StreamOwner): AgentStreams {
-    const own = new Homed(this.#homes, owner.id, (home) => this.#all.at(home).of(owner));
+    const own = new Homed(this.#homes, owner.id, (home) => this.#all.at(home));
     return {
-      get: <T>(name: string, retention?: StreamRetention) =>
-        this.#handle((streams) => streams.of(owner).get<T>(name, retention), owner.token),
-      list: (options) => own.iterate(options, (streams) => streams.list(options)),
+      get: (name, retention) => this.#handle(name, retention, owner),
+      list: (options) => own.iterate(options, (streams) => streams.list(options, owner)),
     };
   }
 
@@ -64,14 +63,15 @@ export class HomeStreams implements Streams {
     await Promise.all(this.#all.made().map((streams) => streams.stop()));
   }
 
-  #handle<T>(get: (streams: MeshStreams) => Stream<T>, agentToken: number | undefined): Stream<T> {
-    const ofRoot = get(this.#all.at(this.#homes.root));
+  #handle<T>(givenName: string, retention: StreamRetention | undefined, owner?: StreamOwner): Stream<T> {
+    const handleAt = (home: Home): Stream<T> => this.#all.at(home).get(givenName, retention, owner);
+    const ofRoot = handleAt(this.#homes.root);
     const { name } = ofRoot;
     // Only a name below a kind can have another home.
     if (!name.includes('/')) return ofRoot;
-    const stream = new Homed(this.#homes, name, (home) => get(this.#all.at(home)));
+    const stream = new Homed(this.#homes, name, handleAt);
     // A dry run must not give a name its home.
-    const toWrite = (token?: number) => (isDry(agentToken, token) ? 'find' : 'settle');
+    const toWrite = (token?: number) => (isDry(owner?.token, token) ? 'find' : 'settle');
     const reading = <Entry>(
       given: ReadStreamOptions | undefined,
       read: (handle: Stream<T>, options?: ReadStreamOptions) => AsyncIterable<Entry>,

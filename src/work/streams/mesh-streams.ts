@@ -1,4 +1,4 @@
-/** `mesh.streams`, and the `streams` of agents. */
+/** The streams of one home, and those of its agents. */
 import * as v from 'valibot';
 import { checkCall, checked, custom } from '../../base/checks/arguments.ts';
 import { within } from '../../base/runtime/waiting.ts';
@@ -10,7 +10,7 @@ import { accepted, type Depth, deletedStreams, maxStreamName, streamsPage, unlim
 import { Feed } from './feed.ts';
 import { type HandleParts, StreamHandle, statusOf, textOf } from './handle.ts';
 import { Sender } from './sender.ts';
-import type { AgentStreams, ListStreamsOptions, Stream, StreamRetention, StreamStatus, Streams } from './streams.ts';
+import type { ListStreamsOptions, Stream, StreamRetention, StreamStatus } from './streams.ts';
 import { Writing } from './writing.ts';
 
 /** How long a node that stops waits for its last items and positions to be stored. */
@@ -43,7 +43,7 @@ export interface StreamOwner extends NonNullable<HandleParts['owner']> {
   readonly token: number | undefined;
 }
 
-export class MeshStreams implements Streams {
+export class MeshStreams {
   readonly #shared: Omit<HandleParts, 'name' | 'config'>;
 
   constructor({ store, coordination, defer }: StreamsParts) {
@@ -52,30 +52,10 @@ export class MeshStreams implements Streams {
     this.#shared = { store, coordination, sender, writing, feed: new Feed(store), positions: new Set() };
   }
 
-  get<T>(name: string, retention?: StreamRetention): Stream<T> {
-    return this.#get(name, retention, undefined);
-  }
-
-  list(options?: ListStreamsOptions): AsyncIterable<StreamStatus> {
-    return this.#list('', options);
-  }
-
-  async deleteAll(prefix: string, options?: OrderingOptions): Promise<number> {
-    checkCall('deleteAll', prefixArguments, options, { prefix });
-    return this.#deleteAll(prefix, 'any', options);
-  }
-
-  of(owner: StreamOwner): AgentStreams {
-    return {
-      get: (name, retention) => this.#get(`${owner.id}/${checked(ownName, { name }).name}`, retention, owner),
-      list: (options) => this.#list(`${owner.id}/`, options),
-    };
-  }
-
   /** A stream belongs to the agent whose id is its name up to the last slash. */
   readonly resources: OwnedResources = {
-    delete: async (id, options) => (await this.#deleteAll(`${id}/`, 'flat', options)) > 0,
-    deleteAll: async (prefix, options) => void (await this.#deleteAll(prefix, 'nested', options)),
+    delete: async (id, options) => (await this.deleteAll(`${id}/`, 'flat', options)) > 0,
+    deleteAll: async (prefix, options) => void (await this.deleteAll(prefix, 'nested', options)),
   };
 
   async stop(): Promise<void> {
@@ -86,7 +66,8 @@ export class MeshStreams implements Streams {
     sender.stop();
   }
 
-  #get<T>(name: string, retention: StreamRetention | undefined, owner: StreamOwner | undefined): Stream<T> {
+  get<T>(given: string, retention?: StreamRetention, owner?: StreamOwner): Stream<T> {
+    const name = owner === undefined ? given : `${owner.id}/${checked(ownName, { name: given }).name}`;
     const { keepMs, keepBytes } = checkCall('get', getArguments, retention, { name });
     const config = {
       ...(keepMs !== undefined && { keepMs: Math.min(keepMs, unlimited) }),
@@ -96,7 +77,8 @@ export class MeshStreams implements Streams {
     return new StreamHandle({ ...this.#shared, name, config, owner });
   }
 
-  async *#list(base: string, options: ListStreamsOptions = {}): AsyncGenerator<StreamStatus, void> {
+  async *list(options: ListStreamsOptions = {}, owner?: StreamOwner): AsyncGenerator<StreamStatus, void> {
+    const base = owner === undefined ? '' : `${owner.id}/`;
     const { prefix, after, ...waiting } = checkCall('list', listArguments, options);
     const { client } = this.#shared.store;
     const range = { prefix: base + prefix, after: after === undefined ? undefined : base + after };
@@ -105,7 +87,7 @@ export class MeshStreams implements Streams {
       yield* streams.map(statusOf);
   }
 
-  async #deleteAll(prefix: string, depth: Depth, options: OrderingOptions | undefined): Promise<number> {
+  async deleteAll(prefix: string, depth: Depth, options: OrderingOptions | undefined): Promise<number> {
     const { client } = this.#shared.store;
     let count = 0;
     let after: string | undefined;
