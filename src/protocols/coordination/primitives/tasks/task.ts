@@ -341,7 +341,6 @@ export function newTask(
     changedAt: addedAt,
     turn: number,
     notBefore: given.notBefore,
-    delayedAt: given.delayedAt,
     failures: 0,
     losses: 0,
     token: 0,
@@ -369,5 +368,6 @@ export function newTask(
     position: undefined,
     isReplaced: false,
     subject: given.subject,
+    delayedAt: given.delayedAt,
   };
 }
