@@ -4,7 +4,7 @@ import type { Finding } from '../../base/reporting/finding.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Groups, Home, Homes } from '../../work/homes/homes.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';
-import type { ReaderStore } from '../../work/workflows/handles/run-reader.ts';
+import type { ReaderStore } from '../../work/workflows/handles/delay-reader.ts';
 import { HomeDirectory } from '../health/home-directory.ts';
 import { HomeReporter } from '../health/home-report.ts';
 import { ofAlarms, type StuckWork } from '../health/stuck-work.ts';

@@ -6,8 +6,8 @@ import { agentInIds } from '../../base/access/owned-ids.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { rootName } from '../../work/homes/names.ts';
-import type { AgentFacts } from '../../work/workflows/handles/delay-reader.ts';
-import { type ReaderStore, RunReader } from '../../work/workflows/handles/run-reader.ts';
+import type { AgentFacts, ReaderStore } from '../../work/workflows/handles/delay-reader.ts';
+import { RunReader } from '../../work/workflows/handles/run-reader.ts';
 import { StuckWork, type StuckWorkParts } from '../health/stuck-work.ts';
 import type { Assembly } from '../parts.ts';
 

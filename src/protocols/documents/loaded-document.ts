@@ -3,7 +3,6 @@
  * and peers but the one that it came from.
  */
 import * as Y from 'yjs';
-import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { every } from '../../base/runtime/clock.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
@@ -34,7 +33,6 @@ export class LoadedDocument {
   readonly copy: DocumentCopy;
   readonly presence = new Presence();
   readonly handles = new Set<Handle>();
-  readonly #name: string;
   readonly #parts: LoadedDocumentParts;
   readonly #broadcaster: Broadcaster;
   /** The clients that the handles show. */
@@ -42,12 +40,11 @@ export class LoadedDocument {
   readonly #stopRenewing: () => void;
 
   static async load(name: string, parts: LoadedDocumentParts, broadcaster: Broadcaster): Promise<LoadedDocument> {
-    return new LoadedDocument(name, await parts.store.open(name, new Y.Doc()), parts, broadcaster);
+    return new LoadedDocument(await parts.store.open(name, new Y.Doc()), parts, broadcaster);
   }
 
-  private constructor(name: string, copy: DocumentCopy, parts: LoadedDocumentParts, broadcaster: Broadcaster) {
+  private constructor(copy: DocumentCopy, parts: LoadedDocumentParts, broadcaster: Broadcaster) {
     this.copy = copy;
-    this.#name = name;
     this.#parts = parts;
     this.#broadcaster = broadcaster;
     copy.doc.on('update', (update, origin) => {
@@ -64,13 +61,13 @@ export class LoadedDocument {
   attach(stamp: number): Handle {
     const { clock, rng, logger, holders, onError } = this.#parts;
     const handle: Handle = new Handle({
-      name: nameIn(this.#name),
+      name: nameIn(this.copy.name),
       client: new DataView(rng.bytes(4).slice().buffer).getUint32(0),
       copy: this.copy,
       clock,
       logger,
       onState: (state) => this.spread({ ...state, owner: holders.self, stamp }, handle, true),
-      onError: (error) => onError(error, `listener of document '${nameIn(this.#name)}'`),
+      onError: (error) => onError(error, `listener of document '${nameIn(this.copy.name)}'`),
     });
     this.handles.add(handle);
     for (const state of this.presence.all()) if (this.#shown.has(state.client)) handle.show(state, true);
@@ -102,8 +99,8 @@ export class LoadedDocument {
   }
 
   /** A client is gone when its node has died, restarted or closed the document: then the stamp is another. */
-  #isThere({ owner, stamp, json }: { owner: NodeId; stamp: number; json: string }): boolean {
-    return json !== 'null' && this.#parts.holders.stampOf(this.#name, owner) === stamp;
+  #isThere({ owner, stamp, json }: ClientState): boolean {
+    return json !== 'null' && this.#parts.holders.stampOf(this.copy.name, owner) === stamp;
   }
 
   #show(state: ClientState, isShown: boolean): void {

@@ -9,6 +9,7 @@
 import * as v from 'valibot';
 import { ignorePromise, neverUnhandled, reportUnless } from '../../base/catching.ts';
 import { checkCall, numberFrom, wholeFrom } from '../../base/checks/arguments.ts';
+import { keepNewest } from '../../base/collections/maps.ts';
 import { encodeMessage } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -293,8 +294,7 @@ export class MeshOutbox implements Outbox {
     const { key, number, item } = message;
     Object.assign(sending, { loaded: undefined, command: undefined });
     this.#open.delete(key);
-    this.#ended.set(key, sending);
-    if (this.#ended.size > maxEnded) this.#ended.delete(this.#ended.keys().next().value as string);
+    keepNewest(this.#ended, key, sending, maxEnded);
     if (failure === undefined) {
       sending.state = 'applied';
       applied.resolve();

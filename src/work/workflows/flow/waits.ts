@@ -7,6 +7,7 @@
  */
 
 import { ignorePromise } from '../../../base/catching.ts';
+import { SetMap } from '../../../base/collections/maps.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
@@ -174,9 +175,9 @@ const isEvent = (label: string): boolean => label.startsWith('event ');
 export class Waits {
   readonly #execution: Execution;
   /** The waits that have no outcome yet, by label. */
-  readonly #open = new Map<string, Set<Wait>>();
+  readonly #open = new SetMap<string, Wait>();
   /** The waits for events that have lost a race and may have taken a signal, by label. */
-  readonly #losers = new Map<string, Set<Wait>>();
+  readonly #losers = new SetMap<string, Wait>();
   #hasWarned = false;
   /** Receives the waits that begin, while `flow.race` calls one of its functions. */
   #collector: Wait[] | undefined;
@@ -193,10 +194,10 @@ export class Waits {
     const unread = this.#losers.has(label) ? this.#takeUnread(label) : undefined;
     const wait = new Wait(this.#execution, terms, unread, (loser) => this.#lose(loser));
     ignorePromise(wait.outcome);
-    add(this.#open, wait);
+    this.#open.add(label, wait);
     void wait.signal.then((signal) => {
-      remove(this.#open, wait);
-      if (signal === undefined) remove(this.#losers, wait);
+      this.#open.remove(label, wait);
+      if (signal === undefined) this.#losers.remove(label, wait);
     });
     this.#collector?.push(wait);
     return wait;
@@ -232,14 +233,14 @@ export class Waits {
   }
 
   #lose(wait: Wait): void {
-    if (isEvent(wait.label)) add(this.#losers, wait);
+    if (isEvent(wait.label)) this.#losers.add(wait.label, wait);
   }
 
   /** The loser of a plain race stays open until now, because the code may still await it or let it race again. */
   async #takeUnread(label: string): Promise<Signal | undefined> {
     await undefined; // The code may do so in the very expression that began the new wait.
     for (const loser of this.#losers.get(label) ?? []) {
-      remove(this.#losers, loser);
+      this.#losers.remove(label, loser);
       if (!isLost(loser)) continue;
       loser.withdraw();
       const signal = await loser.signal;
@@ -261,16 +262,7 @@ export class Waits {
 
 const isLost = ({ withdrawal, interest }: Wait): boolean => withdrawal !== undefined || interest <= 0;
 
-const everyIn = (sets: Map<string, Set<Wait>>): Wait[] => [...sets.values()].flatMap((set) => [...set]);
-
-function add(sets: Map<string, Set<Wait>>, wait: Wait): void {
-  sets.set(wait.label, (sets.get(wait.label) ?? new Set<Wait>()).add(wait));
-}
-
-function remove(sets: Map<string, Set<Wait>>, wait: Wait): void {
-  const set = sets.get(wait.label);
-  if (set?.delete(wait) && set.size === 0) sets.delete(wait.label);
-}
+const everyIn = (sets: SetMap<string, Wait>): Wait[] => [...sets.values()].flatMap((set) => [...set]);
 
 type Callback = ((value: never) => unknown) | null | undefined;
 

@@ -1,7 +1,7 @@
 /** Finds the delays of the runs in one status or one page of a list. It asks nothing twice, and reads no journal. */
 import { agentOfRun } from '../../../base/access/owned-ids.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
-import { type CommandClient, parseReply } from '../../../protocols/store/store.ts';
+import { parseReply, type Store } from '../../../protocols/store/store.ts';
 import { decoded, failureIn, stuckError } from '../failures.ts';
 import { type Activity, activitiesSchema } from '../journal/activity.ts';
 import { definedSchema, foundSchema, type Head, maxActivities, versionsSchema } from '../journal/commands.ts';
@@ -19,6 +19,9 @@ export interface AgentFacts {
   whyOthersFail(kind: string): string | undefined;
 }
 
+/** The store of a node that has agents also knows why their calls wait. */
+export type ReaderStore = Store & { readonly agents?: AgentFacts };
+
 type Delay = delays.Delay | undefined;
 type Found = { readonly head: Head; readonly outcome?: Uint8Array | undefined };
 
@@ -26,23 +29,15 @@ type Found = { readonly head: Head; readonly outcome?: Uint8Array | undefined };
 const maxDepth = 4;
 
 export class DelayReader {
-  readonly #client: CommandClient;
-  readonly #home: string | undefined;
-  readonly #agents: AgentFacts | undefined;
+  readonly #store: ReaderStore;
   readonly #options: ReadOptions | undefined;
   readonly #heads: ReadonlyMap<string, Head>;
   readonly #running: readonly string[];
   readonly #answers = new Map<string, Promise<unknown>>();
 
   /** `heads` are those that the caller has read. */
-  constructor(
-    parts: { readonly client: CommandClient; readonly home?: string; readonly agents?: AgentFacts },
-    heads: readonly Head[],
-    options: ReadOptions | undefined,
-  ) {
-    this.#client = parts.client;
-    this.#home = parts.home;
-    this.#agents = parts.agents;
+  constructor(store: ReaderStore, heads: readonly Head[], options: ReadOptions | undefined) {
+    this.#store = store;
     this.#options = options;
     this.#heads = new Map(heads.map((head) => [head.id, head]));
     this.#running = heads.flatMap(({ id, state }) => (state === 'running' || state === 'undoing' ? [id] : []));
@@ -83,13 +78,13 @@ export class DelayReader {
     const first = String(decoded(found.outcome));
     if (first !== id) return delays.queued(first, await this.#ofOther(first, depth));
     const kind = agentOfRun(id)?.split('/', 1)[0] ?? workflow.slice(0, workflow.lastIndexOf('.'));
-    if (this.#agents?.isHosted(kind) === false) return delays.kindUnhosted(kind);
-    return this.#ofAgent(head) ?? delays.waking(this.#agents?.whyOthersFail(kind));
+    if (this.#store.agents?.isHosted(kind) === false) return delays.kindUnhosted(kind);
+    return this.#ofAgent(head) ?? delays.waking(this.#store.agents?.whyOthersFail(kind));
   }
 
   #ofAgent({ id }: Head): Delay {
     const agent = agentOfRun(id);
-    const why = agent === undefined ? undefined : this.#agents?.whyUnwakeable(agent);
+    const why = agent === undefined ? undefined : this.#store.agents?.whyUnwakeable(agent);
     return why === undefined ? undefined : delays.cannotWake(why);
   }
 
@@ -100,7 +95,7 @@ export class DelayReader {
       const names = ranges.length
         ? [workflow]
         : parseReply(definedSchema, await this.#query({ kind: 'journal.defined' }));
-      return delays.unserved(head, names, ranges, this.#home);
+      return delays.unserved(head, names, ranges, this.#store.home);
     });
   }
 
@@ -134,7 +129,7 @@ export class DelayReader {
   }
 
   async #load(stored: Uint8Array | undefined): Promise<Uint8Array | undefined> {
-    return stored && loadIfKept(this.#client, stored, this.#options);
+    return stored && loadIfKept(this.#store.client, stored, this.#options);
   }
 
   async #ofOther(id: string, depth: number): Promise<Delay> {
@@ -144,13 +139,13 @@ export class DelayReader {
 
   #find(id: string): Promise<Found | undefined> {
     return this.#once(`run ${id}`, async () => {
-      const answer = await this.#client.query({ kind: 'journal.get', id }, this.#options);
+      const answer = await this.#store.client.query({ kind: 'journal.get', id }, this.#options);
       return !answer.ok && answer.code === 'NOT_FOUND' ? undefined : parseReply(foundSchema, accepted(answer));
     });
   }
 
   async #query(query: { readonly kind: string; readonly [field: string]: string | readonly string[] }) {
-    return accepted(await this.#client.query(query, this.#options));
+    return accepted(await this.#store.client.query(query, this.#options));
   }
 
   #once<T>(key: string, ask: () => Promise<T>): Promise<T> {

@@ -4,18 +4,17 @@ import type * as v from 'valibot';
 import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { OrderingOptions, ReadOptions } from '../../../protocols/store/options.ts';
-import { type CommandClient, type ErrorMessages, parseReply, type Store } from '../../../protocols/store/store.ts';
+import { type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
 import { decoded } from '../failures.ts';
 import { definedSchema, foundSchema, type Head, listSchema, questionSchema } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from '../workflows.ts';
-import { type AgentFacts, DelayReader } from './delay-reader.ts';
+import { DelayReader, type ReaderStore } from './delay-reader.ts';
 import { type Delay, queuedBehind } from './delays.ts';
 import { loadIfKept } from './journal-pages.ts';
 
 export type Found = v.InferOutput<typeof foundSchema>;
-/** The store of a node that has agents also knows why their calls wait. */
-export type ReaderStore = Store & { readonly agents?: AgentFacts };
+
 export const noSuchRun = (id: unknown): string =>
   `There is no run '${id}'. Check the id. An ended run is kept for the 'keepMs' of its workflow: by default a week, or less when storage is short.`;
 const messages: ErrorMessages = { NOT_FOUND: ({ id }) => noSuchRun(id) };
@@ -28,18 +27,16 @@ const maxWarnings = 100;
 
 export class RunReader {
   readonly #store: ReaderStore;
-  readonly #client: CommandClient;
   readonly #warn: (message: string) => void;
   readonly #warned = new Set<string>();
 
   constructor(store: ReaderStore, warn: (message: string) => void) {
     this.#store = store;
-    this.#client = store.client;
     this.#warn = warn;
   }
 
   async find(id: string, options: OrderingOptions | undefined): Promise<Found> {
-    const answer = await this.#client.query({ kind: 'journal.get', id, details: true }, options);
+    const answer = await this.#store.client.query({ kind: 'journal.get', id, details: true }, options);
     return parseReply(foundSchema, accepted(answer, messages));
   }
 
@@ -49,16 +46,8 @@ export class RunReader {
     return statusOf(largeValues ? await this.#withQuestions(head, options) : head, delay);
   }
 
-  async list({
-    workflow,
-    agent,
-    subject,
-    seenBy,
-    open,
-    state,
-    limit,
-    ...options
-  }: ListRunsOptions & ReadOptions & { limit: number }): Promise<WorkflowStatus[]> {
+  async list(wanted: ListRunsOptions & ReadOptions & { limit: number }): Promise<WorkflowStatus[]> {
+    const { workflow, agent, subject, seenBy, open, state, limit, ...options } = wanted;
     const query = {
       kind: 'journal.list',
       ...(workflow !== undefined && { workflow }),
@@ -70,7 +59,7 @@ export class RunReader {
       state,
     };
     const found: WorkflowStatus[] = [];
-    for await (const { runs } of this.#client.pages(query, listSchema, ({ next }) => next, options)) {
+    for await (const { runs } of this.#store.client.pages(query, listSchema, ({ next }) => next, options)) {
       const heads = runs.slice(0, limit - found.length);
       const delays = new DelayReader(this.#store, heads, options);
       found.push(...(await Promise.all(heads.map(async (head) => statusOf(head, await delays.of(head))))));
@@ -80,7 +69,7 @@ export class RunReader {
   }
 
   async defined(options: OrderingOptions | undefined): Promise<readonly string[]> {
-    return parseReply(definedSchema, accepted(await this.#client.query({ kind: 'journal.defined' }, options)));
+    return parseReply(definedSchema, accepted(await this.#store.client.query({ kind: 'journal.defined' }, options)));
   }
 
   /** Returns why a run is waiting or stuck. */
@@ -108,9 +97,9 @@ export class RunReader {
       const [wait, bytes = 0] = head.asks?.[index] ?? [];
       if (question !== undefined || bytes === 0 || bytes > room) continue;
       room -= bytes;
-      const answer = await this.#client.query({ kind: 'journal.question', id: head.id, wait }, options);
+      const answer = await this.#store.client.query({ kind: 'journal.question', id: head.id, wait }, options);
       const stored = parseReply(questionSchema, accepted(answer, messages));
-      waits[index] = [name, since, stored && (await loadIfKept(this.#client, stored, options))];
+      waits[index] = [name, since, stored && (await loadIfKept(this.#store.client, stored, options))];
     }
     return { ...head, waits };
   }

@@ -135,14 +135,10 @@ export class OrderedProposals implements Proposals {
         const record = readRecord(payload);
         return record?.id === id ? this.#decision<Chosen>(record) : undefined;
       },
-      read: (over) => this.#readDecision<Chosen>(id, over),
+      read: async (over) => this.#decision<Chosen>(await requireRecord(this.#store, id, { signal: over })),
       signal,
       deadline: { afterMs: timeoutMs, error: timedOut },
     });
-  }
-
-  async #readDecision<Chosen>(id: string, signal: AbortSignal | undefined): Promise<Decision<Chosen> | undefined> {
-    return this.#decision<Chosen>(await requireRecord(this.#store, id, { signal }));
   }
 
   #decision<Chosen>(record: ProposalRecord): Decision<Chosen> | undefined {

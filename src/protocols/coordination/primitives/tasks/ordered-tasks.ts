@@ -41,7 +41,7 @@ import { firstPart, newAddId, newTaskCommand } from './new-task.ts';
 import { TaskReader } from './reader.ts';
 import { accepted } from './refusals.ts';
 import { errorMessages } from './replies.ts';
-import { defaultLeaseMs, type Held, type QueueFields, Taker, type TakerParts } from './taker.ts';
+import { defaultLeaseMs, type Held, Taker, type TakerParts } from './taker.ts';
 import type {
   GroupLimits,
   NewTask,
@@ -91,16 +91,16 @@ export class OrderedTasks implements TaskQueues {
     const fields = doneMs === undefined && failedMs === undefined ? { queue } : { queue, keep: { doneMs, failedMs } };
     const perGroup =
       options?.perGroup === undefined ? undefined : checkCall('perGroup', limitsArguments, options.perGroup);
-    const [draining, stopping] = [this.#draining.signal, this.#stopping.signal];
-    const shared = {
+    return new TaskQueue<Input, Result>({
       store: this.#store,
       held: this.#held,
       taking: this.#taking,
-      draining,
-      stopping,
+      draining: this.#draining.signal,
+      stopping: this.#stopping.signal,
       inOrder: this.#inOrder,
-    };
-    return new TaskQueue<Input, Result>({ ...shared, fields, perGroup });
+      fields,
+      perGroup,
+    });
   }
 
   readonly #inOrder: QueueParts['inOrder'] = async (prepared, send) => {
@@ -151,27 +151,20 @@ interface QueueParts extends Omit<TakerParts, 'ensureLimits'> {
 class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   readonly name: string;
   readonly #store: Store;
-  readonly #fields: QueueFields;
+  readonly #parts: QueueParts;
   readonly #taker: Taker<Input, Result>;
   readonly #reader: TaskReader<Input, Result>;
-  /** Aborts when this node stops taking tasks. */
-  readonly #draining: AbortSignal;
-  readonly #stopping: AbortSignal;
-  readonly #inOrder: QueueParts['inOrder'];
   /** The handle's `perGroup`, until the validators have it. */
   #unsetLimits: GroupLimits | undefined;
 
-  constructor({ stopping, inOrder, perGroup, ...parts }: QueueParts) {
-    const { store, fields, draining } = parts;
-    this.#inOrder = inOrder;
+  constructor(parts: QueueParts) {
+    const { store, fields, perGroup } = parts;
+    this.#parts = parts;
     this.#unsetLimits = perGroup;
     this.name = fields.queue;
     this.#store = store;
-    this.#fields = fields;
     this.#taker = new Taker({ ...parts, ensureLimits: (options) => this.#ensureLimits(options) });
     this.#reader = new TaskReader(store.client, fields.queue);
-    this.#draining = draining;
-    this.#stopping = stopping;
   }
 
   add(task: NewTask<Input>, options?: OrderingOptions): Promise<string>;
@@ -185,13 +178,13 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     for (const [at, task] of tasks.entries()) if (all[at]?.key !== undefined) task.addId ??= newAddId(this.#store);
     const work = () => workOn(this.name, 'send', { 'messaging.batch.message_count': tasks.length });
     await during(this.#store.telemetry, work, (trace) => {
-      return this.#inOrder(this.#unsetLimits && this.#ensureLimits(options), async () => {
+      return this.#parts.inOrder(this.#unsetLimits && this.#ensureLimits(options), async () => {
         const added = trace === undefined ? tasks : tasks.map((one) => ({ ...one, trace: trace.traceparent }));
         for (let at = 0, part: NewTaskCommand[]; at < added.length; at += part.length) {
           part = firstPart(added, at);
           const { epoch } = this.#store;
           await this.#submit(
-            { kind: 'tasks.add', ...this.#fields, tasks: part, epoch },
+            { kind: 'tasks.add', ...this.#parts.fields, tasks: part, epoch },
             { ...options, lane: `tasks ${this.name}` },
           );
         }
@@ -206,23 +199,23 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     options: WorkerOptions = {},
   ): Promise<void> {
     checkCall('tasks.work', workArguments, options, { handler });
-    this.#draining.throwIfAborted();
+    this.#parts.draining.throwIfAborted();
     const { concurrency = 1, signal, ...takeOptions } = options;
     const { leaseMs = defaultLeaseMs } = takeOptions;
-    const parts = { store: this.#store, taker: this.#taker, draining: this.#draining };
+    const parts = { store: this.#store, taker: this.#taker, draining: this.#parts.draining };
     await new WorkerPool({ ...parts, handler, takeOptions, leaseMs, concurrency, signal }).run();
   }
 
   worker(options: WorkerOptions = {}): AsyncIterable<Task<Input, Result>> {
     checkCall('tasks.worker', workerArguments, options);
-    this.#draining.throwIfAborted();
+    this.#parts.draining.throwIfAborted();
     return closable(options.signal, (signal) => this.#work({ ...options, signal }));
   }
 
   async take(options: Parameters<Tasks['take']>[0] = {}): Promise<Task<Input, Result> | undefined> {
     checkCall('tasks.take', takeArguments, options);
     const { wait = true, timeoutMs, signal, ...rest } = options;
-    return this.#taker.take(rest, firstOf(this.#draining, signal), this.#store.client.timeoutOf(timeoutMs), wait);
+    return this.#taker.take(rest, firstOf(this.#parts.draining, signal), this.#store.client.timeoutOf(timeoutMs), wait);
   }
 
   async get(key: string, options?: ReadOptions): Promise<TaskInfo<Input, Result> | undefined> {
@@ -232,7 +225,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   async result(key: string, options: OrderingOptions = {}): Promise<Result> {
     checkCall('tasks.result', orderingArguments, options);
-    return this.#reader.result(key, { ...options, signal: firstOf(this.#stopping, options.signal) });
+    return this.#reader.result(key, { ...options, signal: firstOf(this.#parts.stopping, options.signal) });
   }
 
   list(options: Parameters<Tasks['list']>[0] = {}): AsyncIterable<TaskInfo<Input, Result>> {
@@ -329,7 +322,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   async *#work(options: WorkerOptions): AsyncGenerator<Task<Input, Result>, void> {
     const { concurrency = 1, signal, ...takeOptions } = options;
-    const either = firstOf(this.#draining, signal);
+    const either = firstOf(this.#parts.draining, signal);
     const open = new Set<Promise<void>>();
     const turns = new Turns(this.#store.clock);
     try {

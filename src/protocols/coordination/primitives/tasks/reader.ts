@@ -1,4 +1,5 @@
 /** Reads the tasks of one queue. Large inputs and results are fetched one task at a time, as the caller advances. */
+import { keepNewest } from '../../../../base/collections/maps.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
@@ -85,10 +86,7 @@ export class TaskReader<Input, Result> {
 
   #shown(info: TaskInfo<Input, Result>): TaskInfo<Input, Result> {
     const { key, questionId } = info;
-    if (questionId === undefined) return info;
-    this.seen.delete(key);
-    this.seen.set(key, questionId);
-    if (this.seen.size > maxSeen) this.seen.delete(this.seen.keys().next().value as string);
+    if (questionId !== undefined) keepNewest(this.seen, key, questionId, maxSeen);
     return info;
   }
 
