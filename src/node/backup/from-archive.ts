@@ -119,28 +119,24 @@ export async function listArchive(
   options: Pick<ArchiveRestoreOptions, 'encryptionKey'> = {},
 ): Promise<ArchivedGroup[]> {
   const keys = readEncryptionKeys(checkCall('listArchive', v.object({ encryptionKey }), options).encryptionKey);
-  const stores = await openArchiveStores(url, keys, { readOnly: true });
-  try {
-    const groups: ArchivedGroup[] = [];
-    const standings = await standingsIn(stores);
-    for (const found of await groupsIn(stores)) {
-      const { definition, part, last } = found;
-      const { earliest = found.earliest, ...flaws } = await survey(found);
-      const latest = Math.max(earliest, Math.floor(last.modifiedAt));
-      groups.push({
-        mesh: definition.name,
-        group: part.group,
-        ...(definition.recovers[0] && { restoredFrom: definition.recovers[0].group }),
-        ...standings.get(part.group),
-        earliest,
-        latest,
-        ...flaws,
-      });
-    }
-    return groups;
-  } finally {
-    stores.root.close();
+  using stores = await openArchiveStores(url, keys, { readOnly: true });
+  const groups: ArchivedGroup[] = [];
+  const standings = await standingsIn(stores);
+  for (const found of await groupsIn(stores)) {
+    const { definition, part, last } = found;
+    const { earliest = found.earliest, ...flaws } = await survey(found);
+    const latest = Math.max(earliest, Math.floor(last.modifiedAt));
+    groups.push({
+      mesh: definition.name,
+      group: part.group,
+      ...(definition.recovers[0] && { restoredFrom: definition.recovers[0].group }),
+      ...standings.get(part.group),
+      earliest,
+      latest,
+      ...flaws,
+    });
   }
+  return groups;
 }
 
 /**
@@ -169,32 +165,20 @@ export async function restoreFromArchive(
   options: ArchiveRestoreOptions = {},
 ): Promise<RestoredFromArchive> {
   const checked = checkCall('restoreFromArchive', restoreArguments, options);
-  const stores = await openArchiveStores(url, readEncryptionKeys(checked.encryptionKey), { readOnly: true });
-  try {
-    return await restore(stores, dataDir, checked);
-  } finally {
-    stores.root.close();
-  }
-}
-
-async function restore(
-  archive: ArchiveStores,
-  dataDir: string,
-  options: v.InferOutput<typeof restoreArguments>,
-): Promise<RestoredFromArchive> {
-  const { at = Number.POSITIVE_INFINITY, machines, full, checkValues = true } = options;
-  const found = await chooseGroup(archive, { ...options, at });
+  const keys = readEncryptionKeys(checked.encryptionKey);
+  using archive = await openArchiveStores(url, keys, { readOnly: true });
+  const { at = Number.POSITIVE_INFINITY, machines, full, checkValues = true } = checked;
+  const found = await chooseGroup(archive, { ...checked, at });
   // A wrong key is refused before the wait for the head.
   const home = homeOfPart(found.definition, (await pointOf(found, at)).base);
   const lock = await lockDataDir(dataDir);
   try {
-    const keys = readEncryptionKeys(options.encryptionKey);
     const host =
       home !== undefined && (await hasIdentity(dataDir)) ? await nodeFor(home, dataDir, found, keys) : undefined;
     if (host === undefined) await requireNoNode(dataDir);
-    const claim = options.copy ? 'copy' : await claimAfter(archive, found);
+    const claim = checked.copy ? 'copy' : await claimAfter(archive, found);
     // The mesh may have written more, or changed hands, during that wait.
-    const point = await pointOf(await chooseGroup(archive, { ...options, at }), at);
+    const point = await pointOf(await chooseGroup(archive, { ...checked, at }), at);
     const cipher = host === undefined ? await openNewDataDir(dataDir, keys) : host.cipher;
     const whenCold = checkValues ? 'checked' : 'unread';
     const values = full ? 'copied' : whenCold;
@@ -239,14 +223,10 @@ export async function verifyArchive(
 ): Promise<VerifiedArchive> {
   const checked = checkCall('verifyArchive', v.omit(restoreArguments, ['full', 'checkValues', 'copy']), options);
   const { at = Number.POSITIVE_INFINITY, machines } = checked;
-  const archive = await openArchiveStores(url, readEncryptionKeys(checked.encryptionKey), { readOnly: true });
-  try {
-    const point = await pointOf(await chooseGroup(archive, { ...checked, at }), at);
-    const [mesh, rehearsed] = [point.definition.name, await rehearse(archive, point, machines)];
-    return { mesh, group: point.part.group, ...rehearsed, ...(await homesElsewhere(archive, mesh, rehearsed)) };
-  } finally {
-    archive.root.close();
-  }
+  using archive = await openArchiveStores(url, readEncryptionKeys(checked.encryptionKey), { readOnly: true });
+  const point = await pointOf(await chooseGroup(archive, { ...checked, at }), at);
+  const [mesh, rehearsed] = [point.definition.name, await rehearse(archive, point, machines)];
+  return { mesh, group: point.part.group, ...rehearsed, ...(await homesElsewhere(archive, mesh, rehearsed)) };
 }
 
 /**
@@ -268,12 +248,8 @@ export async function promoteInArchive(
     v.object({ group: v.pipe(v.string(problem), v.nonEmpty(problem)) }),
     options,
   );
-  const archive = await openArchiveStores(url, undefined);
-  try {
-    const found = await chooseGroup(archive, { group, at: Number.POSITIVE_INFINITY });
-    await promote(archive, found);
-    return { mesh: found.definition.name, group: found.group };
-  } finally {
-    archive.root.close();
-  }
+  using archive = await openArchiveStores(url, undefined);
+  const found = await chooseGroup(archive, { group, at: Number.POSITIVE_INFINITY });
+  await promote(archive, found);
+  return { mesh: found.definition.name, group: found.group };
 }

@@ -25,66 +25,58 @@ import { writeRestoredNode } from './restored-node.ts';
 
 /** The caller holds the lock of the directory. Throws `ARCHIVE_UNAVAILABLE`, `KEY_INVALID` and `DATA_DIR_UNUSABLE`. */
 export async function takeOver<Custom>({ options, clock }: Assembly<Custom>, dataDir: string): Promise<void> {
-  const {
-    mesh,
-    logger,
-    signal,
-    coordination: { machines },
-  } = options;
+  const { mesh, logger, signal } = options;
+  const { machines } = options.coordination;
   const keys = readEncryptionKeys(options.encryptionKey);
   const url = options.archive?.url ?? '';
-  const { root } = await openArchiveStores(url, undefined);
-  const archive = await openArchiveStores(url, keys, { readOnly: true });
-  try {
-    const object = new HeadObject(root, mesh, true);
-    const { head } = await object.read(signal);
-    const own = await nodeIn(dataDir);
-    if (own !== undefined && (await holdsMesh(dataDir, own, head, root.location))) return;
-    const unnamed = head === undefined ? await listGroups(archive, '', signal) : [];
-    if (unnamed.some((one) => one.newest && (one.mesh ?? mesh) === mesh)) throw lostHead(mesh);
-    const preview = await latestPoint(archive, head?.terms ?? []);
-    const cipher = await openDataDir(dataDir, keys, options);
-    // The running node may have the only good copy, so it must not stop for a successor that cannot restore.
-    if (preview !== undefined && head?.isReleased === false) {
-      await using scratch = new NewStores();
-      await scratch.fill({ batches: [] }, new Map([['rows', join(dataDir, 'rehearsal.db')]]), cipher);
-      await replayPoint(preview, scratch.get('rows'), machines);
-    }
-    const founder = createIdentity();
-    const group = defineGroup(mesh, [founder.id], 0);
-    if (head?.isReleased === false)
-      logger.info(`Waiting for node ${head.terms[0].writer} to hand over, or for its lease to end.`);
-    const successor = { object, clock, signal, term: { group: idOf(group), writer: founder.id } };
-    await takeHead(successor, async (earlier, wasReleased) => {
-      const point = await latestPoint(archive, earlier);
-      if (own !== undefined) {
-        if ((point?.part.group ?? own.group) === own.group)
-          return passHead(successor, { group: own.group, writer: own.id });
-        logger.warn(`Another node has run this mesh since ${dataDir} was used. This node goes on from the archive.`);
-      }
-      // A directory without a key counts as empty, so an interrupted start begins anew.
-      await rm(join(dataDir, keyName), { force: true });
-      if (point === undefined) {
-        await groupMemory(dataDir).save(encodeDefinition(group));
-        return replaceIdentity(dataDir, founder, cipher);
-      }
-      const { asOf, losses } = await writeRestoredNode(dataDir, {
-        archive,
-        point,
-        values: 'unread',
-        cipher,
-        founder,
-        machines,
-        isComplete: wasReleased && point.part.group === earlier[0]?.group,
-      });
-      const taken = `This node has taken over the mesh from ${root.location}, as of ${iso(asOf)}.`;
-      if (losses.length === 0) logger.info(taken);
-      else logger.error(`${taken} But ${losses.join('; ')}. Put the objects back, or restore an earlier point.`);
-    });
-  } finally {
-    root.close();
-    archive.root.close();
+  using writable = await openArchiveStores(url, undefined);
+  const { root } = writable;
+  using archive = await openArchiveStores(url, keys, { readOnly: true });
+  const object = new HeadObject(root, mesh, true);
+  const { head } = await object.read(signal);
+  const own = await nodeIn(dataDir);
+  if (own !== undefined && (await holdsMesh(dataDir, own, head, root.location))) return;
+  const unnamed = head === undefined ? await listGroups(archive, '', signal) : [];
+  if (unnamed.some((one) => one.newest && (one.mesh ?? mesh) === mesh)) throw lostHead(mesh);
+  const preview = await latestPoint(archive, head?.terms ?? []);
+  const cipher = await openDataDir(dataDir, keys, options);
+  // The running node may have the only good copy, so it must not stop for a successor that cannot restore.
+  if (preview !== undefined && head?.isReleased === false) {
+    await using scratch = new NewStores();
+    await scratch.fill({ batches: [] }, new Map([['rows', join(dataDir, 'rehearsal.db')]]), cipher);
+    await replayPoint(preview, scratch.get('rows'), machines);
   }
+  const founder = createIdentity();
+  const group = defineGroup(mesh, [founder.id], 0);
+  if (head?.isReleased === false)
+    logger.info(`Waiting for node ${head.terms[0].writer} to hand over, or for its lease to end.`);
+  const successor = { object, clock, signal, term: { group: idOf(group), writer: founder.id } };
+  await takeHead(successor, async (earlier, wasReleased) => {
+    const point = await latestPoint(archive, earlier);
+    if (own !== undefined) {
+      if ((point?.part.group ?? own.group) === own.group)
+        return passHead(successor, { group: own.group, writer: own.id });
+      logger.warn(`Another node has run this mesh since ${dataDir} was used. This node goes on from the archive.`);
+    }
+    // A directory without a key counts as empty, so an interrupted start begins anew.
+    await rm(join(dataDir, keyName), { force: true });
+    if (point === undefined) {
+      await groupMemory(dataDir).save(encodeDefinition(group));
+      return replaceIdentity(dataDir, founder, cipher);
+    }
+    const { asOf, losses } = await writeRestoredNode(dataDir, {
+      archive,
+      point,
+      values: 'unread',
+      cipher,
+      founder,
+      machines,
+      isComplete: wasReleased && point.part.group === earlier[0]?.group,
+    });
+    const taken = `This node has taken over the mesh from ${root.location}, as of ${iso(asOf)}.`;
+    if (losses.length === 0) logger.info(taken);
+    else logger.error(`${taken} But ${losses.join('; ')}. Put the objects back, or restore an earlier point.`);
+  });
 }
 
 interface StoredNode extends Pick<Lineage, 'group' | 'ancestors'> {

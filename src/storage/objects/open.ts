@@ -11,7 +11,7 @@ import { PartStore } from './part-store.ts';
 import { prefixedStore } from './prefixed-store.ts';
 import { unavailable } from './unavailable.ts';
 
-interface Stores {
+interface Stores extends Disposable {
   /** It never encrypts. Closing it also ends the work of the parts. */
   readonly root: ObjectStore;
   ofGroup(group: string): ObjectStore;
@@ -55,7 +55,7 @@ export function archiveStoresOn(
     parts.set(group, part);
     return part;
   };
-  return { root, ofGroup };
+  return { root, ofGroup, [Symbol.dispose]: () => root.close() };
 }
 
 async function storeAt(url: string): Promise<ObjectStore> {
