@@ -25,10 +25,9 @@ import { stacksTo } from '../base/reporting/log.ts';
 import { warnOnce } from '../base/reporting/warn-once.ts';
 import { HybridClock } from '../base/runtime/hlc.ts';
 import type { FormerFeed } from '../crdt/feeds/feed-file.ts';
-import type { StoreName } from '../crdt/feeds/feeds.ts';
 import type { CoordinationParts } from '../protocols/coordination/primitives.ts';
-import { MeshDocuments } from '../protocols/documents/mesh-documents.ts';
-import type { Member as DocumentsMember, DocumentsParts } from '../protocols/documents/parts.ts';
+import type { MeshDocuments } from '../protocols/documents/mesh-documents.ts';
+import type { DocumentsParts } from '../protocols/documents/parts.ts';
 import type { MemberInfo, Membership } from '../protocols/membership/membership.ts';
 import type { LocalMessaging, LocalMessagingOptions } from '../protocols/messaging/local.ts';
 import { WaitingCalls } from '../protocols/messaging/waiting-calls.ts';
@@ -54,6 +53,7 @@ import { ShardWork } from '../work/workflows/shard-work.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { announceUnready } from './health/health.ts';
+import type { PlatformReport } from './parts.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
 import { agentsOver } from './wiring/agents.ts';
 import { connectHomes } from './wiring/between-homes.ts';
@@ -77,7 +77,7 @@ export interface Platform<Custom> {
   registry(parts: RegistryDependencies<Custom>): LocalRegistry<Custom>;
   stores(): SharedStores;
   /** Creates the documents with this node's disk and network, if it has them. */
-  documents(make: (member: DocumentsMember | undefined) => MeshDocuments): MeshDocuments;
+  documents(parts: Omit<DocumentsParts, 'member'>): MeshDocuments;
   messaging(parts: LocalMessagingOptions): LocalMessaging;
   coordination(directory: Directory): PlatformCoordination;
   /** Resolves when this node has joined the mesh. All parts that handle remote messages exist before it is called. */
@@ -105,9 +105,7 @@ export interface Platform<Custom> {
 }
 
 /** The shared entries, by store. */
-export interface SharedStores extends Readonly<Record<Extract<StoreName, 'variables' | 'entries'>, SharedEntries>> {
-  stop(): void;
-}
+export type SharedStores<Entries = SharedEntries> = Readonly<Record<'variables' | 'entries', Entries>>;
 
 export interface PlatformCoordination extends CoordinationParts {
   /** The store of the root. */
@@ -118,22 +116,6 @@ export interface PlatformCoordination extends CoordinationParts {
   readonly whenWriter?: () => Promise<void>;
   readonly stepDown?: MeshParts<unknown>['stepDown'];
 }
-
-export type PlatformReport = Pick<
-  MeshParts<unknown>,
-  | 'dataDir'
-  | 'addresses'
-  | 'peers'
-  | 'feeds'
-  | 'lag'
-  | 'traffic'
-  | 'joinFailures'
-  | 'refused'
-  | 'lastRefused'
-  | 'pendingCalls'
-  | 'isolation'
-  | 'lookAtDisk'
->;
 
 export async function assemble<Custom>(
   assembly: Assembly<Custom>,
@@ -157,15 +139,14 @@ export async function assemble<Custom>(
   lifecycle.add('registry', () => registry.stop());
   // The parts below use only the common fields of agents, not the application's metadata.
   const agents = registry as unknown as LocalRegistry;
-  const stores = platform.stores();
-  lifecycle.add('shared entries', () => stores.stop());
+  const { entries, variables: ofVariables } = platform.stores();
   const settled: typeof platform.settled = (how) =>
     // A disk that ends with its container keeps only what the validator can still archive.
     options.archive?.takeOver === true
       ? platform.settled(how).then(() => coordination.whenWriter?.())
       : platform.settled(how);
   const receipts = new SharedReceipts({
-    entries: stores.entries,
+    entries,
     former: platform.former,
     flush: () => {
       // The health checks report a full disk, and a store that is down.
@@ -179,19 +160,16 @@ export async function assemble<Custom>(
   });
   const policies = new Policies({
     clock: of('agents').clock,
-    entries: stores.entries,
+    entries,
     groups: () => coordination.groups,
     onError: of('agents').onError,
   });
-  screenBy(policies, { entries: stores.entries, registry: agents });
-  const updateLog = new OrderedDocuments({
-    policies,
-    clock: of('documents').clock,
-    entries: stores.entries,
-    homes: () => homes,
-  });
-  // Stopped after messaging, because running calls may still edit documents.
-  const documents = documentsOver(of('documents'), platform, { entries: stores.entries, updateLog });
+  screenBy(policies, { entries, registry: agents });
+  const updateLog = new OrderedDocuments({ policies, clock: of('documents').clock, entries, homes: () => homes });
+  const ofDocuments = of('documents');
+  const documents = platform.documents({ ...ofDocuments, logger: ofDocuments.options.logger, entries, updateLog });
+  // The documents stop after messaging, because running calls may still edit them.
+  lifecycle.add('documents', () => documents.stop());
   const messaging: LocalMessaging = platform.messaging({
     self,
     registry: agents.forSenders,
@@ -208,14 +186,14 @@ export async function assemble<Custom>(
   const coordination: PlatformCoordination = platform.coordination({
     locate: (agent) => agents.lookup(agent),
     isListed: (home) => homes.listed().some(({ name }) => name === home),
-    sleepers: sleepersOver({ messaging, entries: stores.entries, homes: () => homes }, of('agents')),
+    sleepers: sleepersOver({ messaging, entries, homes: () => homes }, of('agents')),
   });
   lifecycle.add('coordination', () => coordination.stop());
   const homes: KnownHomes = new KnownHomes({
     clock: of('agents').clock,
     groups: coordination.groups,
     isEdge: options.mode === 'hybrid',
-    entries: stores.entries,
+    entries,
     registry: agents,
     policies,
     onError: of('agents').onError,
@@ -234,7 +212,7 @@ export async function assemble<Custom>(
 
   const variables = variablesOver(of('variables'), {
     self,
-    entries: stores.variables,
+    entries: ofVariables,
     hlc,
     registry: agents as Registry<unknown>,
     messaging,
@@ -243,7 +221,7 @@ export async function assemble<Custom>(
   });
   lifecycle.add('variables', () => variables.stop());
   const infrastructure = infrastructureOver(of('infrastructure'), {
-    entries: stores.entries,
+    entries,
     registry: agents.forSenders,
     membership,
     messaging,
@@ -252,7 +230,6 @@ export async function assemble<Custom>(
     workflows: () => workflows,
     kinds: (): SleepingKinds | undefined => ('sleepingKinds' in supervised ? supervised.sleepingKinds : undefined),
     quotas: coordination.quotas,
-    onCoordinationLatency: (listener) => coordination.store.client.onLatency(listener),
     replicationLag,
   });
   lifecycle.add('infrastructure', () => infrastructure.stop());
@@ -265,7 +242,7 @@ export async function assemble<Custom>(
     observe: variables.observe,
     find: (...search) => supervised.find(...search),
   };
-  const runStoreOf = ({ store }: Home) => ({ ...store, agents: agentFactsIn(stores.entries, store.home), services });
+  const runStoreOf = ({ store }: Home) => ({ ...store, agents: agentFactsIn(entries, store.home), services });
   const workflows: HomeWorkflows = new HomeWorkflows(homes, runStoreOf, (text) =>
     of('coordination').options.logger.warn(text),
   );
@@ -294,7 +271,7 @@ export async function assemble<Custom>(
           streams,
           documents: updateLog.resources,
           workflows,
-          entries: stores.entries,
+          entries,
           registry: agents,
           settled,
           former: () => platform.former,
@@ -322,7 +299,7 @@ export async function assemble<Custom>(
     registry: agents.forSenders,
     messaging,
     maxMessageBytes: messaging.limits.maxMessageBytes,
-    entries: stores.entries,
+    entries,
     former: platform.former,
     settled,
     onUndelivered: (lost) => assembly.events.emit('undelivered', lost),
@@ -331,28 +308,23 @@ export async function assemble<Custom>(
   platform.keep(() => supervised.namedValues());
   // Stopped before messaging, so that agents can move to other nodes while calls still work.
   lifecycle.add('agents', () => supervised.close());
-  const shardWork = new ShardWork({
-    homes,
-    entries: stores.entries,
-    worker: workflows.root.worker,
-    storeOf: runStoreOf,
-  });
+  const shardWork = new ShardWork({ homes, entries, worker: workflows.root.worker, storeOf: runStoreOf });
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop(), shardWork.stop()]);
   });
   connectHomes(of('coordination'), homes, coordination.groups);
-  const scheduleDrivers = fireSchedules(of('coordination'), homes, messaging, stores.entries);
+  const scheduleDrivers = fireSchedules(of('coordination'), homes, messaging, entries);
   const homeDirectory = watchHomes(of('coordination'), {
     homes,
     groups: coordination.groups,
-    entries: stores.entries,
+    entries,
     hosts,
     runStoreOf,
     alarmsFailing: () => scheduleDrivers[1]?.failingAlarms,
   });
   const stuckWork = watchStuckWork(of('coordination'), {
     store: runStoreOf(homes.root),
-    entries: stores.entries,
+    entries,
     status: () => coordination.coordination.status(),
   });
   lifecycle.add('outbox', () => outbox.stop());
@@ -360,9 +332,7 @@ export async function assemble<Custom>(
   if (options.mode === 'hybrid' || outbox.isContinued) outbox.start();
   if (options.mode === 'hybrid') {
     const left = new OrphanedOutboxes({
-      coordination: coordination.coordination,
-      store: coordination.store,
-      entries: stores.entries,
+      ...outboxParts,
       make: (owner) => new MeshOutbox({ ...outboxParts, owner, former: [] }),
     });
     outbox.others = () => left.all();
@@ -402,7 +372,7 @@ export async function assemble<Custom>(
     alarmsFailing: () => scheduleDrivers[0]?.failingAlarms,
     stuckWork: () => [
       ...stuckWork.findings(),
-      ...hostsFindings(policies, stores.entries),
+      ...hostsFindings(policies, entries),
       ...homesFindings(homes),
       ...standIns.findings(),
     ],
@@ -414,21 +384,8 @@ export async function assemble<Custom>(
     documents,
     variables: variables.variables,
     infrastructure,
-    refused: () => ({ ...report.refused(), 'infrastructure: malformed entry': stores.entries.malformed }),
+    refused: () => ({ ...report.refused(), 'infrastructure: malformed entry': entries.malformed }),
   };
-}
-
-function documentsOver<Custom>(
-  { options, clock, rng, lifecycle, onError }: Assembly<Custom>,
-  platform: Platform<Custom>,
-  parts: Pick<DocumentsParts, 'entries' | 'updateLog'>,
-): MeshDocuments {
-  const { logger } = options;
-  const documents = platform.documents(
-    (member) => new MeshDocuments({ ...parts, clock, rng, logger, onError, member }),
-  );
-  lifecycle.add('documents', () => documents.stop());
-  return documents;
 }
 
 function streamsOver<Custom>({ options, lifecycle }: Assembly<Custom>, homes: Homes): HomeStreams {

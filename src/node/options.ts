@@ -463,15 +463,15 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
 }
 
 export interface ResolvedCoordination {
-  readonly validators: readonly (NodeId | 'self')[] | undefined;
-  readonly f: number | undefined;
+  readonly validators?: readonly (NodeId | 'self')[] | undefined;
+  readonly f?: number | undefined;
   readonly group: string | undefined;
   readonly found: 'majority' | 'now';
   readonly durable: boolean;
   readonly timeoutMs: number;
-  readonly changes: 'vote' | 'trust' | undefined;
-  readonly promoteUpTo: number | undefined;
-  readonly zoneValidators: readonly (NodeId | 'self')[] | undefined;
+  readonly changes?: 'vote' | 'trust' | undefined;
+  readonly promoteUpTo?: number | undefined;
+  readonly zoneValidators?: readonly (NodeId | 'self')[] | undefined;
   readonly machines: readonly DefinedStateMachine[];
-  readonly quotaBytes: number | undefined;
+  readonly quotaBytes?: number | undefined;
 }

@@ -108,10 +108,27 @@ export function checkEventName(type: string): void {
   throw new QuorateError('INVALID_ARGUMENT', text, { fields: { type: `is not an event${hint}` } });
 }
 
-/** The mode-specific parts that `Mesh` wraps. */
-export interface MeshParts<Custom> {
-  readonly id: NodeId;
+/** What a platform tells of its disk and network. */
+export interface PlatformReport {
   readonly dataDir: string | undefined;
+  addresses(): readonly string[];
+  peers(): readonly PeerStatus[];
+  feeds(): readonly FeedStatus[];
+  lag(): MeshStatus['lag'];
+  traffic(): MeshStatus['traffic'];
+  joinFailures(): MeshStatus['joinFailures'];
+  refused(): MeshStatus['refused'];
+  lastRefused(): MeshStatus['lastRefused'];
+  pendingCalls(): number;
+  /** Returns why this node is alone although it expects other nodes, or undefined if it is not. */
+  isolation(): string | undefined;
+  /** Undefined if the node persists nothing. */
+  readonly lookAtDisk: (() => Promise<DiskRoom>) | undefined;
+}
+
+/** The mode-specific parts that `Mesh` wraps. */
+export interface MeshParts<Custom> extends PlatformReport {
+  readonly id: NodeId;
   /** Only in a page that has a data directory. */
   readonly persistence?: () => MeshStatus['persistence'];
   /** Whether other nodes on this machine find this one automatically. Default false. */
@@ -142,19 +159,6 @@ export interface MeshParts<Custom> {
   readonly infrastructure: Infrastructure;
   /** Undefined without a real network. */
   readonly libp2p?: MeshLibp2p | undefined;
-  addresses(): readonly string[];
-  peers(): readonly PeerStatus[];
-  feeds(): readonly FeedStatus[];
-  lag(): MeshStatus['lag'];
-  traffic(): MeshStatus['traffic'];
-  joinFailures(): MeshStatus['joinFailures'];
-  refused(): MeshStatus['refused'];
-  lastRefused(): MeshStatus['lastRefused'];
-  pendingCalls(): number;
-  /** Returns why this node is alone although it expects other nodes, or undefined if it is not. */
-  isolation(): string | undefined;
-  /** Undefined if the node persists nothing. */
-  readonly lookAtDisk: (() => Promise<DiskRoom>) | undefined;
 }
 
 /** The inputs for building a mesh. */

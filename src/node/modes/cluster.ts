@@ -13,10 +13,13 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds/feeds.ts';
+import { reach } from '../../p2p/channels/outbound-channel.ts';
 import { misbehaviourBanMs, Reputation } from '../../p2p/limits/reputation.ts';
 import type { Network } from '../../p2p/network.ts';
-import type { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
-import type { Member as DocumentsMember } from '../../protocols/documents/parts.ts';
+import { DocumentStore } from '../../protocols/documents/copies/document-store.ts';
+import { documentsProtocol } from '../../protocols/documents/limits.ts';
+import { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
+import type { DocumentsParts } from '../../protocols/documents/parts.ts';
 import { answerCheckups } from '../../protocols/membership/checkup.ts';
 import { holdsAll } from '../../protocols/membership/membership.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
@@ -33,13 +36,13 @@ import { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
 import type { MemberParts } from '../access/members.ts';
-import type { Platform, PlatformReport, SharedStores } from '../assemble.ts';
+import type { Platform, SharedStores } from '../assemble.ts';
 import { Gatekeeper } from '../gatekeeper/gatekeeper.ts';
 import { IsolationMonitor } from '../health/isolation-monitor.ts';
 import { feedStatus, peerStatus, RefusalCounts } from '../health/status.ts';
 import type { Host } from '../host.ts';
+import type { PlatformReport } from '../parts.ts';
 import { type Assembly, partOf } from '../parts.ts';
-import { documentsMember } from '../wiring/documents.ts';
 import { findOthers, openFeeds, registryHeads } from '../wiring/feeds.ts';
 import { makeMembership } from '../wiring/membership.ts';
 import type { Directory } from '../wiring/store.ts';
@@ -49,15 +52,11 @@ import { Departures } from './departures.ts';
 import { join, logRefusals, untilJoinedOrAlone } from './joining.ts';
 import { resumptionOver } from './resumption.ts';
 
-interface MemberStores extends SharedStores {
-  readonly variables: FeedEntries;
-  readonly entries: FeedEntries;
-}
-
 export class ClusterPlatform<Custom> implements Platform<Custom> {
   readonly self: NodeId;
   readonly membership: MeshMembership;
   readonly states: Platform<Custom>['states'];
+  resumption: MeshResumption | undefined;
   readonly #assembly: Assembly<Custom>;
   readonly #host: Host;
   readonly #refusals: RefusalCounts;
@@ -74,8 +73,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   // Created later, by the methods of the same names.
   #registry!: ClusterRegistry<Custom>;
   #finds: Finds | undefined;
-  #stores!: MemberStores;
-  #resumption: MeshResumption | undefined;
+  #stores!: SharedStores<FeedEntries>;
   #documents!: MeshDocuments;
   #messaging!: ClusterMessaging;
   #coordination!: ClusterCoordination;
@@ -147,7 +145,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       replication: this.#replication,
       neededPeers: () => [
         ...this.#replication.neededPeers(),
-        ...this.#coordination.neededPeers(),
+        ...this.#coordination.orderings().flatMap((ordering) => ordering.neededPeers()),
         ...(this.states.peers?.peers() ?? []),
       ],
       busyPeers: () => [...this.#messaging.busyPeers(), ...this.#documents.peers()],
@@ -214,41 +212,43 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     return this.#registry;
   }
 
-  stores(): MemberStores {
-    const { clock, onError } = this.#assembly;
+  stores(): SharedStores<FeedEntries> {
+    const { clock, lifecycle, onError } = this.#assembly;
     const onHoldAll = (store: StoreName): void => this.#held?.include(store);
     const parts = { feeds: this.#store, membership: this.membership, clock, onHoldAll, onError };
     const variables = new FeedEntries({ ...parts, store: 'variables' });
     const entries = new FeedEntries({ ...parts, store: 'entries' });
-    this.#stores = {
-      variables,
-      entries,
-      stop() {
-        entries.stop();
-        variables.stop();
-      },
-    };
-    this.#resumption = resumptionOver(partOf(this.#assembly, 'agents'), this.#host, {
+    this.#stores = { variables, entries };
+    this.resumption = resumptionOver(partOf(this.#assembly, 'agents'), this.#host, {
       former: this.former,
       entries,
       membership: this.membership,
       exchanged: (peer) => this.#replication.exchanged(peer),
       coordination: () => this.#coordination,
     });
+    lifecycle.add('shared entries', () => {
+      entries.stop();
+      variables.stop();
+    });
     return this.#stores;
   }
 
-  get resumption(): MeshResumption | undefined {
-    return this.#resumption;
-  }
-
-  documents(make: (member: DocumentsMember) => MeshDocuments): MeshDocuments {
-    this.#documents = make(
-      documentsMember(partOf(this.#assembly, 'documents'), this.#host, this.membership, {
-        joined: () => this.#joined,
-        onMisbehaviour: (peer, reason) => this.#misbehaved(peer, `documents: ${reason}`),
+  documents(parts: Omit<DocumentsParts, 'member'>): MeshDocuments {
+    const { network, openDocuments } = this.#host;
+    const ensureConnected = this.membership.ensureConnected.bind(this.membership);
+    const member: DocumentsParts['member'] = {
+      network,
+      store: new DocumentStore({
+        open: openDocuments,
+        clock: partOf(this.#assembly, 'documents').clock,
+        log: (level, message, data) => parts.logger[level](message, data),
+        onError: (error) => parts.onError(error, 'documents'),
       }),
-    );
+      open: (peer, signal) => reach({ peer, protocol: documentsProtocol, network, ensureConnected }, signal),
+      joined: () => this.#joined,
+      onMisbehaviour: (peer, reason) => this.#misbehaved(peer, `documents: ${reason}`),
+    };
+    this.#documents = new MeshDocuments({ ...parts, member });
     return this.#documents;
   }
 
@@ -282,7 +282,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
 
   async join(): Promise<void> {
     const { network } = this.#host;
-    this.#resumption?.readBeside((await this.#assembly.stoppedBeside?.()) ?? []);
+    this.resumption?.readBeside((await this.#assembly.stoppedBeside?.()) ?? []);
     await network.start();
     await this.#assembly.onListening?.(network.addresses());
     this.#replication.start();
@@ -394,7 +394,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     return {
       ...this.#refusals.all(),
       ...Object.fromEntries([...this.#store.counters].filter(([outcome]) => !ordinaryOutcomes.has(outcome))),
-      ...Object.fromEntries(this.#coordination.refused()),
+      ...Object.fromEntries(this.#coordination.orderings().flatMap(({ refused }) => [...refused])),
       'registry: malformed entry': this.#registry.refused.malformed,
       'registry: too many changes, looked at later': this.#registry.deferred,
       'variables: too many changes, looked at later': this.#stores.variables.deferred,

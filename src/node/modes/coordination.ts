@@ -21,7 +21,7 @@ import { validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
-import { type ClusterCoordinationParts, FollowedGroup, type GroupCoordination } from './followed-group.ts';
+import { type ClusterCoordinationParts, type CommonParts, FollowedGroup } from './followed-group.ts';
 import { announcedHomes, entriesOf, homesOfMembers, onAnnouncement } from './home-entries.ts';
 import { HomeFounding, mayValidateHome } from './home-founding.ts';
 import { OtherHomes } from './other-homes.ts';
@@ -29,32 +29,32 @@ import { OtherHomes } from './other-homes.ts';
 /** One node of a home decides alone; three decide by majority. */
 const defaultValidators = 3;
 
-export interface ClusterCoordination
-  extends PlatformCoordination,
-    Pick<GroupCoordination, 'ordering' | 'start' | 'refused' | 'neededPeers'> {
-  readonly stepDown: () => Promise<void>;
-}
-
-interface Parts extends ClusterCoordinationParts {
-  readonly networks: GroupNetworks;
+export interface ClusterCoordination extends PlatformCoordination {
+  /** The ordering of the root. */
+  readonly ordering: GroupOrdering;
+  /** Returns the orderings of all groups that this node follows now. */
+  orderings(): GroupOrdering[];
+  /** Must be called after the node has joined the mesh. */
+  start(): Promise<void>;
 }
 
 /** Builds the coordination of a member. Call it before the network starts. */
 export function clusterCoordination<Custom>(
   assembly: Assembly<Custom>,
-  { verifier = new SignatureVerifier(), ...ofHost }: Host,
+  host: Host,
   given: ClusterCoordinationParts,
 ): ClusterCoordination {
   const { options, rng } = assembly;
   const { zone, home } = options;
-  const host = { ...ofHost, verifier };
-  const parts = { ...given, networks: new GroupNetworks(host.network, given.membership) };
+  const { verifier = new SignatureVerifier() } = host;
+  const parts = { ...given, verifier, networks: new GroupNetworks(host.network, given.membership) };
   const own = home === undefined ? undefined : followHome(assembly, host, parts, home);
   const root = followRoot(assembly, host, parts, own?.ordering);
-  const founding = own && new HomeFounding(assembly, { ...parts, own, root });
+  const founding = own && new HomeFounding(assembly, { ...parts, own, root: root.home });
   const otherHomes = new OtherHomes(assembly, host, parts);
   const followed = own === undefined ? [root] : [own, root];
-  const all = [...followed, otherHomes];
+  const all = () => [...followed, ...otherHomes.followed.values()];
+  const ofCluster = root.home.coordination;
   const ofZone = home === zone ? own : undefined;
   const at = (name: string): Home => followed.find((group) => group.home.name === name)?.home ?? otherHomes.at(name);
   const hasHadMember = homesOfMembers(parts.membership);
@@ -69,7 +69,10 @@ export function clusterCoordination<Custom>(
     throw new QuorateError('NOT_PERMITTED', message, { zone: other });
   };
   return {
-    ...root,
+    ...root.primitives,
+    store: root.home.store,
+    ordering: root.ordering,
+    whenWriter: () => root.tenure.whenWriter(),
     groups: {
       root: root.home,
       own: own?.home,
@@ -81,11 +84,11 @@ export function clusterCoordination<Custom>(
       onAnnounced: (listener) => onAnnouncement(parts.entries, listener),
     },
     coordination: {
-      ...scoped({ zone, home, ofCluster: root.coordination, ofZone: ofZone?.coordination, rng, homeOf, checkZone }),
+      ...scoped({ zone, home, ofCluster, ofZone: ofZone?.home.coordination, rng, homeOf, checkZone }),
       ...(own && {
         status: () => ({
-          ...root.coordination.status(),
-          zone: { ...own.coordination.status(), ...founding?.status() },
+          ...ofCluster.status(),
+          zone: { ...own.home.coordination.status(), ...founding?.status() },
         }),
       }),
     },
@@ -96,19 +99,18 @@ export function clusterCoordination<Custom>(
       await root.start();
     },
     lookAtStorage() {
-      for (const group of followed) group.lookAtStorage();
+      for (const group of followed) group.primitives.lookAtStorage();
     },
-    refused: () => all.flatMap((group) => [...group.refused()]),
-    neededPeers: () => all.flatMap((group) => group.neededPeers()),
+    orderings: () => all().map((group) => group.ordering),
     async stepDown() {
-      await Promise.all(followed.map((group) => group.stepDown()));
+      await Promise.all(followed.map((group) => group.departure.begin()));
     },
     async drain() {
-      await Promise.all(all.map((group) => group.drain()));
+      await Promise.all(all().map((group) => group.primitives.drain()));
     },
     async stop() {
       founding?.stop();
-      await Promise.all(all.map((group) => group.stop()));
+      await Promise.all([...followed, otherHomes].map((group) => group.stop()));
     },
   };
 }
@@ -116,25 +118,30 @@ export function clusterCoordination<Custom>(
 function followRoot<Custom>(
   assembly: Assembly<Custom>,
   host: Host,
-  parts: Parts,
+  parts: CommonParts,
   ofZone: GroupOrdering | undefined,
-): GroupCoordination {
+): FollowedGroup<Custom> {
   const { options } = assembly;
   const { membership, networks } = parts;
   const group = { ...parts, name: options.mesh, files: host.files, network: networks.ofRoot(), ofZone };
   if (options.mode === 'hybrid') {
     const asClient = inGroup(assembly, false, { promoteUpTo: 0 });
-    return new FollowedGroup(asClient, host, { ...group, isOptional: true }).coordination();
+    return new FollowedGroup(asClient, host, { ...group, isOptional: true });
   }
   const isFound = options.bootstrap.length === 0 && options.libp2p.peerDiscovery.length > 0;
   const founding = {
     founder: assembly.founding?.founder,
     list: () => (isFound ? membersOf(membership) : listOf(options.bootstrap, host.identity.id, membership)),
   };
-  return new FollowedGroup(assembly, host, { ...group, founding }).coordination();
+  return new FollowedGroup(assembly, host, { ...group, founding });
 }
 
-function followHome<Custom>(assembly: Assembly<Custom>, host: Host, parts: Parts, home: string): GroupCoordination {
+function followHome<Custom>(
+  assembly: Assembly<Custom>,
+  host: Host,
+  parts: CommonParts,
+  home: string,
+): FollowedGroup<Custom> {
   const { options } = assembly;
   const { zoneValidators } = options.coordination;
   const name = nameOfGroup(options.mesh, home);
@@ -166,7 +173,7 @@ function followHome<Custom>(assembly: Assembly<Custom>, host: Host, parts: Parts
       network: parts.networks.ofMember(home),
       entries: entriesOf(parts, home),
     },
-  ).coordination();
+  );
 }
 
 /** Returns the assembly as one group sees it. A candidate offers to validate that group. */

@@ -17,7 +17,7 @@ import type { AnyStateMachine } from '../../protocols/coordination/primitives/st
 import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
-import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
+import type { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { maxFaulty } from '../../protocols/pbft/group.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { verifyCertificate } from '../../protocols/store/certificates/verify.ts';
@@ -25,7 +25,7 @@ import type { GroupEntries } from '../../protocols/store/group/announcements.ts'
 import { Departure } from '../../protocols/store/group/departure.ts';
 import { Equivocators } from '../../protocols/store/group/equivocators.ts';
 import type { FoundingRole } from '../../protocols/store/group/founding-driver.ts';
-import type { GroupNetwork } from '../../protocols/store/group/group-networks.ts';
+import type { GroupNetwork, GroupNetworks } from '../../protocols/store/group/group-networks.ts';
 import { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
 import { GroupValidators } from '../../protocols/store/group/group-validators.ts';
 import { reportLostNodes, reportLostProcess } from '../../protocols/store/group/lost-nodes.ts';
@@ -41,7 +41,6 @@ import { isFullDisk } from '../../protocols/store/group/validator-lifecycle.ts';
 import { declareQuota } from '../../protocols/store/quota/quota-declaration.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import type { Home } from '../../work/homes/homes.ts';
-import type { PlatformCoordination } from '../assemble.ts';
 import { noDirectory, type ValidatorFiles } from '../files/validator-files.ts';
 import { type ArchiveWatch, watchArchive } from '../health/archive.ts';
 import { usageLogger } from '../health/storage.ts';
@@ -55,18 +54,6 @@ import { GroupTenure } from './group-tenure.ts';
 /** How often a restored validator looks whether its state has the newest format yet. Milliseconds. */
 const conversionMs = 20;
 
-export interface GroupCoordination extends Omit<PlatformCoordination, 'groups'> {
-  readonly home: Home;
-  readonly stepDown: () => Promise<void>;
-  readonly ordering: GroupOrdering;
-  /** Starts coordination. Call it after joining the mesh. */
-  start(): Promise<void>;
-  /** Returns the number of rejected remote messages, by reason. */
-  refused(): Iterable<readonly [reason: string, times: number]>;
-  /** Returns the peers whose connections must be kept: the validators, and on a validator also its clients. */
-  neededPeers(): NodeId[];
-}
-
 export interface ClusterCoordinationParts {
   readonly membership: Membership & Pick<MeshMembership, 'ensureConnected' | 'whenJoined' | 'diagnostics'>;
   /** Returns the epoch of a node's latest known process. */
@@ -78,8 +65,14 @@ export interface ClusterCoordinationParts {
   readonly onKnown: () => void;
 }
 
+/** What all groups of one node share. */
+export interface CommonParts extends ClusterCoordinationParts {
+  readonly networks: GroupNetworks;
+  readonly verifier: SignatureVerifier;
+}
+
 /** The settings specific to one group of validators. */
-export interface GroupParts extends Omit<ClusterCoordinationParts, 'entries'> {
+export interface GroupParts extends Omit<CommonParts, 'entries'> {
   /** The group's name, which is included in everything that its validators sign. */
   readonly name: string;
   /** The name of its home, unless it is the group of the whole mesh. */
@@ -96,19 +89,21 @@ export interface GroupParts extends Omit<ClusterCoordinationParts, 'entries'> {
 
 /** This node's client for a group of validators, and its validator if it is a member of the group. */
 export class FollowedGroup<Custom> {
+  readonly ordering: GroupOrdering;
+  readonly primitives: CoordinationParts;
+  readonly departure: Departure;
+  readonly tenure: GroupTenure;
+  readonly home: Home;
+  readonly registryNames: RegistryNames;
   readonly #assembly: Assembly<Custom>;
   readonly #host: Host;
   readonly #parts: GroupParts;
   readonly #machines: readonly AnyStateMachine[];
   readonly #startedAt: number;
-  readonly #ordering: GroupOrdering;
   readonly #store: Store;
-  readonly #primitives: CoordinationParts;
   readonly #reconfiguration: Reconfiguration;
-  readonly #departure: Departure;
   readonly #archiveWatch: ArchiveWatch;
   readonly #equivocators: Equivocators;
-  readonly #tenure: GroupTenure;
   readonly #stopping = new AbortController();
   readonly #roleListeners: (() => void)[] = [];
   #stopWitnessing: (() => void) | undefined;
@@ -118,15 +113,14 @@ export class FollowedGroup<Custom> {
   /** Must be called before the network starts. */
   constructor(assembly: Assembly<Custom>, host: Host, parts: GroupParts) {
     const { options, clock, onError } = assembly;
-    const { membership, epochOf, directory, entries, isOptional = false } = parts;
+    const { membership, epochOf, directory, entries, verifier, isOptional = false } = parts;
     this.#assembly = assembly;
     this.#host = host;
     this.#parts = parts;
     this.#machines = stateMachines(assembly);
     this.#startedAt = Math.floor(clock.wallNow());
-    const { verifier = new SignatureVerifier() } = host;
-    const ordering = this.#makeOrdering(verifier);
-    this.#ordering = ordering;
+    const ordering = this.#makeOrdering();
+    this.ordering = ordering;
     this.#equivocators = new Equivocators({
       entries,
       ordering,
@@ -135,7 +129,7 @@ export class FollowedGroup<Custom> {
       onError,
     });
     const checkReach = (): void => {
-      this.#tenure.requireNotReplaced();
+      this.tenure.requireNotReplaced();
       if (isOptional) requireReach(ordering, membership, host.network);
     };
     this.#store = storeFor(assembly, ordering, host, this.#nameOf, directory, {
@@ -143,7 +137,7 @@ export class FollowedGroup<Custom> {
       checkReach,
       group: ordering,
     });
-    this.#tenure = new GroupTenure(assembly as Assembly<unknown>, ordering, this.#store);
+    this.tenure = new GroupTenure(assembly as Assembly<unknown>, ordering, this.#store);
     this.#archiveWatch = watchArchive({
       self: host.identity.id,
       url: options.archive?.url,
@@ -153,7 +147,7 @@ export class FollowedGroup<Custom> {
       own: () => (this.#isValidator ? ordering.validator?.archive?.status() : undefined),
       present: () => ordering.present,
     });
-    this.#primitives = this.#makePrimitives();
+    this.primitives = this.#makePrimitives();
     // Pass membership's failure detection to the replica, so that it replaces a failed primary sooner.
     membership.on('change', ({ member }) => {
       if (member.state === 'left') ordering.validator?.replica.suspect(member.id);
@@ -162,51 +156,33 @@ export class FollowedGroup<Custom> {
     reportLostNodes({ membership, store: this.#store, isValidator: () => this.#isValidator, epochOf });
     const seats = this.#seatParts();
     this.#reconfiguration = new Reconfiguration(seats);
-    this.#departure = new Departure(seats, this.#reconfiguration);
-  }
-
-  /** Returns the group as the node's platform uses it. */
-  coordination(): GroupCoordination {
-    const ordering = this.#ordering;
-    const registryNames = new RegistryNames(this.#primitives.names, () => {
+    this.departure = new Departure(seats, this.#reconfiguration);
+    this.registryNames = new RegistryNames(this.primitives.names, () => {
       const { definition, group } = ordering;
       if (definition === undefined || group === undefined) return undefined;
       return { id: definition.id, epoch: group.epoch, groupAt: (epoch) => ordering.groupAt(epoch) };
     });
-    const onRoleChange = (listener: () => void): void => void this.#roleListeners.push(listener);
-    const home = {
+    this.home = {
       name: this.#store.home,
       store: this.#store,
-      coordination: this.#primitives.coordination,
-      onRoleChange,
-    };
-    return {
-      ...this.#primitives,
-      home,
-      ordering,
-      store: this.#store,
-      registryNames,
-      start: () => this.#start(),
-      refused: () => ordering.refused,
-      neededPeers: () => ordering.neededPeers(),
-      whenWriter: () => this.#tenure.whenWriter(),
-      stepDown: () => this.#departure.begin(),
-      stop: () => this.#stop(),
+      coordination: this.primitives.coordination,
+      onRoleChange: (listener) => void this.#roleListeners.push(listener),
     };
   }
 
-  async #start(): Promise<void> {
+  /** Must be called after the node has joined the mesh. */
+  async start(): Promise<void> {
     const onReported = await this.#parts.files.unreportedRestore?.();
     // Neither a peer nor the program may take a lock before the reducers know of a restore.
-    this.#ordering.ignoresPeers = onReported !== undefined;
-    await this.#ordering.start();
+    this.ordering.ignoresPeers = onReported !== undefined;
+    await this.ordering.start();
     this.#reconfiguration.start(await this.#hasValidatedBefore());
     if (onReported === undefined) return;
     const { clock, timeoutMs, onError } = this.#store;
     const telling = this.#tellOfRestore().then(onReported);
     // A node whose group cannot write has to start all the same, and say why.
     await within(clock, timeoutMs, telling.catch(reportUnless(onError, 'reporting a restore', 'STOPPED')));
-    this.#ordering.ignoresPeers = false;
+    this.ordering.ignoresPeers = false;
   }
 
   /** A lone validator keeps its group in a restore, so its reducers learn of that from a command. */
@@ -223,15 +199,15 @@ export class FollowedGroup<Custom> {
       );
   }
 
-  async #stop(): Promise<void> {
+  async stop(): Promise<void> {
     this.#reconfiguration.stop();
     this.#archiveWatch.stop();
     this.#equivocators.stop();
     this.#declaring?.abort();
     this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
-    await this.#primitives.stop();
-    await this.#departure.end();
-    await this.#tenure.stop();
+    await this.primitives.stop();
+    await this.departure.end();
+    await this.tenure.stop();
     this.#splitTimer?.cancel();
   }
 
@@ -241,7 +217,7 @@ export class FollowedGroup<Custom> {
     this.#parts.membership.ensureConnected(peer, signal);
 
   get #isValidator(): boolean {
-    return this.#ordering.group?.validators.includes(this.#host.identity.id) === true;
+    return this.ordering.group?.validators.includes(this.#host.identity.id) === true;
   }
 
   get #mayBePromoted(): boolean {
@@ -256,7 +232,7 @@ export class FollowedGroup<Custom> {
     // The list names the hosts of the mesh, not those of a home.
     const listedHosts = home === undefined ? hostsInList(options) : 0;
     return {
-      ordering: this.#ordering,
+      ordering: this.ordering,
       membership,
       offers: new Offers(entries, identity.id, listedHosts === undefined ? undefined : listedHosts > 1),
       clock,
@@ -271,11 +247,12 @@ export class FollowedGroup<Custom> {
     };
   }
 
-  #makeOrdering(verifier: SignatureVerifier): GroupOrdering {
+  #makeOrdering(): GroupOrdering {
     const { options, clock, onError } = this.#assembly;
     const { identity, defer, makeArchive } = this.#host;
-    const { name, files, entries, founding, onMisbehaviour, network } = this.#parts;
-    const [verify, machines] = [verifyWith(verifier), this.#machines];
+    const { name, files, entries, founding, onMisbehaviour, network, verifier } = this.#parts;
+    const verify = verifyWith(verifier);
+    const machines = this.#machines;
     const freshReducers = () => createReducers(verify, machines);
     return new GroupOrdering({
       identity,
@@ -286,7 +263,7 @@ export class FollowedGroup<Custom> {
       network,
       clock,
       verifier,
-      ...(defer === undefined ? {} : { defer }),
+      defer,
       nameOf: this.#nameOf,
       ensureConnected: this.#ensureConnected,
       makeMachine: (tree) => createMachine(verify, machines, tree),
@@ -295,7 +272,7 @@ export class FollowedGroup<Custom> {
       wouldDiverge: (validator, machine) => wouldDiverge(validator, machine, this.#parts.membership),
       openLog: (definition) => files.openLog(definition),
       stores: files,
-      makeArchive: makeArchive && ((source) => makeArchive(source, this.#tenure)),
+      makeArchive: makeArchive && ((source) => makeArchive(source, this.tenure)),
       memory: files.memory,
       validatedBefore: async (definition) => (await files.beganAt(definition)) !== undefined,
       entries,
@@ -318,7 +295,7 @@ export class FollowedGroup<Custom> {
     const { options, clock, founding } = this.#assembly;
     const { membership, home, ofZone } = this.#parts;
     const { identity, network } = this.#host;
-    const ordering = this.#ordering;
+    const { ordering } = this;
     // A candidate that has not found the validators may be the replacement of one.
     const needsValidators = (): boolean =>
       founding !== undefined ||
@@ -350,7 +327,7 @@ export class FollowedGroup<Custom> {
   }
 
   #onEvent(event: GroupEvent): void {
-    if (event.kind === 'switched' && event.reason === 'blank') this.#tenure.onLeftBlank(event.former);
+    if (event.kind === 'switched' && event.reason === 'blank') this.tenure.onLeftBlank(event.former);
     if (event.kind === 'learned' || event.kind === 'group') {
       this.#reconfiguration.offer();
       this.#parts.onKnown();
@@ -381,7 +358,7 @@ export class FollowedGroup<Custom> {
       const { clock, options } = this.#assembly;
       this.#splitTimer?.cancel();
       this.#splitTimer = clock.after(lastingSplitMs, () =>
-        reportLastingSplit(options.logger, this.#ordering.splitBrain, this.#parts.name),
+        reportLastingSplit(options.logger, this.ordering.splitBrain, this.#parts.name),
       );
     }
     reportGroupEvent(this.#assembly, event, this.#nameOf, this.#parts.name);
@@ -392,10 +369,11 @@ export class FollowedGroup<Custom> {
     this.#declaring?.abort();
     this.#declaring = new AbortController();
     const { signal } = this.#declaring;
-    const [store, machines] = [this.#store, this.#machines];
+    const store = this.#store;
     const isConnected = (peer: NodeId): boolean => this.#host.network.isConnected(peer);
-    watchDeclaration(store, declareFormats({ store, machines, isConnected, signal }), signal);
-    const [ordering, chosenBytes] = [this.#ordering, this.#assembly.options.coordination.quotaBytes];
+    watchDeclaration(store, declareFormats({ store, machines: this.#machines, isConnected, signal }), signal);
+    const { ordering } = this;
+    const chosenBytes = this.#assembly.options.coordination.quotaBytes;
     if (chosenBytes === undefined && this.#host.room === undefined) return;
     const room = async () => this.#host.room?.();
     const hasRunOut = (): boolean => isFullDisk(ordering.failure);
@@ -406,7 +384,7 @@ export class FollowedGroup<Custom> {
 
   /** Returns true if an earlier process of this node was a validator of the group. */
   async #hasValidatedBefore(): Promise<boolean> {
-    const { definition } = this.#ordering;
+    const { definition } = this.ordering;
     const beganAt = definition && (await this.#parts.files.beganAt(definition));
     return beganAt !== undefined && beganAt < this.#startedAt;
   }

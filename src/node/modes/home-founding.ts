@@ -16,8 +16,9 @@ import { nameOfGroup } from '../../protocols/store/group/definition.ts';
 import { mayBelongTo } from '../../protocols/store/group/group-networks.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { type CommandClient, isExpected } from '../../protocols/store/store.ts';
+import type { Home } from '../../work/homes/homes.ts';
 import type { Assembly } from '../parts.ts';
-import type { ClusterCoordinationParts, GroupCoordination } from './followed-group.ts';
+import type { ClusterCoordinationParts, FollowedGroup } from './followed-group.ts';
 import { keyIn } from './home-entries.ts';
 
 /** How long a zone's first node searches for an existing group, in milliseconds. Only on its very first start. */
@@ -33,8 +34,8 @@ export function mayValidateHome<Custom>({ options, mayDecide = true }: Assembly<
 }
 
 interface HomeFoundingParts extends Pick<ClusterCoordinationParts, 'membership' | 'entries'> {
-  readonly own: GroupCoordination;
-  readonly root: GroupCoordination;
+  readonly own: Pick<FollowedGroup<unknown>, 'home' | 'ordering'>;
+  readonly root: Home;
 }
 
 export class HomeFounding<Custom> {

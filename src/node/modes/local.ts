@@ -3,6 +3,7 @@ import { OwnStore } from '../../agents/supervised/saves/own-store.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import { defaultNodeName } from '../../base/identity/node-name.ts';
 import { formats } from '../../base/version.ts';
+import { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
 import { LocalMembership } from '../../protocols/membership/local-membership.ts';
 import { LocalMessaging } from '../../protocols/messaging/local.ts';
 import { LocalRegistry } from '../../protocols/registry/local-registry.ts';
@@ -35,8 +36,8 @@ export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Cust
     self: id,
     membership,
     registry: (parts) => new LocalRegistry<Custom>(parts),
-    stores: () => ({ variables: store(), entries: store(), stop: () => undefined }),
-    documents: (make) => make(undefined),
+    stores: () => ({ variables: store(), entries: store() }),
+    documents: (parts) => new MeshDocuments({ ...parts, member: undefined }),
     messaging: (parts) => new LocalMessaging(parts),
     coordination: (directory) => localCoordination(assembly, identity, nameOf, directory),
     join: async () => undefined,

@@ -1,14 +1,11 @@
 /** The homes that this node follows on demand, as a client only. */
 
 import { QuorateError, stopped } from '../../base/errors.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
 import { validatorsBehind } from '../../migrate/format-machine.ts';
 import { createMachine } from '../../migrate/machine.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
-import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { nameOfGroup } from '../../protocols/store/group/definition.ts';
-import type { GroupNetworks } from '../../protocols/store/group/group-networks.ts';
 import { GroupValidators } from '../../protocols/store/group/group-validators.ts';
 import { OutsiderOrdering } from '../../protocols/store/group/outsider-ordering.ts';
 import { requireHome, statusOfOutsider } from '../../protocols/store/group/status.ts';
@@ -17,27 +14,25 @@ import type { Home } from '../../work/homes/homes.ts';
 import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
 import { stateMachines, storeFor, verifyWith } from '../wiring/store.ts';
-import type { ClusterCoordinationParts } from './followed-group.ts';
+import type { CommonParts } from './followed-group.ts';
 import { entriesOf } from './home-entries.ts';
 
-interface OtherHomesParts extends ClusterCoordinationParts {
-  readonly networks: GroupNetworks;
-}
-
-interface OtherHome extends CoordinationParts {
+interface OtherHome {
+  readonly primitives: CoordinationParts;
   readonly ordering: OutsiderOrdering;
   readonly store: Store;
 }
 
 export class OtherHomes<Custom> {
+  /** The homes that have been used, by name. */
+  readonly followed = new Map<string, OtherHome>();
   readonly #assembly: Assembly<Custom>;
   readonly #host: Host;
-  readonly #parts: OtherHomesParts;
+  readonly #parts: CommonParts;
   readonly #homes = new Map<string, Home>();
-  readonly #otherHomes = new Map<string, OtherHome>();
   #isStopped = false;
 
-  constructor(assembly: Assembly<Custom>, host: Host, parts: OtherHomesParts) {
+  constructor(assembly: Assembly<Custom>, host: Host, parts: CommonParts) {
     this.#assembly = assembly;
     this.#host = host;
     this.#parts = parts;
@@ -48,35 +43,23 @@ export class OtherHomes<Custom> {
     const known = this.#homes.get(name);
     if (known !== undefined) return known;
     this.#requireRoomFor(name);
-    const other = (): OtherHome => this.#otherHomes.get(name) ?? this.#follow(name);
+    const other = (): OtherHome => this.followed.get(name) ?? this.#follow(name);
     const home = {
       name,
       get store(): Store {
         return other().store;
       },
       get coordination(): Coordination {
-        return other().coordination;
+        return other().primitives.coordination;
       },
     };
     this.#homes.set(name, home);
     return home;
   }
 
-  neededPeers(): NodeId[] {
-    return [...this.#otherHomes.values()].flatMap(({ ordering }) => ordering.neededPeers());
-  }
-
-  refused(): (readonly [reason: string, times: number])[] {
-    return [...this.#otherHomes.values()].flatMap(({ ordering }) => [...ordering.refused]);
-  }
-
-  async drain(): Promise<void> {
-    await Promise.all(this.#otherHomes.values().map((other) => other.drain()));
-  }
-
   async stop(): Promise<void> {
     this.#isStopped = true;
-    await Promise.all(this.#otherHomes.values().map((other) => other.stop()));
+    await Promise.all(this.followed.values().map((other) => other.primitives.stop().then(() => other.ordering.stop())));
   }
 
   /** Each home needs a node. So the limit on nodes also bounds the names that no member has. */
@@ -103,16 +86,16 @@ export class OtherHomes<Custom> {
       validatorsBehind: (within) => validatorsBehind(store.client, within),
       status: () => statusOfOutsider(ordering),
     });
-    const other = { ...primitives, ordering, store, stop: () => primitives.stop().then(() => ordering.stop()) };
-    this.#otherHomes.set(name, other);
+    const other = { primitives, ordering, store };
+    this.followed.set(name, other);
     ordering.start().catch((error: unknown) => store.onError(error, `following the home '${name}'`));
     return other;
   }
 
   #makeOrdering(home: string): OutsiderOrdering {
     const { options, clock, onError } = this.#assembly;
-    const { identity, defer, verifier = new SignatureVerifier() } = this.#host;
-    const { membership, networks, onMisbehaviour } = this.#parts;
+    const { identity, defer } = this.#host;
+    const { membership, networks, verifier, onMisbehaviour } = this.#parts;
     return new OutsiderOrdering({
       ...keepsNothing,
       home,
@@ -123,7 +106,7 @@ export class OtherHomes<Custom> {
       entries: { ...entriesOf(this.#parts, home), set: ignore, delete: ignore, dropHistory: ignore },
       clock,
       verifier,
-      ...(defer === undefined ? {} : { defer }),
+      defer,
       nameOf: (node) => membership.nameOf(node),
       ensureConnected: (peer, signal) => membership.ensureConnected(peer, signal),
       makeMachine: () => createMachine(verifyWith(verifier), stateMachines(this.#assembly)),

@@ -2,41 +2,27 @@
 
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
 import type { HomeAlarms } from '../../agents/shared/alarms/mesh-alarms.ts';
-import type { Resumption } from '../../agents/supervised/resumption/resumption.ts';
 import { type Surroundings, surroundings } from '../../base/forwarding.ts';
 import { stacksTo } from '../../base/reporting/log.ts';
-import type { Warn } from '../../base/reporting/warn-once.ts';
-import type { HybridClock } from '../../base/runtime/hlc.ts';
-import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import type { Infrastructure } from '../../protocols/infrastructure/infrastructure.ts';
+import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
-import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OwnedResources } from '../../work/owned-resources.ts';
 import type { HomeStreams } from '../../work/streams/home-streams.ts';
 import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import type { Assembly } from '../parts.ts';
 
-export interface AgentsParts
-  extends Pick<
-    MeshAgentsParts,
-    'client' | 'records' | 'suspects' | 'status' | 'store' | 'peers' | 'policies' | 'homes'
-  > {
-  readonly entries: SharedEntries;
-  readonly hlc: HybridClock;
+/** The parts that `agentsOver` adds. */
+type Added = keyof Runtime | 'onThrown' | 'onFailed' | 'isMeasured' | 'isSmallerSide' | 'isUnclear' | 'settleMs';
+
+export interface AgentsParts extends Omit<MeshAgentsParts, Added | 'features'> {
   readonly registry: LocalRegistry;
   readonly messaging: LocalMessaging;
   readonly membership: Membership & { readonly missing?: number };
-  readonly infrastructure: Infrastructure;
   readonly alarms: HomeAlarms;
   readonly streams: HomeStreams;
   readonly documents: OwnedResources;
-  readonly workflows: HomeWorkflows;
-  readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
-  readonly former: () => readonly FormerFeed[];
-  readonly resumption: Resumption;
-  readonly warn: Warn;
 }
 
 export function agentsOver<Custom>(
@@ -55,7 +41,6 @@ export function agentsOver<Custom>(
     isUnclear: () => parts.membership.members().some(({ state }) => state === 'suspect'),
     // In a mesh of one process there are no other nodes to wait for.
     settleMs: options.mode === 'local' ? 0 : 1_000,
-    messaging,
     features: {
       membersOf: (context) => ({ alarms: parts.alarms.of(context), streams: parts.streams.of(context) }),
       resources: [parts.alarms.resources, parts.streams.resources],

@@ -37,7 +37,6 @@ export interface InfrastructureParts {
   readonly workflows: () => Pick<Workflows, 'get'>;
   readonly kinds: () => SleepingKinds | undefined;
   readonly quotas: Quotas | undefined;
-  readonly onCoordinationLatency: (listener: (ms: number) => void) => () => void;
   /** Returns the number of neighbours whose feeds differ. Undefined in a single-process mesh. */
   readonly replicationLag: (() => number) | undefined;
 }
@@ -46,7 +45,7 @@ export function infrastructureOver<Custom>(
   { options, clock, rng, events, onError }: Assembly<Custom>,
   parts: InfrastructureParts,
 ): MeshInfrastructure {
-  const { entries, registry, membership, messaging, variables, quotas, onCoordinationLatency, replicationLag } = parts;
+  const { entries, registry, membership, messaging, variables, quotas, replicationLag } = parts;
   // A breaker's wait for a run is no part of the step or the trace that has started it.
   const context = new OwnContext();
   const store: InfrastructureTools = {
@@ -64,7 +63,7 @@ export function infrastructureOver<Custom>(
     clock,
     mailboxes: () => messaging.status().mailboxes,
     variableSkewMs: () => largest(variables.status().map(({ skewMs }) => skewMs)),
-    onCoordinationLatency,
+    onCoordinationLatency: (listener) => parts.client.onLatency(listener),
     replicationLag,
   });
   return new MeshInfrastructure(

@@ -31,7 +31,7 @@ export interface ClientDriverParts extends Pick<ClientSetup, 'self' | 'sign' | '
   /** Called when the validators change. `proof` proves the change to clients that knew the previous group. */
   readonly onGroup: (group: Group, proof: CatchUp) => void;
   /** Runs a function after the current turn of the event loop. Default `setImmediate`. */
-  readonly defer?: (run: () => void) => void;
+  readonly defer?: ((run: () => void) => void) | undefined;
 }
 
 export interface ClientRequestOptions {

@@ -7,6 +7,7 @@
  */
 
 import { whenSettled } from '../../../base/catching.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
 import type { Network } from '../../../p2p/network.ts';
@@ -223,9 +224,7 @@ export class GroupFinder {
       if (definition !== undefined && this.#definition === undefined) traffic.count('coordination: another group');
       return;
     }
-    const [oldest] = this.#said.keys();
-    if (oldest !== undefined && this.#said.size >= maxAnswers) this.#said.delete(oldest);
-    this.#said.set(from, said);
+    keepNewest(this.#said, from, said, maxAnswers);
     if (this.#definition === undefined) this.#hear(said);
     // Another group's succession would not verify, even from an honest peer.
     const isOurs = this.#definition !== undefined && idOf(this.#definition) === idOf(said);

@@ -41,7 +41,7 @@ export class GroupClient {
 
   constructor(parts: GroupClientParts) {
     const { tools, definition, defer } = parts;
-    const { sign, clock, verifier, traffic, nameOf, ownFailure } = tools;
+    const { sign, clock, traffic } = tools;
     const self = tools.identity.id;
     const { name, founders, parameters } = definition;
     this.#definition = definition;
@@ -49,18 +49,14 @@ export class GroupClient {
     // This replica never runs. It only provides the context that all nodes derive from the founding state.
     const { context } = createReplica({ self, sign, name, founders, parameters, application: parts.machine });
     this.driver = new ClientDriver({
+      ...tools,
       self,
-      sign,
       context,
-      clock,
-      verifier,
-      nameOf,
-      ownFailure,
+      defer,
       group: founders,
       send: traffic.send,
       onRefused: traffic.refuse,
       onGroup: (group, proof) => this.#onGroup(group, proof, parts.onGroup),
-      ...(defer === undefined ? {} : { defer }),
     });
     this.events = new EventFeed(founders, clock, traffic.sendFrame, tools.onError);
     this.#certifier = new Certifier(tools);

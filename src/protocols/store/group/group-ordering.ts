@@ -73,12 +73,18 @@ export class GroupOrdering implements Ordering {
   constructor(parts: GroupOrderingParts) {
     this.#parts = parts;
     const { network, clock, ensureConnected, onMisbehaviour } = parts;
-    this.#traffic = new GroupTraffic({
-      self: this.self,
+    const links = {
       network,
       clock,
-      defer: parts.defer,
       ensureConnected,
+      onError: parts.onListenerError,
+      onMalformed: (peer: NodeId) => this.#traffic.refuse(peer, 'malformed'),
+      group: (epoch?: number) => (epoch === undefined ? this.group : this.groupAt(epoch)),
+    };
+    this.#traffic = new GroupTraffic({
+      ...links,
+      self: this.self,
+      defer: parts.defer,
       onMisbehaviour,
       isValidator: (peer) => this.#isValidator(peer),
       onMessage: (from, packet) => {
@@ -97,13 +103,6 @@ export class GroupOrdering implements Ordering {
       ownFailure: () => this.failure,
       replicateValues: (kept) => this.values.replicatorFor(kept),
     });
-    const links = {
-      network,
-      clock,
-      ensureConnected,
-      onError: parts.onListenerError,
-      group: (epoch?: number) => (epoch === undefined ? this.group : this.groupAt(epoch)),
-    };
     this.#state = new StateLinks({
       ...links,
       tools: this.#tools,
@@ -117,23 +116,12 @@ export class GroupOrdering implements Ordering {
       ...links,
       replicator: () => (this.validator ?? this.#lifecycle.learner)?.values,
       query: (query, signal) => this.query(query, { signal }),
-      onMalformed: (peer) => this.#traffic.refuse(peer, 'malformed'),
     });
     this.preparation = this.#state.preparation;
     this.#finder = this.#makeFinder();
     this.#lifecycle = this.#makeLifecycle();
     this.#switching = this.#makeSwitching();
-    this.#founding =
-      parts.founding &&
-      new FoundingDriver({
-        ...parts.founding,
-        network,
-        clock,
-        ensureConnected,
-        finder: this.#finder,
-        onMalformed: (peer) => this.#traffic.refuse(peer, 'malformed'),
-        onError: parts.onListenerError,
-      });
+    this.#founding = parts.founding && new FoundingDriver({ ...links, ...parts.founding, finder: this.#finder });
   }
 
   get self(): NodeId {
@@ -404,15 +392,11 @@ export class GroupOrdering implements Ordering {
   }
 
   #makeFinder(): GroupFinder {
-    const { meshName, memory, entries, network, nameOf, log, options, onEvent } = this.#parts;
+    const { nameOf, log, options, onEvent } = this.#parts;
     return new GroupFinder({
+      ...this.#parts,
+      ...options,
       tools: this.#tools,
-      meshName,
-      memory,
-      entries,
-      network,
-      founders: options.founders,
-      pinned: options.pinned,
       succession: () => this.validator?.catchUp() ?? this.#client?.succession,
       isValidator: (peer) => this.#isValidator(peer),
       onSuccession: (from, succession) => this.#client?.driver.receive(from, succession),

@@ -33,7 +33,7 @@ export interface GroupOrderingParts
   readonly validatedBefore: (definition: GroupDefinition) => Promise<boolean>;
   readonly verifier?: SignatureVerifier;
   /** Runs a function after the current turn of the event loop. */
-  readonly defer?: (run: () => void) => void;
+  readonly defer?: ((run: () => void) => void) | undefined;
   readonly options: GroupOptions;
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
   readonly onListenerError: (error: unknown, where: string) => void;
@@ -66,13 +66,9 @@ export function groupTools(
 
 /** No file is opened before `logsClosed` has resolved. */
 export function lifecycleParts(parts: GroupOrderingParts, logsClosed: Promise<unknown>) {
-  const { makeMachine, loadMachine, openLog, stores, validatorSince, options, onEvent, onExecuted } = parts;
+  const { openLog, stores, options } = parts;
   return {
-    makeMachine,
-    loadMachine,
-    validatorSince,
-    onEvent,
-    onExecuted,
+    ...parts,
     openLog: (definition) => logsClosed.then(() => openLog(definition)),
     stores: {
       openStore: (definition, name) => logsClosed.then(() => stores.openStore(definition, name)),
