@@ -19,17 +19,16 @@ import { InboundChannel, type InboundHost } from './inbound.ts';
 import { InboundStream } from './inbound-stream.ts';
 import { maxHeaderBytes, maxStreamChannels } from './limits.ts';
 import { LocalMessaging, type LocalMessagingOptions, type MessagingStatus } from './local.ts';
-import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
 import { rejected } from './outcome.ts';
 import type { Outgoing } from './outgoing.ts';
-import { PeerLink } from './peer-link.ts';
+import { PeerLink, type PeerLinkOptions } from './peer-link.ts';
 import { PeerQuotas } from './peer-quotas.ts';
 import { PendingCalls, RemoteCall, type RemoteCallHost } from './remote-call.ts';
 import { RemoteStream } from './remote-stream.ts';
 import type { Located } from './router.ts';
 import { laneHeaderBytes, SharedChannel } from './shared-channel.ts';
-import { StreamChannels, type StreamChannelsOptions } from './stream-channels.ts';
+import { StreamChannels } from './stream-channels.ts';
 
 /** The format that the first release with marked keys and causes announces. */
 const marksFormat = 9;
@@ -75,6 +74,9 @@ export interface ClusterMessagingStatus extends MessagingStatus {
   readonly stray: number;
 }
 
+/** What this node offers to all calls and streams between it and its peers, in both directions. */
+type PeerHost = RemoteCallHost & InboundHost & Omit<PeerLinkOptions, 'peer'>;
+
 const gone: ReadonlySet<MemberState> = new Set<MemberState>(['unreachable', 'removed', 'left']);
 
 /** The sustained rate of stray replies that a peer may send. The burst size is the limit of calls in flight to it. */
@@ -86,8 +88,6 @@ export class ClusterMessaging extends LocalMessaging {
   readonly #options: ClusterMessagingOptions;
   readonly #links = new Map<NodeId, PeerLink>();
   readonly #pending = new PendingCalls();
-  readonly #memory: PeerQuotas;
-  readonly #reader: FrameReader;
   readonly #strays: Allowances;
   readonly #inbound = new Set<InboundChannel>();
   readonly #inboundStreams = new Set<InboundStream>();
@@ -95,8 +95,7 @@ export class ClusterMessaging extends LocalMessaging {
   /** Counts `#streams` by the peer that each went to first. */
   readonly #streamsTo: PeerQuotas;
   readonly #streamChannels = new Map<NodeId, StreamChannels>();
-  readonly #callHost: RemoteCallHost;
-  readonly #inboundHost: InboundHost;
+  readonly #host: PeerHost;
   readonly #stopListening: () => void;
   #malformed = 0;
   #stray = 0;
@@ -108,11 +107,8 @@ export class ClusterMessaging extends LocalMessaging {
     super(options);
     this.#options = options;
     this.#strays = new Allowances(this.clock, straysPerSecond, this.limits.maxOutgoingCallsPerPeer);
-    this.#memory = new PeerQuotas(this.limits.maxInboundBytesPerPeer);
     this.#streamsTo = new PeerQuotas(this.limits.maxInboundStreamsPerPeer);
-    this.#reader = new FrameReader(this.clock, (agent) => this.dispatcher.has(agent));
-    this.#callHost = this.#makeCallHost();
-    this.#inboundHost = this.#makeInboundHost();
+    this.#host = this.#makeHost();
     this.#handleProtocols();
     this.#stopListening = options.membership.on('change', ({ member }) => {
       if (gone.has(member.state)) this.#onGone(member.id, member.state);
@@ -181,7 +177,7 @@ export class ClusterMessaging extends LocalMessaging {
     reject: (error: QuorateError) => void,
   ): void {
     const counter = this.#pending.of(outgoing.agent);
-    new RemoteCall(this.#callHost, this.#link(record.node), outgoing, counter, isCast, resolve, reject).send();
+    new RemoteCall(this.#host, this.#link(record.node), outgoing, counter, isCast, resolve, reject).send();
   }
 
   protected override streamRemote<Item>(
@@ -194,22 +190,17 @@ export class ClusterMessaging extends LocalMessaging {
       throw rejected(outgoing.agent, 'stream-limit', { node: record.node });
     }
     const itemTimeoutMs = this.router.timeoutFor(outgoing.agent, options);
-    const stream: RemoteStream<Item> = new RemoteStream<Item>({
+    const stream: RemoteStream<Item> = new RemoteStream<Item>(this.#host, {
       peer: record.node,
       outgoing,
       input: options.input,
       itemTimeoutMs,
-      limits: this.limits,
-      memory: this.#memory.of(record.node),
-      reader: this.#reader,
-      clock: this.clock,
       open: (peer, signal) => this.#channelsTo(peer).open(signal),
       follow: (from, hint) => this.#whereTo(outgoing.agent, from, hint),
       openHere: () =>
         this.dispatcher.has(outgoing.agent)
           ? new LocalStream(this.dispatcher, outgoing, options, itemTimeoutMs)
           : undefined,
-      onMalformed: (channel, reason) => this.#onMalformed(channel.peer, channel, reason),
       onEnded: () => {
         this.#streams.delete(stream as RemoteStream<unknown>);
         toPeer.free(1);
@@ -223,54 +214,43 @@ export class ClusterMessaging extends LocalMessaging {
   }
 
   #channelsTo(peer: NodeId): StreamChannels {
-    return getOrInsert(this.#streamChannels, peer, () => new StreamChannels(this.#wayTo(peer)));
+    return getOrInsert(this.#streamChannels, peer, () => new StreamChannels({ ...this.#host, peer }));
   }
 
   #link(peer: NodeId): PeerLink {
-    return getOrInsert(this.#links, peer, () => {
-      const onStray = (from: NodeId): void => this.#onStray(from);
-      return new PeerLink({ ...this.#wayTo(peer), limits: this.limits, reader: this.#reader, onStray });
-    });
+    return getOrInsert(this.#links, peer, () => new PeerLink({ ...this.#host, peer }));
   }
 
-  /** Returns what both calls and streams need to reach a peer. */
-  #wayTo(peer: NodeId): StreamChannelsOptions {
-    const { network, ensureConnected } = this.#options;
-    return { peer, network, clock: this.clock, ensureConnected, onMalformed: this.#onMalformed.bind(this) };
-  }
-
-  #makeCallHost(): RemoteCallHost {
-    return {
-      limits: this.limits,
-      clock: this.clock,
-      readsMarks: (peer) => (this.#options.membership.get(peer)?.formats?.state ?? 0) >= marksFormat,
-      onAnswered: (peer) => this.#options.membership.heardFrom(peer),
-      catchUp: (peer, head, signal) => this.#options.heads?.reached(peer, head, signal),
-      follow: (call, from, hint) => this.#follow(call, from, hint),
-      runHere: (call) => this.#runHere(call),
-    };
-  }
-
-  #makeInboundHost(): InboundHost {
+  #makeHost(): PeerHost {
+    const { network, ensureConnected, membership, heads } = this.#options;
     return {
       self: this.self,
       limits: this.limits,
-      memory: this.#memory,
-      reader: this.#reader,
+      clock: this.clock,
+      network,
+      ensureConnected,
+      reader: new FrameReader(this.clock, (agent) => this.dispatcher.has(agent)),
+      memory: new PeerQuotas(this.limits.maxInboundBytesPerPeer),
       calls: new PeerQuotas(this.limits.maxInboundCallsPerPeer),
       streams: new PeerQuotas(this.limits.maxInboundStreamsPerPeer),
       dispatcher: this.dispatcher,
-      now: () => this.clock.now(),
+      readsMarks: (peer) => (membership.get(peer)?.formats?.state ?? 0) >= marksFormat,
+      catchUp: (peer, head, signal) => heads?.reached(peer, head, signal),
+      follow: (agent, from, hint) => {
+        const node = this.#whereTo(agent, from, hint);
+        return node === undefined ? undefined : this.#link(node);
+      },
       whereIs: (agent) => {
         const node = this.registry.lookup(agent)?.node;
         return node === this.self ? undefined : node;
       },
       head: () => {
-        this.#options.heads?.flush();
-        return this.#options.heads?.head();
+        heads?.flush();
+        return heads?.head();
       },
-      onHeard: (peer) => this.#options.membership.heardFrom(peer),
-      onMalformed: (peer, channel, reason) => this.#onMalformed(peer, channel, reason),
+      onHeard: (peer) => membership.heardFrom(peer),
+      onMalformed: (channel, reason) => this.#onMalformed(channel, reason),
+      onStray: (peer) => this.#onStray(peer),
       onAnswer: (frame: Frame, channel) => {
         const link = this.#links.get(channel.peer);
         if (link === undefined) this.#onStray(channel.peer);
@@ -283,14 +263,14 @@ export class ClusterMessaging extends LocalMessaging {
   #handleProtocols(): void {
     const { limits } = this;
     const onCalls = (channel: Channel): void => {
-      const inbound: InboundChannel = new InboundChannel(this.#inboundHost, channel, () => {
+      const inbound: InboundChannel = new InboundChannel(this.#host, channel, () => {
         this.#inbound.delete(inbound);
         if (this.#inbound.size === 0) this.#allClosed?.resolve();
       });
       this.#inbound.add(inbound);
     };
     const onStream = (channel: Channel): void => {
-      const stream: InboundStream = new InboundStream(this.#inboundHost, channel, this.clock, () => {
+      const stream: InboundStream = new InboundStream(this.#host, channel, () => {
         this.#inboundStreams.delete(stream);
       });
       this.#inboundStreams.add(stream);
@@ -301,7 +281,7 @@ export class ClusterMessaging extends LocalMessaging {
     this.#handle(sharedProtocol, limits.maxMessageBytes + laneHeaderBytes, 2, (channel) =>
       new SharedChannel(channel.peer, {
         onLane: (lane) => (this.stopped ? lane.abort(stopped()) : onStream(lane)),
-        onMalformed: (on, reason) => this.#onMalformed(on.peer, on, reason),
+        onMalformed: this.#host.onMalformed,
       }).use(channel),
     );
   }
@@ -320,13 +300,6 @@ export class ClusterMessaging extends LocalMessaging {
     );
   }
 
-  #follow(call: RemoteCall, from: NodeId, hint: string | undefined): PeerLink | 'here' | undefined {
-    if (call.outgoing.claim !== undefined) return undefined; // Its queue sends it again, in order.
-    if (this.dispatcher.has(call.outgoing.agent)) return 'here';
-    const node = this.#whereTo(call.outgoing.agent, from, hint);
-    return node === undefined ? undefined : this.#link(node);
-  }
-
   /**
    * Returns the new node of an agent that has left `from`. The local registry takes precedence. The peer's hint is used
    * only if it names a live member. Trusting it adds no risk, since the peer could have forged a reply anyway.
@@ -338,27 +311,14 @@ export class ClusterMessaging extends LocalMessaging {
     return this.#isLive(node) ? node : undefined;
   }
 
-  #runHere(call: RemoteCall): void {
-    call.handOver();
-    if (!call.isCast) {
-      this.dispatcher.submit(new LocalCall(this.dispatcher, call.outgoing, call.resolve, call.reject), false);
-      return;
-    }
-    try {
-      castHere(this.dispatcher, call.outgoing);
-      call.resolve(undefined as never);
-    } catch (error) {
-      call.reject(error as QuorateError);
-    }
-  }
-
   /** Counts a reply that matches no call. Most are merely late, but a peer that sends too many is reported. */
   #onStray(peer: NodeId): void {
     this.#stray += 1;
     if (!this.#strays.of(peer).allows()) this.#options.onMisbehaviour?.(peer, 'answers to calls that were not made');
   }
 
-  #onMalformed(peer: NodeId, channel: Channel, reason: string): void {
+  #onMalformed(channel: Channel, reason: string): void {
+    const { peer } = channel;
     this.#malformed += 1;
     channel.abort(new QuorateError('NOT_ALLOWED', `A messaging frame was refused: ${reason}.`, { peer, reason }));
     this.#options.onMisbehaviour?.(peer, reason);

@@ -6,24 +6,20 @@
  * evicted, because a repeat would then run twice. If a caller has only running entries, its next key is rejected. A
  * repeat runs again if it arrives after `dedupMs`, or after newer keys have evicted its entry.
  */
+
+import { getOrInsert } from '../../base/collections/maps.ts';
 import type { MessagingLimits } from './limits.ts';
 
 type DedupLimits = Pick<MessagingLimits, 'dedupMs' | 'dedupEntries' | 'dedupEntriesPerCaller' | 'dedupBytes'>;
 
-export class DedupEntry<Run, Outcome> {
+export interface DedupEntry<Run, Outcome> {
   readonly caller: string;
   readonly key: string;
   /** Cleared when the run ends, because it retains the message. */
   run: Run | undefined;
-  outcome: Outcome | undefined = undefined;
-  bytes = 0;
-  settledAt = 0;
-
-  constructor(caller: string, key: string, run: Run) {
-    this.caller = caller;
-    this.key = key;
-    this.run = run;
-  }
+  outcome: Outcome | undefined;
+  bytes: number;
+  settledAt: number;
 }
 
 export type DedupAnswer<Run, Outcome> =
@@ -63,13 +59,11 @@ export class DedupWindow<Run, Outcome> {
   /** Records a new run for a key that `find` reported as unknown. Returns undefined if the window is full. */
   begin(caller: string, key: string, run: Run): DedupEntry<Run, Outcome> | undefined {
     const own = this.#callers.get(caller);
-    if (own !== undefined && own.size >= this.#limits.dedupEntriesPerCaller && !this.#forgetOldest(own))
+    if (own !== undefined && own.size >= this.#limits.dedupEntriesPerCaller && !this.#forgetOldest(own.values()))
       return undefined;
-    if (this.#entries >= this.#limits.dedupEntries && !this.#forgetOldestOfAll()) return undefined;
-    const entry = new DedupEntry<Run, Outcome>(caller, key, run);
-    const map = this.#callers.get(caller) ?? new Map<string, DedupEntry<Run, Outcome>>();
-    map.set(key, entry);
-    this.#callers.set(caller, map);
+    if (this.#entries >= this.#limits.dedupEntries && !this.#forgetOldest(this.#settled)) return undefined;
+    const entry: DedupEntry<Run, Outcome> = { caller, key, run, outcome: undefined, bytes: 0, settledAt: 0 };
+    getOrInsert(this.#callers, caller, () => new Map()).set(key, entry);
     this.#entries += 1;
     return entry;
   }
@@ -90,7 +84,7 @@ export class DedupWindow<Run, Outcome> {
     own?.set(entry.key, entry);
     this.#settled.add(entry);
     this.#bytes += bytes;
-    while (this.#bytes > this.#limits.dedupBytes) this.#forgetOldestOfAll();
+    while (this.#bytes > this.#limits.dedupBytes) this.#forgetOldest(this.#settled);
   }
 
   /**
@@ -111,17 +105,9 @@ export class DedupWindow<Run, Outcome> {
     }
   }
 
-  #forgetOldest(own: Map<string, DedupEntry<Run, Outcome>>): boolean {
-    for (const entry of own.values()) {
+  #forgetOldest(entries: Iterable<DedupEntry<Run, Outcome>>): boolean {
+    for (const entry of entries) {
       if (entry.outcome === undefined) continue;
-      this.#remove(entry);
-      return true;
-    }
-    return false;
-  }
-
-  #forgetOldestOfAll(): boolean {
-    for (const entry of this.#settled) {
       this.#remove(entry);
       return true;
     }

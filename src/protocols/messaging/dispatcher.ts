@@ -79,7 +79,7 @@ export class Dispatcher implements RunHost {
   #scheduled = false;
   #draining = false;
   #active = 0;
-  #onIdle: (() => void)[] = [];
+  readonly #onIdle: (() => void)[] = [];
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
@@ -423,9 +423,7 @@ export class Dispatcher implements RunHost {
   #ended(): void {
     this.#active -= 1;
     if (this.#active > 0 || this.#onIdle.length === 0) return;
-    const waiting = this.#onIdle;
-    this.#onIdle = [];
-    for (const resolve of waiting) resolve();
+    for (const resolve of this.#onIdle.splice(0)) resolve();
   }
 
   #onGone(agent: AgentId): void {

@@ -8,7 +8,7 @@ import { addCount } from '../../base/collections/maps.ts';
 import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
-import type { Clock } from '../../base/runtime/clock.ts';
+import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { InboundBudget } from '../../p2p/limits/inbound-budget.ts';
@@ -55,14 +55,8 @@ export class FrameReader {
     if (others === 0) channel.resume();
   }
 
-  #allowed(channel: Channel): Promise<void> {
-    return new Promise((resolve) => {
-      const ask = (): void => {
-        if (channel.closed || this.#budget.allows(channel.peer)) resolve();
-        else this.#clock.after(askAgainMs, ask);
-      };
-      ask();
-    });
+  async #allowed(channel: Channel): Promise<void> {
+    while (!channel.closed && !this.#budget.allows(channel.peer)) await pause(this.#clock, askAgainMs);
   }
 }
 

@@ -7,23 +7,19 @@ import type { AgentId } from '../../base/value.ts';
 import type { AttemptEnd } from './call-policy.ts';
 import { notDelivered, unknownOutcome } from './outcome.ts';
 
-/** A stream whose first item, or end, has arrived. */
-export interface OpenedStream<Item> {
-  readonly items: AsyncIterator<Item>;
-  readonly first: IteratorResult<Item>;
-  readonly end: AttemptEnd | undefined;
-}
+/** Makes attempts until one has the stream's first item, or its end. */
+type Open<Item> = (opening: GuardedStream<Item>) => Promise<IteratorResult<Item>>;
 
 export class GuardedStream<Item> implements AsyncIterator<Item> {
-  readonly #open: (opening: GuardedStream<Item>) => Promise<OpenedStream<Item>>;
+  readonly #open: Open<Item>;
   #last: Promise<unknown> = Promise.resolve();
   /** The iterator of the current attempt. */
   #items: AsyncIterator<Item> | undefined;
-  #opened: OpenedStream<Item> | undefined;
-  #left = false;
+  /** The policy's callback is set once the first item has arrived. The router reports an attempt that fails earlier. */
+  #end: AttemptEnd | undefined;
   #over = false;
 
-  constructor(open: (opening: GuardedStream<Item>) => Promise<OpenedStream<Item>>) {
+  constructor(open: Open<Item>) {
     this.#open = open;
   }
 
@@ -34,13 +30,8 @@ export class GuardedStream<Item> implements AsyncIterator<Item> {
   }
 
   async return(): Promise<IteratorResult<Item>> {
-    const opened = this.#opened;
-    this.#left = true;
-    if (opened !== undefined && !this.#over) {
-      this.#over = true;
-      // The stream has produced an item, so stopping early counts as success.
-      opened.end?.(undefined);
-    }
+    // Once the stream has produced an item, stopping early counts as success.
+    this.#finish(undefined);
     await this.#items?.return?.();
     return { done: true, value: undefined };
   }
@@ -50,50 +41,34 @@ export class GuardedStream<Item> implements AsyncIterator<Item> {
     open: () => AsyncIterator<Item>,
     agent: AgentId,
     end: AttemptEnd | undefined,
-  ): Promise<OpenedStream<Item>> {
-    if (this.#left) throw notDelivered(agent, 'cancelled');
-    const items = open();
-    this.#items = items;
-    const first = await items.next();
+  ): Promise<IteratorResult<Item>> {
+    if (this.#over) throw notDelivered(agent, 'cancelled');
+    this.#items = open();
+    const first = await this.#items.next();
     // The reader stopped before the first item arrived, so it is unknown what the handler has done.
-    if (this.#left) throw unknownOutcome(agent, 'cancelled');
-    return { items, first, end };
+    if (this.#over) throw unknownOutcome(agent, 'cancelled');
+    this.#end = end;
+    return first;
   }
 
   async #step(): Promise<IteratorResult<Item>> {
-    if (this.#left || this.#over) return { done: true, value: undefined };
-    if (this.#opened === undefined) {
-      const opened = await this.#opening();
-      return opened === undefined ? { done: true, value: undefined } : this.#took(opened, opened.first);
-    }
-    const opened = this.#opened;
+    if (this.#over) return { done: true, value: undefined };
+    const items = this.#items;
     try {
-      return this.#took(opened, await opened.items.next());
+      const result = await (items === undefined ? this.#open(this) : items.next());
+      if (result.done === true) this.#finish(undefined);
+      return result;
     } catch (error) {
-      this.#ended(opened, error);
+      // A reader that has left does not hear that the stream could not be opened.
+      if (items === undefined && this.#over) return { done: true, value: undefined };
+      this.#finish(error);
       throw error;
     }
   }
 
-  async #opening(): Promise<OpenedStream<Item> | undefined> {
-    try {
-      this.#opened = await this.#open(this);
-      return this.#opened;
-    } catch (error) {
-      this.#over = true;
-      if (this.#left) return undefined;
-      throw error;
-    }
-  }
-
-  #took(opened: OpenedStream<Item>, result: IteratorResult<Item>): IteratorResult<Item> {
-    if (result.done === true) this.#ended(opened, undefined);
-    return result;
-  }
-
-  #ended(opened: OpenedStream<Item>, error: unknown): void {
+  #finish(error: unknown): void {
     if (this.#over) return;
     this.#over = true;
-    opened.end?.(error);
+    this.#end?.(error);
   }
 }

@@ -2,11 +2,10 @@
 
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
 import type { Dispatcher } from './dispatcher.ts';
-import type { FrameReader } from './frame-reader.ts';
 import {
   encodeCredit,
   encodeFailed,
@@ -17,29 +16,23 @@ import {
   type RequestFrame,
 } from './frames.ts';
 import { asCall, Invocation } from './invocation.ts';
-import type { MessagingLimits } from './limits.ts';
+import { oneItem } from './local-stream.ts';
 import { handlerFailed, rejected, unknownOutcome } from './outcome.ts';
 import type { PeerQuotas, Quota } from './peer-quotas.ts';
-import { ItemPump, ItemReader, type PumpEnd } from './stream-items.ts';
+import { ItemPump, ItemReader, type StreamHost } from './stream-items.ts';
 
 /** How long a peer may keep a channel open without sending the `open` frame, in milliseconds. */
 const openingMs = 10_000;
 
 /** The services of the receiving node that a stream needs. */
-export interface InboundStreamHost {
+export interface InboundStreamHost extends StreamHost {
   readonly self: NodeId;
-  readonly limits: MessagingLimits;
   readonly dispatcher: Dispatcher;
-  readonly reader: FrameReader;
-  /** The memory quota of each peer. It counts the estimated size of decoded messages, not their size on the wire. */
-  readonly memory: PeerQuotas;
   /** Each peer's quota of open streams. */
   readonly streams: PeerQuotas;
-  now(): number;
   /** Returns the node on which an agent runs, if that node is known and is not this one. */
   whereIs(agent: AgentId): NodeId | undefined;
   onHeard(peer: NodeId): void;
-  onMalformed(peer: NodeId, channel: Channel, reason: string): void;
 }
 
 export class InboundStream {
@@ -57,28 +50,18 @@ export class InboundStream {
   #quota: Quota | undefined;
   #isOver = false;
 
-  constructor(host: InboundStreamHost, channel: Channel, clock: Clock, onClosed: () => void) {
+  constructor(host: InboundStreamHost, channel: Channel, onClosed: () => void) {
     this.#host = host;
     this.channel = channel;
     this.#onClosed = onClosed;
     this.#memory = host.memory.of(channel.peer);
-    const { limits } = host;
-    this.#pump = new ItemPump(channel, clock, limits);
+    const { limits, clock } = host;
+    this.#pump = new ItemPump(channel, host);
     this.#input = new ItemReader(limits.streamWindowBytes, this.#memory, (bytes) =>
       this.#send(encodeCredit(frameType.credit, bytes)),
     );
     this.#opening = clock.after(openingMs, () => this.#malformed('it did not open'));
     channel.listen({ onFrame: (bytes) => this.#onFrame(bytes), onClose: () => this.#onClose() });
-  }
-
-  /** Sends a handler's plain reply as a stream of one item. */
-  replyOnce(value: unknown): void {
-    void this.stream(
-      (async function* () {
-        yield value;
-      })(),
-      () => undefined,
-    );
   }
 
   fail(error: QuorateError): void {
@@ -92,12 +75,7 @@ export class InboundStream {
     const end = await asCall(run, () => this.#pump.run(items));
     if (end.kind === 'threw') this.#host.dispatcher.threw(run, end.error);
     ended();
-    this.#finish(end);
-  }
-
-  #finish(end: PumpEnd): void {
-    const run = this.#run;
-    if (run === undefined || this.channel.closed) return;
+    if (this.channel.closed) return;
     if (end.kind === 'done') this.#send(endFrame);
     else if (end.kind === 'threw') this.#sendFailed(handlerFailed(run.agent, run.method, end.error));
     else if (end.kind === 'stalled') this.#sendFailed(unknownOutcome(run.agent, 'stalled'));
@@ -112,11 +90,8 @@ export class InboundStream {
     }
     this.#host.onHeard(this.channel.peer);
     if (this.#run === undefined) {
-      if (frame.type !== frameType.open) {
-        this.#malformed('the first frame does not open it');
-        return;
-      }
-      this.#onOpen(frame);
+      if (frame.type === frameType.open) this.#onOpen(frame);
+      else this.#malformed('the first frame does not open it');
       return;
     }
     switch (frame.type) {
@@ -220,7 +195,7 @@ export class InboundStream {
   }
 
   #malformed(reason: string): void {
-    this.#host.onMalformed(this.channel.peer, this.channel, reason);
+    this.#host.onMalformed(this.channel, reason);
   }
 }
 
@@ -237,7 +212,7 @@ class StreamRun extends Invocation {
       idempotencyKey: undefined,
       trace: frame.trace,
       subject: frame.subject,
-      beganAt: host.now(),
+      beganAt: host.clock.now(),
     };
     super(host.dispatcher, frame.agent, frame.message, header.beganAt + frame.remainingMs, header);
     this.#stream = stream;
@@ -262,7 +237,7 @@ class StreamRun extends Invocation {
   }
 
   protected override sendReply(value: unknown): void {
-    this.#stream.replyOnce(value);
+    this.sendStream(oneItem(value), () => undefined);
   }
 
   protected override sendFailure(error: QuorateError): void {

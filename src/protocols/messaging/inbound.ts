@@ -125,7 +125,7 @@ export class InboundChannel {
   #onFrame(bytes: Uint8Array): void {
     const frame = this.#host.reader.read(this.channel, bytes);
     if (frame === undefined) {
-      this.#host.onMalformed(this.channel.peer, this.channel, 'not a frame');
+      this.#host.onMalformed(this.channel, 'not a frame');
       return;
     }
     this.#host.onHeard(this.channel.peer);
@@ -144,14 +144,14 @@ export class InboundChannel {
         this.#host.onAnswer(frame, this.channel);
         return;
       default:
-        this.#host.onMalformed(this.channel.peer, this.channel, `frame ${frame.type} has no place here`);
+        this.#host.onMalformed(this.channel, `frame ${frame.type} has no place here`);
     }
   }
 
   #onRequest(frame: RequestFrame & { readonly type: 1 | 2; readonly id: number }): void {
     const { dispatcher } = this.#host;
     if (this.#calls.has(frame.id)) {
-      this.#host.onMalformed(this.channel.peer, this.channel, 'an id is used twice');
+      this.#host.onMalformed(this.channel, 'an id is used twice');
       return;
     }
     // An outbox message may still be running here, or have a receipt, after its agent has left.
@@ -192,7 +192,6 @@ abstract class InboundInvocation extends Invocation {
   #memoryBytes: number;
   protected readonly inbound: InboundChannel;
   protected readonly host: InboundHost;
-  #released = false;
 
   constructor(inbound: InboundChannel, host: InboundHost, frame: RequestFrame & { readonly id: number }) {
     const header = {
@@ -205,7 +204,7 @@ abstract class InboundInvocation extends Invocation {
       hasBegun: frame.hasBegun,
       cause: frame.cause,
       claim: frame.claim,
-      beganAt: host.now(),
+      beganAt: host.clock.now(),
     };
     super(host.dispatcher, frame.agent, frame.message, header.beganAt + frame.remainingMs, header);
     this.inbound = inbound;
@@ -223,21 +222,13 @@ abstract class InboundInvocation extends Invocation {
     this.inbound.freeMemory(this.#memoryBytes);
     this.#memoryBytes = 0;
   }
-
-  protected release(): void {
-    if (this.#released) return;
-    this.#released = true;
-    this.inbound.release(this);
-  }
 }
-
-export type { InboundInvocation };
 
 class InboundCall extends InboundInvocation {
   override expectsReply = true;
 
   protected override sendReply(value: unknown): void {
-    this.release();
+    this.inbound.release(this);
     const head = this.inbound.headForAnswer();
     let frame: Uint8Array;
     try {
@@ -250,7 +241,7 @@ class InboundCall extends InboundInvocation {
   }
 
   protected override sendFailure(error: QuorateError): void {
-    this.release();
+    this.inbound.release(this);
     const node = isGone(error) ? this.host.whereIs(this.agent) : undefined;
     if (node !== undefined) {
       this.inbound.answer(encodeMoved(this.id, node), this);
@@ -281,24 +272,20 @@ class InboundCast extends InboundInvocation {
 
   protected override sendReply(): void {
     this.acknowledge();
-    this.release();
+    this.inbound.release(this);
   }
 
   protected override sendFailure(error: QuorateError): void {
-    this.release();
+    this.inbound.release(this);
     const received = this.#received;
     this.#received = undefined;
-    if (this.#acknowledged) {
-      if (error.data['reason'] !== 'cancelled' && !(isGone(error) && this.#sendOn(received)))
-        this.dispatcher.report(error, this.agent);
-      return;
-    }
-    this.#acknowledged = true;
-    if (error.code === 'HANDLER_FAILED') {
-      // The handler ran synchronously and threw. The cast still counts as delivered.
-      this.inbound.answer(encodeReply(this.id, undefined, undefined, this.host.limits.maxMessageBytes), this);
+    // A cast whose handler has thrown at once still counts as delivered.
+    if (error.code === 'HANDLER_FAILED') this.acknowledge();
+    if (!this.#acknowledged) {
+      this.#acknowledged = true;
+      this.inbound.answer(encodeError(this.id, undefined, error), this);
+    } else if (error.data['reason'] !== 'cancelled' && !(isGone(error) && this.#sendOn(received)))
       this.dispatcher.report(error, this.agent);
-    } else this.inbound.answer(encodeError(this.id, undefined, error), this);
   }
 
   /** Forwards the cast to the agent's new node. The sender has its acknowledgement and will not send it again. */

@@ -87,18 +87,36 @@ export class KeyedRuns {
       else invocation.reply(ended.value);
       return true;
     }
-    const run = new KeyedRun(this.#dispatcher, invocation, this.#limits.dedupBytes, this.#receipts);
-    const entry = this.#window.begin(caller, key, run);
-    if (entry === undefined) {
+    const run = new KeyedRun(this.#dispatcher, invocation, this);
+    run.entry = this.#window.begin(caller, key, run);
+    if (run.entry === undefined) {
       run.dropMessage();
       invocation.fail(rejected(invocation.agent, 'overloaded', { detail: 'too many idempotency keys under way' }));
       return true;
     }
-    run.bind(this.#window, entry);
     run.deletedAt = this.#deletedAt.get(invocation.agent) ?? 0;
     run.join(invocation);
     this.#dispatcher.submit(run, direct);
     return true;
+  }
+
+  /** Stores a snapshot of the outcome, because the handler may modify the returned object later. */
+  keep(run: KeyedRun, outcome: HandlerOutcome): void {
+    this.#receipts?.keep(run, outcome);
+    if (run.entry === undefined) return;
+    let kept: Kept;
+    try {
+      kept = 'value' in outcome ? { reply: encodeHeld(outcome.value, this.#limits.dedupBytes) } : outcome;
+    } catch (error) {
+      kept = { error: handlerFailed(run.agent, run.method, error) };
+    }
+    const bytes = entryBytes + ('reply' in kept ? kept.reply.length : 0);
+    this.#window.settle(run.entry, { ...kept, deletedAt: run.deletedAt }, bytes, this.#dispatcher.clock.now());
+  }
+
+  abandon(run: KeyedRun): void {
+    if (run.entry !== undefined) this.#window.abandon(run.entry);
+    run.entry = undefined;
   }
 }
 
@@ -110,26 +128,18 @@ function headerOf(first: TimedHeader): TimedHeader {
 
 export class KeyedRun extends Invocation {
   deletedAt = 0;
+  entry: DedupEntry<KeyedRun, KeptOutcome> | undefined;
   /** The invocation that started the run. It owns the memory quota of the message. */
   readonly #first: Invocation;
   readonly #waiters = new Set<Invocation>();
-  #window: DedupWindow<KeyedRun, KeptOutcome> | undefined;
-  #entry: DedupEntry<KeyedRun, KeptOutcome> | undefined;
-  readonly #mostBytes: number;
-  readonly #receipts: Receipts | undefined;
+  readonly #runs: KeyedRuns;
 
-  constructor(dispatcher: InvocationHost, first: Invocation, mostBytes: number, receipts: Receipts | undefined) {
+  constructor(dispatcher: InvocationHost, first: Invocation, runs: KeyedRuns) {
     super(dispatcher, first.agent, first.message, first.deadlineAt, headerOf(first));
     this.#first = first;
     this.nested = first.nested;
     this.expectsReply = first.expectsReply;
-    this.#mostBytes = mostBytes;
-    this.#receipts = receipts;
-  }
-
-  bind(window: DedupWindow<KeyedRun, KeptOutcome>, entry: DedupEntry<KeyedRun, KeptOutcome>): void {
-    this.#window = window;
-    this.#entry = entry;
+    this.#runs = runs;
   }
 
   /** Adds a caller. It waits for the result until its own deadline, and extends the run's deadline if necessary. */
@@ -158,23 +168,10 @@ export class KeyedRun extends Invocation {
     this.#first.dropMessage();
   }
 
-  /** Stores a snapshot of the outcome, because the handler may modify the returned object later. */
   override handlerEnded(outcome: HandlerOutcome): void {
     // A host that is lost remembers no keys, and neither does a lost client that served the agent.
-    if ('error' in outcome && outcome.error.data['reason'] === 'agent-gone') {
-      if (this.#entry !== undefined) this.#window?.abandon(this.#entry);
-      return;
-    }
-    this.#receipts?.keep(this, outcome);
-    if (this.#entry === undefined) return;
-    let kept: Kept;
-    try {
-      kept = 'value' in outcome ? { reply: encodeHeld(outcome.value, this.#mostBytes) } : outcome;
-    } catch (error) {
-      kept = { error: handlerFailed(this.agent, this.method, error) };
-    }
-    const bytes = entryBytes + ('reply' in kept ? kept.reply.length : 0);
-    this.#window?.settle(this.#entry, { ...kept, deletedAt: this.deletedAt }, bytes, this.dispatcher.clock.now());
+    if ('error' in outcome && outcome.error.data['reason'] === 'agent-gone') this.#runs.abandon(this);
+    else this.#runs.keep(this, outcome);
   }
 
   protected override sendReply(value: unknown): void {
@@ -185,10 +182,7 @@ export class KeyedRun extends Invocation {
   protected override sendFailure(error: QuorateError): void {
     // The run never started, so there is no outcome to store. The next message with this key is a first attempt.
     // So it is after a query was cut short in order to run again.
-    if ((this.phase !== 'running' || error.data['reason'] === 'moved') && this.#entry !== undefined) {
-      this.#window?.abandon(this.#entry);
-      this.#entry = undefined;
-    }
+    if (this.phase !== 'running' || error.data['reason'] === 'moved') this.#runs.abandon(this);
     for (const waiter of this.#waiters) waiter.fail(error);
     this.#waiters.clear();
   }

@@ -13,7 +13,7 @@ export class LocalCall extends Invocation {
   readonly #sendOn: SendOn;
   readonly #resolve: (value: never) => void;
   readonly #reject: (error: QuorateError) => void;
-  #unlink: (() => void) | undefined;
+  readonly #unlink: (() => void) | undefined;
 
   constructor(
     dispatcher: Dispatcher,
@@ -34,7 +34,6 @@ export class LocalCall extends Invocation {
 
   protected override sendReply(value: unknown): void {
     this.#unlink?.();
-    this.#unlink = undefined;
     let reply: unknown;
     try {
       reply = copyPayload(value);
@@ -47,7 +46,6 @@ export class LocalCall extends Invocation {
 
   protected override sendFailure(error: QuorateError): void {
     this.#unlink?.();
-    this.#unlink = undefined;
     if (isGone(error) && this.#sendOn(this.#outgoing, false, this.#resolve, this.#reject)) return;
     this.#reject(error);
   }

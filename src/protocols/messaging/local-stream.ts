@@ -16,11 +16,10 @@ import { linkCancellation, type Outgoing } from './outgoing.ts';
 
 /** The handler's side. `opened` resolves with an iterator once the handler has returned. */
 class LocalStreamRun extends Invocation {
-  readonly opened: Promise<AsyncIterator<unknown>>;
+  readonly opened = Promise.withResolvers<AsyncIterator<unknown>>();
   ended: () => void = () => {};
   readonly #input: AsyncIterable<Value> | undefined;
   readonly #onFailure: (error: QuorateError) => void;
-  readonly #resolve: (items: AsyncIterator<unknown>) => void;
 
   constructor(
     dispatcher: Dispatcher,
@@ -32,9 +31,6 @@ class LocalStreamRun extends Invocation {
     this.nested = outgoing.scope !== undefined;
     this.#input = input && copied(input);
     this.#onFailure = onFailure;
-    const { promise, resolve } = Promise.withResolvers<AsyncIterator<unknown>>();
-    this.opened = promise;
-    this.#resolve = resolve;
   }
 
   override get takesStream(): boolean {
@@ -46,7 +42,7 @@ class LocalStreamRun extends Invocation {
   }
 
   protected override sendReply(value: unknown): void {
-    this.#resolve(oneItem(value));
+    this.opened.resolve(oneItem(value));
   }
 
   protected override sendFailure(error: QuorateError): void {
@@ -55,21 +51,17 @@ class LocalStreamRun extends Invocation {
 
   override sendStream(items: AsyncIterable<unknown>, ended: () => void): void {
     this.ended = ended;
-    this.#resolve(items[Symbol.asyncIterator]());
+    this.opened.resolve(items[Symbol.asyncIterator]());
   }
 }
 
-async function* oneItem(value: unknown): AsyncGenerator<unknown> {
+/** Turns a handler's plain reply into a stream. */
+export async function* oneItem(value: unknown): AsyncGenerator<unknown> {
   yield value;
 }
 
 async function* copied(items: AsyncIterable<Value>): AsyncGenerator<Value> {
   for await (const item of items) yield copyPayload(item) as Value;
-}
-
-interface Waiting<Item> {
-  resolve(result: IteratorResult<Item>): void;
-  reject(error: unknown): void;
 }
 
 /** The caller's side. The timeout applies to each item. */
@@ -80,7 +72,7 @@ export class LocalStream<Item> implements AsyncIterator<Item> {
   readonly #run: LocalStreamRun;
   #items: AsyncIterator<unknown> | undefined;
   #unlink: (() => void) | undefined;
-  #waiting: Waiting<Item> | undefined;
+  #waiting: Omit<PromiseWithResolvers<IteratorResult<Item>>, 'promise'> | undefined;
   #timer: Timer | undefined;
   #last: Promise<unknown> = Promise.resolve();
   #failure: QuorateError | undefined;
@@ -130,7 +122,7 @@ export class LocalStream<Item> implements AsyncIterator<Item> {
   }
 
   async #pull(): Promise<IteratorResult<unknown>> {
-    this.#items ??= await this.#run.opened;
+    this.#items ??= await this.#run.opened.promise;
     const items = this.#items;
     try {
       const { done = false, value } = await asCall(this.#run, () => items.next());

@@ -381,9 +381,8 @@ export class LocalMessaging implements Messaging {
     const seeking = isOfMesh && !this.stopped ? this.#seek(this.router.replicas(target) ?? target) : undefined;
     if (seeking === undefined) return send(beganAt);
     const { signal, timeoutMs = this.limits.defaultTimeoutMs } = options ?? {};
-    await untilAborted(within(this.clock, timeoutMs, seeking), signal).catch((error: unknown) => {
-      if (signal?.aborted !== true) throw error; // The attempt reports the cancellation.
-    });
+    // If the caller cancels, the attempt reports that.
+    await untilAborted(within(this.clock, timeoutMs, seeking), signal).catch(ignoring(() => signal?.aborted === true));
     return send(beganAt);
   }
 

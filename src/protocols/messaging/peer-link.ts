@@ -8,13 +8,14 @@
 
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import { type FrameOwner, OutboundChannel } from '../../p2p/channels/outbound-channel.ts';
-import type { Channel, Network } from '../../p2p/network.ts';
+import type { Channel } from '../../p2p/network.ts';
 import type { FrameReader } from './frame-reader.ts';
 import { bulkProtocol, callProtocol, encodeCancel, type Frame, frameType, type ReplyHead } from './frames.ts';
 import { type MessagingLimits, maxHeaderBytes } from './limits.ts';
+import type { StreamChannelsOptions } from './stream-channels.ts';
 
 /** A call in flight, as the link sees it. */
 export interface LinkedCall extends FrameOwner {
@@ -27,15 +28,9 @@ export interface LinkedCall extends FrameOwner {
   onConnectionLost(reason: 'connection-lost' | 'unreachable', cause: unknown): void;
 }
 
-export interface PeerLinkOptions {
-  readonly peer: NodeId;
-  readonly network: Pick<Network, 'open'>;
-  readonly clock: Clock;
+export interface PeerLinkOptions extends StreamChannelsOptions {
   readonly limits: MessagingLimits;
   readonly reader: FrameReader;
-  readonly ensureConnected: (peer: NodeId, signal: AbortSignal) => Promise<void>;
-  /** Called when the peer sends an invalid or unexpected frame. */
-  readonly onMalformed: (peer: NodeId, channel: Channel, reason: string) => void;
   /** Called for a reply that matches no call, usually because it arrived after the deadline. */
   readonly onStray: (peer: NodeId) => void;
 }
@@ -166,7 +161,7 @@ export class PeerLink {
         this.#closeIfIdle();
         return;
       default:
-        this.#options.onMalformed(this.peer, channel, `frame ${frame.type} is not an answer`);
+        this.#options.onMalformed(channel, `frame ${frame.type} is not an answer`);
     }
   }
 
@@ -207,7 +202,7 @@ export class PeerLink {
       drops: 'new',
       onFrame: (bytes, channel) => {
         const frame = reader.read(channel, bytes);
-        if (frame === undefined) this.#options.onMalformed(peer, channel, 'not a frame');
+        if (frame === undefined) this.#options.onMalformed(channel, 'not a frame');
         else this.onAnswer(frame, channel);
       },
       onClosed: (channel, error) => this.#onClosed(channel, error),

@@ -6,13 +6,14 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
+import type { Dispatcher } from './dispatcher.ts';
 import { encodeRequest, frameType, type ReplyHead } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
+import { castHere, LocalCall } from './local-calls.ts';
 import { noAnswer, notDelivered, rejected, unknownOutcome } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 import type { LinkedCall, PeerLink } from './peer-link.ts';
 
-/** The services of `ClusterMessaging` that a call needs. */
 interface PendingCounter {
   count: number;
 }
@@ -37,22 +38,22 @@ export class PendingCalls {
   }
 }
 
+/** The services of `ClusterMessaging` that a call needs. */
 export interface RemoteCallHost {
+  readonly dispatcher: Dispatcher;
   readonly limits: MessagingLimits;
   readonly clock: Clock;
   /** Returns false for a peer of 0.3.0, which would take the mark of a generated key for a part of it, and refuse a `cause`. */
   readsMarks(peer: NodeId): boolean;
   /** Reports that the peer replied, and is therefore alive. */
-  onAnswered(peer: NodeId): void;
+  onHeard(peer: NodeId): void;
   /** Resolves when the peer's registry feed is replicated up to `head`. Returns undefined if it already is. */
   catchUp(peer: NodeId, head: ReplyHead, signal: AbortSignal): Promise<void> | undefined;
   /**
    * Returns the link to the new node of an agent that has left `from`, if known. `hint` is the node that the peer
    * named.
    */
-  follow(call: RemoteCall, from: NodeId, hint: string | undefined): PeerLink | 'here' | undefined;
-  /** Runs the message in this process, to which the agent has moved. */
-  runHere(call: RemoteCall): void;
+  follow(agent: AgentId, from: NodeId, hint: string | undefined): PeerLink | undefined;
 }
 
 export class RemoteCall implements LinkedCall {
@@ -72,9 +73,8 @@ export class RemoteCall implements LinkedCall {
   #settled = false;
   #timer: Timer;
   #unlink: (() => void) | undefined;
-  #catchingUp: AbortController | undefined;
-  /** Settles the promise with a reply that is waiting for registry replication. */
-  #pendingSettle: (() => void) | undefined;
+  /** Ends a reply's wait for registry replication, and settles the promise with that reply. */
+  #stopCatchingUp: (() => void) | undefined;
 
   constructor(
     host: RemoteCallHost,
@@ -109,12 +109,8 @@ export class RemoteCall implements LinkedCall {
   send(): void {
     const { outgoing } = this;
     const link = this.#link;
-    if (link.draining) {
-      this.#fail(rejected(outgoing.agent, 'draining', { node: link.peer }));
-      return;
-    }
-    if (link.full) {
-      this.#fail(rejected(outgoing.agent, 'overloaded', { node: link.peer }));
+    if (link.draining || link.full) {
+      this.#fail(rejected(outgoing.agent, link.draining ? 'draining' : 'overloaded', { node: link.peer }));
       return;
     }
     const id = link.admit(this);
@@ -175,13 +171,8 @@ export class RemoteCall implements LinkedCall {
     if (!this.#move(node)) this.#fail(rejected(this.outgoing.agent, 'no-such-agent', { node: this.#link.peer }));
   }
 
-  /** Releases the call's resources without settling its promise, because the call continues in this process. */
-  handOver(): void {
-    this.#end();
-  }
-
   #answered(): void {
-    this.#host.onAnswered(this.#link.peer);
+    this.#host.onHeard(this.#link.peer);
     if (this.isCast) this.#keepCancellable();
     this.#link.release(this);
   }
@@ -205,24 +196,19 @@ export class RemoteCall implements LinkedCall {
       return;
     }
     link.catchingUp = target;
-    this.#catchingUp = waiting;
-    this.#pendingSettle = settle;
+    this.#stopCatchingUp = () => {
+      waiting.abort();
+      settle();
+    };
     const { clock, limits } = this.#host;
     this.#timer.cancel();
     this.#timer = this.#giveUpAfter(Math.min(this.#settleBy - clock.now(), limits.catchUpMs));
     const done = (): void => {
       if (link.catchingUp === target) link.catchingUp = undefined;
-      this.#settleNow();
+      settle();
     };
     // biome-ignore lint/plugin/no-swallowed-errors: only the abort or a stop ends the wait, and the reply stays valid.
     caughtUp.then(done, done);
-  }
-
-  #settleNow(): void {
-    const settle = this.#pendingSettle;
-    this.#pendingSettle = undefined;
-    this.#catchingUp = undefined;
-    settle?.();
   }
 
   /**
@@ -231,39 +217,51 @@ export class RemoteCall implements LinkedCall {
    */
   #move(hint: string | undefined): boolean {
     if (this.#settled || this.#moves >= this.#host.limits.maxMoves) return false;
-    const next = this.#host.follow(this, this.#link.peer, hint);
+    const { agent, claim } = this.outgoing;
+    if (claim !== undefined) return false; // The agent's send queue sends the call again, in order.
+    if (this.#host.dispatcher.has(agent)) {
+      this.#runHere();
+      return true;
+    }
+    const next = this.#host.follow(agent, this.#link.peer, hint);
     if (next === undefined) return false;
     this.#moves += 1;
     this.sentOn = undefined;
-    if (next === 'here') {
-      this.#host.runHere(this);
-      return true;
-    }
     this.#link = next;
     this.send();
     return true;
   }
 
+  /** Passes the message and its promise to this process, to which the agent has moved. */
+  #runHere(): void {
+    const { dispatcher } = this.#host;
+    this.#end();
+    try {
+      if (this.isCast) this.resolve(castHere(dispatcher, this.outgoing) as never);
+      else dispatcher.submit(new LocalCall(dispatcher, this.outgoing, this.resolve, this.reject), false);
+    } catch (error) {
+      this.reject(error as QuorateError);
+    }
+  }
+
   #giveUp(reason: 'deadline' | 'cancelled'): void {
     if (this.#settled) return;
-    if (this.#pendingSettle !== undefined) {
+    if (this.#stopCatchingUp !== undefined) {
       // The reply has arrived, so only the wait for replication is cut short.
-      this.#catchingUp?.abort();
-      this.#settleNow();
+      this.#stopCatchingUp();
       return;
     }
     const { agent } = this.outgoing;
+    const { peer } = this.#link;
     const isLate = reason === 'deadline' && !this.isCast;
     const afterMs = this.#settleBy - this.outgoing.beganAt;
     if (this.sentOn === undefined) {
       this.#link.call.withdraw(this);
       this.#link.bulk.withdraw(this);
-      const { peer } = this.#link;
       this.#fail(isLate ? noAnswer(agent, false, afterMs, peer) : notDelivered(agent, reason, peer));
       return;
     }
     this.#link.cancel(this.linkId, this.sentOn);
-    const { peer } = this.#link;
     this.#fail(isLate ? noAnswer(agent, true, afterMs, peer) : unknownOutcome(agent, reason, peer));
   }
 

@@ -2,38 +2,30 @@
 
 import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import type { FrameReader } from './frame-reader.ts';
 import { encodeCredit, encodeFailed, encodeOpen, endFrame, frameType } from './frames.ts';
-import type { MessagingLimits } from './limits.ts';
 import { handlerFailed, noAnswer, notDelivered, rejected, unknownOutcome } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
-import type { Quota } from './peer-quotas.ts';
-import { ItemPump, ItemReader } from './stream-items.ts';
+import { ItemPump, ItemReader, type StreamHost } from './stream-items.ts';
 
 export interface RemoteStreamOptions {
   readonly peer: NodeId;
   readonly outgoing: Outgoing;
   readonly input: AsyncIterable<Value> | undefined;
   readonly itemTimeoutMs: number;
-  readonly limits: MessagingLimits;
-  readonly memory: Quota;
-  readonly reader: FrameReader;
-  readonly clock: Clock;
   readonly open: (peer: NodeId, signal: AbortSignal) => Promise<Channel>;
   /** Returns the new node of an agent that has left `from`, or undefined if that is unknown. */
   readonly follow: (from: NodeId, hint: string | undefined) => NodeId | undefined;
   /** Opens the stream in this process if the agent now runs here. Otherwise returns undefined. */
   readonly openHere: () => AsyncIterator<unknown> | undefined;
-  readonly onMalformed: (channel: Channel, reason: string) => void;
   /** Called once, when the stream has released its resources. */
   readonly onEnded: () => void;
   readonly onError: (error: unknown) => void;
 }
 
 export class RemoteStream<Item> implements AsyncIterator<Item> {
+  readonly #host: StreamHost;
   readonly #options: RemoteStreamOptions;
   readonly #items: ItemReader;
   readonly #opening = new AbortController();
@@ -47,10 +39,11 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
   #over = false;
   #unlink: (() => void) | undefined;
 
-  constructor(options: RemoteStreamOptions) {
+  constructor(host: StreamHost, options: RemoteStreamOptions) {
+    this.#host = host;
     this.#options = options;
     this.#peer = options.peer;
-    this.#items = new ItemReader(options.limits.streamWindowBytes, options.memory, (bytes) =>
+    this.#items = new ItemReader(host.limits.streamWindowBytes, host.memory.of(options.peer), (bytes) =>
       this.#send(encodeCredit(frameType.credit, bytes)),
     );
     const { signal, scope } = options.outgoing;
@@ -62,7 +55,8 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
   }
 
   async next(): Promise<IteratorResult<Item>> {
-    const { itemTimeoutMs, outgoing, clock } = this.#options;
+    const { itemTimeoutMs, outgoing } = this.#options;
+    const { clock } = this.#host;
     const ms = Math.min(itemTimeoutMs, outgoing.deadlineAt - clock.now());
     const timer = clock.after(ms, () => this.#giveUp('deadline'));
     try {
@@ -87,13 +81,13 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
 
   /** Opens the channel and sends the request. Call it once per peer. Never rejects. */
   async start(): Promise<void> {
-    const { outgoing, limits, clock, open } = this.#options;
-    let channel: Channel;
+    const { outgoing, open } = this.#options;
+    const { limits, clock } = this.#host;
     try {
       const remaining = outgoing.deadlineAt - clock.now();
       const { streamWindowBytes: window, maxMessageBytes } = limits;
       const frame = encodeOpen(outgoing.agent, outgoing, remaining, window, outgoing.message, maxMessageBytes);
-      channel = await open(this.#peer, this.#opening.signal);
+      const channel = await open(this.#peer, this.#opening.signal);
       if (this.#over) {
         channel.abort(new Error('It is no longer wanted.'));
         return;
@@ -113,7 +107,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
 
   #onFrame(channel: Channel, bytes: Uint8Array): void {
     if (this.#over || channel !== this.#channel) return;
-    const frame = this.#options.reader.read(channel, bytes);
+    const frame = this.#host.reader.read(channel, bytes);
     switch (frame?.type) {
       case frameType.item:
         this.#onItem(channel, this.#items.onItem(frame));
@@ -129,18 +123,18 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
         this.#onMoved(frame.node);
         return;
       case frameType.credit:
-        if (this.#pump?.onCredit(frame.credit) === false) this.#malformed(channel, 'too much credit');
+        if (this.#pump?.onCredit(frame.credit) === false) this.#host.onMalformed(channel, 'too much credit');
         return;
       case frameType.accepted:
         this.#onAccepted(channel, frame.credit);
         return;
       default:
-        this.#malformed(channel, frame === undefined ? 'not a frame' : `frame ${frame.type} has no place in a stream`);
+        this.#host.onMalformed(channel, frame ? `frame ${frame.type} has no place in a stream` : 'not a frame');
     }
   }
 
   #onItem(channel: Channel, refusal: ReturnType<ItemReader['onItem']>): void {
-    if (refusal === 'without-credit') this.#malformed(channel, 'an item without credit');
+    if (refusal === 'without-credit') this.#host.onMalformed(channel, 'an item without credit');
     else if (refusal === 'overloaded') {
       const error = unknownOutcome(this.#options.outgoing.agent, 'overloaded', this.#peer);
       this.#fail(error, error);
@@ -160,7 +154,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
 
   /** Reopens the stream at the agent's new node. This is safe only while no handler has run and no input was sent. */
   #move(hint: string | undefined): boolean {
-    if (this.#pump !== undefined || this.#moves >= this.#options.limits.maxMoves) return false;
+    if (this.#pump !== undefined || this.#moves >= this.#host.limits.maxMoves) return false;
     if (this.#moveHere()) return true;
     const next = this.#options.follow(this.#peer, hint);
     if (next === undefined) return false;
@@ -187,13 +181,13 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
 
   #onAccepted(channel: Channel, credit: number): void {
     if (this.#pump !== undefined) {
-      this.#malformed(channel, 'accepted twice');
+      this.#host.onMalformed(channel, 'accepted twice');
       return;
     }
-    const { clock, limits, input } = this.#options;
-    this.#pump = new ItemPump(channel, clock, limits);
+    const { input } = this.#options;
+    this.#pump = new ItemPump(channel, this.#host);
     if (!this.#pump.onCredit(credit)) {
-      this.#malformed(channel, 'too much credit');
+      this.#host.onMalformed(channel, 'too much credit');
       return;
     }
     if (input === undefined) this.#send(endFrame);
@@ -208,7 +202,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
       const { agent, method } = this.#options.outgoing;
       // The error is thrown in the handler's `for await`, as it would be in one process.
       const error = handlerFailed(agent, `${method} (input of the caller)`, end.error);
-      this.#send(encodeFailed(error, this.#options.limits.maxMessageBytes));
+      this.#send(encodeFailed(error, this.#host.limits.maxMessageBytes));
     } else if (end.kind === 'stalled') this.#fail(unknownOutcome(this.#options.outgoing.agent, 'stalled', this.#peer));
   }
 
@@ -259,9 +253,5 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
 
   #send(frame: Uint8Array): void {
     if (this.#channel?.closed === false) this.#channel.send(frame);
-  }
-
-  #malformed(channel: Channel, reason: string): void {
-    this.#options.onMalformed(channel, reason);
   }
 }

@@ -13,10 +13,10 @@ import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
-import { type Clock, pause } from '../../base/runtime/clock.ts';
+import { pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import { currentCall } from './invocation.ts';
-import { resendMs } from './managed-agents.ts';
+import { type ManagedAgentsHost, resendMs } from './managed-agents.ts';
 import { givenUp, inDoubt, isHostLost, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 import { readTicket } from './receipts.ts';
@@ -89,30 +89,25 @@ export interface QueuedMessage {
   reject: (error: QuorateError) => void;
 }
 
-export interface SendQueuesHost {
+export interface SendQueuesHost extends Omit<ManagedAgentsHost, 'isRegistered'> {
   readonly self: NodeId;
-  readonly clock: Clock;
-  /** Returns how long a message without a deadline may wait, in milliseconds. */
-  readonly timeoutFor: (agent: AgentId) => number;
-  /** Throws if the mesh has stopped or the message was cancelled. */
-  readonly checkOpen: (outgoing: Outgoing) => void;
   /** Sends a call or cast to a node. It may throw instead of rejecting. */
   readonly deliver: (node: NodeId, queued: QueuedMessage) => void;
 }
 
-interface SendQueue {
+class SendQueue {
   /** Each with the function that ends its timer. */
-  readonly waiting: Map<QueuedMessage, () => void>;
-  readonly inFlight: Set<QueuedMessage>;
+  readonly waiting = new Map<QueuedMessage, () => void>();
+  readonly inFlight = new Set<QueuedMessage>();
   /** The address to which the last message went. */
   address: AgentAddress | undefined;
-  isFinding: boolean;
-  isForNewWork: boolean;
+  isFinding = false;
+  isForNewWork = true;
   /** The `seq` of the first message that `address` has refused. */
-  refusedSeq: number;
+  refusedSeq = Number.POSITIVE_INFINITY;
   why: string | undefined;
   /** Called when a message has left the queue. */
-  readonly watchers: Set<() => void>;
+  readonly watchers = new Set<() => void>();
 }
 
 /** A query may be what ends its hosts, so it fails when it has lost this many. */
@@ -201,16 +196,7 @@ export class SendQueues {
   }
 
   #queueOf(agent: AgentId): SendQueue {
-    return getOrInsert(this.#queues, agent, () => ({
-      waiting: new Map(),
-      inFlight: new Set(),
-      address: undefined,
-      isFinding: false,
-      isForNewWork: true,
-      refusedSeq: Number.POSITIVE_INFINITY,
-      why: undefined,
-      watchers: new Set(),
-    }));
+    return getOrInsert(this.#queues, agent, () => new SendQueue());
   }
 
   #onChange(agent: AgentId, queue: SendQueue): void {

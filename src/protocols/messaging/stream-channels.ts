@@ -3,7 +3,6 @@
  * no other stream. All further ones share one.
  */
 import { asError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
 import { openTimeoutMs, type Route, reach } from '../../p2p/channels/outbound-channel.ts';
@@ -20,7 +19,8 @@ const lingerMs = 1_000;
 
 export interface StreamChannelsOptions extends Omit<Route, 'protocol'> {
   readonly clock: Clock;
-  readonly onMalformed: (peer: NodeId, channel: Channel, reason: string) => void;
+  /** Called when the peer sends an invalid or unexpected frame. */
+  readonly onMalformed: (channel: Channel, reason: string) => void;
 }
 
 interface Sharing {
@@ -92,7 +92,7 @@ export class StreamChannels {
         });
       },
       onClosed: forget,
-      onMalformed: (on, reason) => onMalformed(peer, on, reason),
+      onMalformed,
     });
     const open = async (): Promise<void> => {
       using late = new Deadline(clock, openTimeoutMs, () => new Error(`No channel within ${openTimeoutMs} ms.`));

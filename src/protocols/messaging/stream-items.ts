@@ -1,13 +1,15 @@
 /** The two ends of a flow of items over a channel: a reader that grants credit, and a pump that spends it. */
 
 import type { QuorateError } from '../../base/errors.ts';
-import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import { whenDrained } from '../../p2p/channels/drain-waiters.ts';
 import type { Channel } from '../../p2p/network.ts';
+import type { FrameReader } from './frame-reader.ts';
 import { encodeItem, type Frame, itemCost } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
-import type { Quota } from './peer-quotas.ts';
+import type { PeerQuotas, Quota } from './peer-quotas.ts';
 import { ReceiveWindow, SendCredit } from './stream-flow.ts';
 
 type ItemFrame = Omit<Extract<Frame, { type: 17 }>, 'type'>;
@@ -18,9 +20,14 @@ interface UnreadItem {
   readonly memoryBytes: number;
 }
 
-interface PendingRead {
-  resolve(result: IteratorResult<Value>): void;
-  reject(error: unknown): void;
+/** What both ends of a stream need from their node. */
+export interface StreamHost {
+  readonly limits: MessagingLimits;
+  readonly clock: Clock;
+  readonly reader: FrameReader;
+  /** The memory quota of each peer. It counts the estimated size of decoded messages, not their size on the wire. */
+  readonly memory: PeerQuotas;
+  onMalformed(channel: Channel, reason: string): void;
 }
 
 const finished: IteratorResult<Value> = { done: true, value: undefined };
@@ -35,7 +42,7 @@ export class ItemReader implements AsyncIterableIterator<Value> {
   #first = 0;
   /** The memory of the last item read. It stays charged until the reader requests the next one. */
   #readBytes = 0;
-  #takers: PendingRead[] = [];
+  readonly #takers: Omit<PromiseWithResolvers<IteratorResult<Value>>, 'promise'>[] = [];
   #end: { readonly error: QuorateError | undefined } | undefined;
   /** True if the reader stopped early. The sender may not know that yet. */
   #left = false;
@@ -69,17 +76,12 @@ export class ItemReader implements AsyncIterableIterator<Value> {
   /** Marks the end of the stream. Buffered items can still be read. Later calls have no effect. */
   onEnd(error?: QuorateError): void {
     if (this.#end !== undefined) return;
-    const takers = this.#takers;
-    this.#takers = [];
-    const [first, ...others] = takers;
-    if (first !== undefined && error !== undefined) {
-      first.reject(error);
+    this.#end = { error };
+    if (error !== undefined && this.#takers.length > 0) {
+      this.#takers.shift()?.reject(error);
       this.#end = { error: undefined };
-    } else {
-      first?.resolve(finished);
-      this.#end = { error };
     }
-    for (const pending of others) pending.resolve(finished);
+    for (const pending of this.#takers.splice(0)) pending.resolve(finished);
   }
 
   /** Discards the unread items and ends the stream. */
@@ -153,23 +155,20 @@ export type PumpEnd =
 /** Sends the items of an iterable as fast as the receiver's credit allows, and always closes the iterable. */
 export class ItemPump {
   readonly #channel: Channel;
-  readonly #clock: Clock;
-  readonly #limits: MessagingLimits;
+  readonly #host: StreamHost;
   readonly #credit = new SendCredit();
   #wake: (() => void) | undefined;
   #stopped = false;
-  #iterator: AsyncIterator<unknown> | undefined;
 
-  constructor(channel: Channel, clock: Clock, limits: MessagingLimits) {
+  constructor(channel: Channel, host: StreamHost) {
     this.#channel = channel;
-    this.#clock = clock;
-    this.#limits = limits;
+    this.#host = host;
   }
 
   /** Adds credit. Returns false if the peer grants more than the protocol allows. */
   onCredit(bytes: number): boolean {
     if (!this.#credit.add(bytes)) return false;
-    this.#wake?.();
+    if (this.#credit.open) this.#wake?.();
     return true;
   }
 
@@ -181,15 +180,14 @@ export class ItemPump {
 
   /** Sends all items, and returns how the stream ended. Never rejects. */
   async run(items: AsyncIterable<unknown>): Promise<PumpEnd> {
-    let end: PumpEnd;
     try {
-      this.#iterator = items[Symbol.asyncIterator]();
-      end = await this.#pump(this.#iterator);
-      if (end.kind !== 'done') await this.#iterator.return?.();
+      const iterator = items[Symbol.asyncIterator]();
+      const end = await this.#pump(iterator);
+      if (end.kind !== 'done') await iterator.return?.();
+      return end;
     } catch (error) {
-      end = this.#stopped ? { kind: 'stopped' } : { kind: 'threw', error };
+      return this.#stopped ? { kind: 'stopped' } : { kind: 'threw', error };
     }
-    return end;
   }
 
   async #pump(iterator: AsyncIterator<unknown>): Promise<PumpEnd> {
@@ -202,7 +200,7 @@ export class ItemPump {
       if (result.done === true) return { kind: 'done' };
       let frame: Uint8Array;
       try {
-        frame = encodeItem(result.value, this.#limits.maxMessageBytes);
+        frame = encodeItem(result.value, this.#host.limits.maxMessageBytes);
       } catch (error) {
         await iterator.return?.();
         return { kind: 'threw', error };
@@ -214,19 +212,10 @@ export class ItemPump {
 
   /** Waits for credit. Returns false if the pump was stopped or no credit arrived in time. */
   async #creditComes(): Promise<boolean> {
-    let timer: Timer | undefined;
-    let stalled = false;
-    while (!this.#credit.open && !this.#stopped && !this.#channel.closed && !stalled) {
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-        timer ??= this.#clock.after(this.#limits.streamStallMs, () => {
-          stalled = true;
-          this.#wake?.();
-        });
-      });
-    }
-    this.#wake = undefined;
-    timer?.cancel();
+    if (this.#stopped || this.#channel.closed) return false;
+    const woken = Promise.withResolvers<void>();
+    this.#wake = woken.resolve;
+    await within(this.#host.clock, this.#host.limits.streamStallMs, woken.promise);
     return this.#credit.open && !this.#stopped;
   }
 }

@@ -5,6 +5,7 @@
  * must not outlive its request, because its token may have ended. It is refused before it can time out.
  */
 import { whenSettled } from '../../base/catching.ts';
+import { addCount } from '../../base/collections/maps.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { type BacklogMeter, type Begin, patienceMsOf, userPatienceMs } from '../../base/load/admission.ts';
 import type { LoadControl } from '../../base/load/load-control.ts';
@@ -73,13 +74,11 @@ export class WaitingCalls {
 
   /** Counts an admitted call until `storing` has settled. */
   onStoring(invocation: Invocation, storing: Promise<unknown>): void {
-    const [lane, counts] = [laneOf(invocation), this.#unstored];
-    counts.set(lane, (counts.get(lane) ?? 0) + 1);
+    const lane = laneOf(invocation);
+    addCount(this.#unstored, lane, 1);
     this.#load.unstored.onJoined();
     const onSettled = (): void => {
-      const left = (counts.get(lane) ?? 0) - 1;
-      if (left > 0) counts.set(lane, left);
-      else counts.delete(lane);
+      addCount(this.#unstored, lane, -1);
       this.#load.unstored.onServed();
     };
     void whenSettled(storing).then(onSettled);
