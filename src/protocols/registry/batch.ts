@@ -46,7 +46,7 @@ async function oneByOne<Custom>(
       const step = await writes.accept(operation);
       const applied = step();
       commits.push(applied.commit());
-      results.push(resultOf(operation, applied));
+      results.push(resultOf(applied));
     } catch (cause) {
       const error = asError(cause);
       results.push({ ok: false, error, skipped: false });
@@ -85,8 +85,7 @@ async function allOrNothing<Custom>(
   const [first] = failures;
   if (first === undefined) {
     await Promise.all(done.map((applied) => applied.commit()));
-    const results = done.map((applied, at) => resultOf(operations[at] as BatchOperation<Custom>, applied));
-    return { status: 'complete', results };
+    return { status: 'complete', results: done.map(resultOf) };
   }
   const results = operations.map((_, at): Row<Custom> => {
     const error = failures.get(at);
@@ -95,9 +94,8 @@ async function allOrNothing<Custom>(
   return { status: 'rolledBack', results };
 }
 
-function resultOf<Custom>(operation: BatchOperation<Custom>, applied: Applied<Custom>): Row<Custom> {
-  const { registration } = applied;
-  return operation.op === 'register' && registration !== undefined ? { ok: true, registration } : { ok: true };
+function resultOf<Custom>({ registration }: Applied<Custom>): Row<Custom> {
+  return registration === undefined ? { ok: true } : { ok: true, registration };
 }
 
 function notDone<Custom>(at: number, what: string, failedAt: number, cause: Error): Row<Custom> {

@@ -8,7 +8,6 @@ import { type OptionNames, refuseUnknown } from '../../base/checks/arguments.ts'
 import { QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
-import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { type Criteria, compileCriteria, invalidCriteria, type Test } from '../../crdt/registry/criteria.ts';
 import type { QueryOptions, ResolveOptions, ResolveStrategy } from '../../crdt/registry/queries.ts';
@@ -18,7 +17,6 @@ import type { AgentHandler, LocalHandlers } from '../messaging/messaging.ts';
 import { type OnError, runBatch } from './batch.ts';
 import { type ExclusiveNames, noNames } from './exclusive-names.ts';
 import type { LateEntries } from './late-entries.ts';
-import type { CustomSchema } from './metadata.ts';
 import { OwnAgents, type OwnRegistration } from './own-agents.ts';
 import type {
   BatchOperation,
@@ -33,29 +31,20 @@ import { Strategies } from './strategies.ts';
 import { type AgentTool, type Replicas, toolsOf } from './tools.ts';
 import type { Unlisted } from './unlisted.ts';
 import { WatchCursor } from './watch.ts';
-import { type Applied, asCustom, type IdClaim, type IdGate, type Listing, type RecordSink, Writes } from './writes.ts';
+import type { Applied, WritesDependencies } from './writes.ts';
+import { asCustom, type IdClaim, type IdGate, type Listing, type RecordSink, Writes } from './writes.ts';
 
 const registerNames: OptionNames<RegisterOptions> = { consistency: true, signal: true, timeoutMs: true };
 const queryNames: OptionNames<QueryOptions> = { limit: true, orderBy: true, scope: true };
 const resolveNames: OptionNames<ResolveOptions> = { strategy: true, exclude: true, scope: true };
 const watchNames = { signal: true, scope: true } as const;
 
-export interface RegistryDependencies<Custom = Record<string, Value>> {
-  readonly self: NodeId;
-  /** The zone of this node. Its agents inherit it. */
-  readonly zone: string;
-  readonly hlc: HybridClock;
+export interface RegistryDependencies<Custom = Record<string, Value>> extends WritesDependencies<Custom> {
   readonly rng: Rng;
-  /** Validates the `custom` metadata of agents registered here. */
-  readonly schema?: CustomSchema<Custom> | undefined;
-  /** Maximum number of agents on this node. */
-  readonly maxAgents: number;
   /** Returns the number of calls in flight to an agent. Default 0, so that `leastLoaded` uses only capacities. */
   readonly pendingCalls?: ((agent: AgentId) => number) | undefined;
   /** Returns the service that grants ids for `consistency: 'strong'`. Default: none. */
   readonly names?: (() => ExclusiveNames) | undefined;
-  /** Receives exceptions thrown by the application's listeners. */
-  readonly onListenerError: (error: unknown, type: string) => void;
 }
 
 export interface Hosting extends Pick<IdClaim, 'listing'> {
@@ -90,18 +79,14 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   readonly #writes: Writes<Custom>;
   readonly #strategies: Strategies;
   readonly #context: Parameters<ResolveStrategy<Custom>>[1];
-  readonly #scopes: {
-    readonly cluster: readonly Test[];
-    readonly zone: readonly Test[];
-    readonly node: readonly Test[];
-  };
+  readonly #scopes: Readonly<Record<'zone' | 'node', readonly Test[]>>;
   /** The open watches and followers, which end with the registry. */
   readonly #cursors = new Set<{ end(): void }>();
   protected readonly names: () => ExclusiveNames;
   #stopped = false;
 
   constructor(dependencies: RegistryDependencies<Custom>) {
-    const { self, zone, hlc, rng, onListenerError, pendingCalls = () => 0 } = dependencies;
+    const { self, zone, rng, onListenerError, pendingCalls = () => 0 } = dependencies;
     this.#self = self;
     this.#maxAgents = dependencies.maxAgents;
     this.view = new RegistryView(onListenerError);
@@ -114,23 +99,14 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     };
     this.#own.onHanging(({ record }) => sink.write(record as AgentRecord<unknown> as AgentRecord));
     this.#writes = new Writes({
-      self,
-      zone,
-      schema: dependencies.schema,
-      maxAgents: dependencies.maxAgents,
+      ...dependencies,
       sink,
       own: this.#own,
-      owner: {
-        update: (registration, changes) => this.#update(registration, changes),
-        unregister: (registration) => this.#unregister(registration),
-      },
       gates: this.gates,
       assertRunning: () => this.#assertRunning(),
       releaseName: (id) => this.names().release(id),
       find: (id) => this.view.get(id),
       nameOf: (node) => this.nameOf(node),
-      stamp: () => hlc.now(),
-      onListenerError,
     });
     this.#context = {
       self,
@@ -141,7 +117,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
       random: () => rng.float(),
     };
     this.#strategies = new Strategies(this.#context);
-    this.#scopes = { cluster: [], zone: compileCriteria({ zone }), node: compileCriteria({ node: self }) };
+    this.#scopes = { zone: compileCriteria({ zone }), node: compileCriteria({ node: self }) };
     // Subscribe before any watch does, so that a lost id is released before watchers are notified.
     this.view.on('changes', (changes) => this.#dropLostIds(changes));
   }
@@ -389,19 +365,6 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     this.#own.removeAll();
   }
 
-  async #update(registration: OwnRegistration<Custom>, changes: Partial<AgentMetadata<Custom>>): Promise<void> {
-    this.#assertRunning();
-    const step = await this.#writes.update(registration.id, changes);
-    // The id may have been registered again in the meantime. Do not modify the new registration.
-    if (!registration.active) throw notRegistered(registration.id);
-    await step().commit();
-  }
-
-  async #unregister(registration: OwnRegistration<Custom>): Promise<void> {
-    if (!registration.active) return;
-    await this.#writes.unregister(registration.id)().commit();
-  }
-
   /**
    * Returns the record of a local agent as it is published: a healthy agent whose handlers hang appears as `degraded`.
    */
@@ -435,12 +398,4 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   #assertRunning(): void {
     if (this.#stopped) throw stopped();
   }
-}
-
-function notRegistered(id: AgentId): QuorateError {
-  return new QuorateError(
-    'NOT_REGISTERED',
-    `This registration of '${id}' has ended: it was unregistered, or its id was lost. Register the agent again.`,
-    { id },
-  );
 }

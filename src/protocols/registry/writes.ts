@@ -9,6 +9,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { equalValues } from '../../crdt/registry/criteria.ts';
 import { type AgentRecord, makeRecord, type RecordFields, type StrongClaim } from '../../crdt/registry/record.ts';
@@ -42,14 +43,22 @@ export interface IdGate {
   admits(record: AgentRecord, isShown: boolean): boolean;
 }
 
-export interface WritesOptions<Custom> {
+export interface WritesDependencies<Custom> {
   readonly self: NodeId;
+  /** The zone of this node. Its agents inherit it. */
   readonly zone: string;
-  readonly schema: CustomSchema<Custom> | undefined;
+  readonly hlc: HybridClock;
+  /** Validates the `custom` metadata of agents registered here. */
+  readonly schema?: CustomSchema<Custom> | undefined;
+  /** Maximum number of agents on this node. */
   readonly maxAgents: number;
+  /** Receives exceptions thrown by the application's listeners. */
+  readonly onListenerError: (error: unknown, type: string) => void;
+}
+
+interface WritesOptions<Custom> extends WritesDependencies<Custom> {
   readonly sink: RecordSink;
   readonly own: OwnAgents<Custom>;
-  readonly owner: RegistrationOwner<Custom>;
   readonly gates: readonly IdGate[];
   readonly assertRunning: () => void;
   /** Releases a name that the validators granted. */
@@ -57,9 +66,6 @@ export interface WritesOptions<Custom> {
   readonly find: (id: AgentId) => AgentRecord | undefined;
   /** Returns the display name of a node. */
   readonly nameOf: (node: NodeId) => string;
-  /** Returns a timestamp that is later than all previous ones. */
-  readonly stamp: () => number;
-  readonly onListenerError: (error: unknown, type: string) => void;
 }
 
 /** How an id is claimed. */
@@ -76,7 +82,7 @@ export type Listing = 'late' | 'none';
 
 const nothingToDo = (): undefined => undefined;
 
-export class Writes<Custom> {
+export class Writes<Custom> implements RegistrationOwner<Custom> {
   readonly #options: WritesOptions<Custom>;
 
   constructor(options: WritesOptions<Custom>) {
@@ -88,9 +94,9 @@ export class Writes<Custom> {
       case 'register':
         return this.registerOwn(operation.id, operation.handler, operation.metadata);
       case 'update':
-        return this.update(operation.id, operation.changes);
+        return this.#acceptUpdate(operation.id, operation.changes);
       case 'unregister':
-        return this.unregister(operation.id);
+        return () => this.#release(operation.id);
       default:
         throw new QuorateError('INVALID_ARGUMENT', "An operation's `op` must be 'register', 'update' or 'unregister'.");
     }
@@ -116,14 +122,26 @@ export class Writes<Custom> {
     return () => this.#claim(id, handler, accepted, claim());
   }
 
-  async update(id: AgentId, changes: unknown): Promise<Step<Custom>> {
+  async #acceptUpdate(id: AgentId, changes: unknown): Promise<Step<Custom>> {
     const { own, schema } = this.#options;
     const accepted = await acceptChanges(id, own.get(id), changes, schema);
     return () => this.#change(id, accepted);
   }
 
-  unregister(id: AgentId): Step<Custom> {
-    return () => this.#release(id);
+  async update(registration: OwnRegistration<Custom>, changes: unknown): Promise<void> {
+    const { id } = registration;
+    this.#options.assertRunning();
+    const step = await this.#acceptUpdate(id, changes);
+    // The id may have been registered again in the meantime. Do not modify the new registration.
+    if (!registration.active) {
+      const text = `This registration of '${id}' has ended: it was unregistered, or its id was lost. Register the agent again.`;
+      throw new QuorateError('NOT_REGISTERED', text, { id });
+    }
+    await step().commit();
+  }
+
+  async unregister(registration: OwnRegistration<Custom>): Promise<void> {
+    if (registration.active) await this.#release(registration.id).commit();
   }
 
   #claim(
@@ -132,7 +150,7 @@ export class Writes<Custom> {
     { fields, schemas }: Accepted<RecordFields>,
     { strong, at, listing }: IdClaim,
   ): Applied<Custom> {
-    const { own, sink, self, maxAgents, owner, onListenerError } = this.#options;
+    const { own, sink, self, maxAgents, onListenerError } = this.#options;
     this.#options.assertRunning();
     const holder = this.#options.find(id);
     // A lease overrides another node's claim that has no lease, or an older lease.
@@ -152,8 +170,8 @@ export class Writes<Custom> {
         { id, limit: maxAgents },
       );
     }
-    const record = makeRecord(id, self, fields, at ?? this.#options.stamp(), strong);
-    const registration = new OwnRegistration(asCustom<Custom>(record), handler, owner, onListenerError);
+    const record = makeRecord(id, self, fields, at ?? this.#options.hlc.now(), strong);
+    const registration = new OwnRegistration(asCustom<Custom>(record), handler, this, onListenerError);
     registration.schemas = schemas;
     own.attach(registration); // The handler must exist before the record becomes visible.
     try {
@@ -177,7 +195,7 @@ export class Writes<Custom> {
     const before = registration.record as AgentRecord<unknown> as AgentRecord;
     const names = Object.keys(fields) as (keyof RecordFields)[];
     if (schemas === undefined && names.every((name) => equalValues(fields[name] as Value, before[name] as Value))) {
-      return { registration, undo: nothingToDo, commit: nothingToDo };
+      return { undo: nothingToDo, commit: nothingToDo };
     }
     const after = makeRecord(id, before.node, { ...before, ...fields }, before.claimedAt, before.strong);
     const schemasBefore = registration.schemas;
@@ -187,7 +205,7 @@ export class Writes<Custom> {
       registration.schemas = checking;
     };
     put(after, schemas === undefined ? schemasBefore : { ...schemasBefore, ...schemas });
-    return { registration, undo: () => put(before, schemasBefore), commit: nothingToDo };
+    return { undo: () => put(before, schemasBefore), commit: nothingToDo };
   }
 
   #release(id: AgentId): Applied<Custom> {
