@@ -11,12 +11,14 @@ const maxInstances = 1_000; // Each shared instance costs an entry, and a timer 
 
 export class Instances<Instance> {
   readonly #kind: string;
+  readonly #onChange: (() => void) | undefined;
   readonly #byId = new Map<string, { readonly instance: Instance; readonly options: unknown }>();
   #hasStopped = false;
 
-  /** `kind` is the name used in error messages. */
-  constructor(kind: string) {
+  /** `kind` is the name used in error messages. `onChange` is called when an instance is made or forgotten. */
+  constructor(kind: string, onChange?: () => void) {
     this.#kind = kind;
+    this.#onChange = onChange;
   }
 
   get(id: string): Instance | undefined {
@@ -57,11 +59,13 @@ export class Instances<Instance> {
     }
     const instance = make();
     this.#byId.set(id, { instance, options });
+    this.#onChange?.();
     return instance;
   }
 
   forget(id: string): void {
     this.#byId.delete(id);
+    this.#onChange?.();
   }
 
   /** Rejects further calls of `obtain`, and returns the existing instances. */

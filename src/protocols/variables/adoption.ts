@@ -28,43 +28,39 @@ interface Observation {
   observers: number;
 }
 
-export interface AdoptionOptions {
-  readonly announcements: Announcements;
-  readonly own: Definable;
-  /** Creates the read-only set. Called when the first variable is observed. */
-  readonly observed: () => Definable;
-}
-
 export class Adoption {
-  readonly #options: AdoptionOptions;
+  readonly #announcements: Announcements;
+  readonly #own: Definable;
+  readonly #observed: () => Definable;
   readonly #adopted = new Set<string>();
   readonly #observations = new Map<string, Observation>();
-  #observed: Definable | undefined;
 
-  constructor(options: AdoptionOptions) {
-    this.#options = options;
+  /** `observed` returns the read-only set, which is made when the first variable is observed. */
+  constructor(announcements: Announcements, own: Definable, observed: () => Definable) {
+    this.#announcements = announcements;
+    this.#own = own;
+    this.#observed = observed;
   }
 
   announced(): AnnouncedVariable[] {
-    return this.#options.announcements.list().map((announcement) => {
+    return this.#announcements.list().map((announcement) => {
       const { name, zone } = announcement;
-      const isHere = zone === undefined && this.#options.own.get(name) !== undefined;
+      const isHere = zone === undefined && this.#own.get(name) !== undefined;
       const here = isHere ? (this.#adopted.has(name) ? 'adopted' : 'defined') : undefined;
       return { ...announcement, here, obstacle: obstacleTo(announcement) };
     });
   }
 
   adopt(name: string): Variable<Value> {
-    const { own } = this.#options;
-    const former = own.get(name);
+    const former = this.#own.get(name);
     if (former !== undefined) return former;
-    const variable = define(own, this.#find(name));
+    const variable = define(this.#own, this.#find(name));
     this.#adopted.add(name);
     return variable;
   }
 
   observe(name: string): ObservedVariable {
-    const own = this.#options.own.get(name);
+    const own = this.#own.get(name);
     if (own !== undefined) return observedOf(own, () => undefined);
     const announcement = this.#find(name);
     const observation = this.#observation(name, announcement);
@@ -86,8 +82,7 @@ export class Adoption {
     const former = this.#observations.get(name);
     if (former !== undefined && former.announcement.definedVersion === announcement.definedVersion) return former;
     if (former !== undefined) this.#endObservation(name, former);
-    this.#observed ??= this.#options.observed();
-    const observation = { variable: define(this.#observed, announcement), announcement, observers: 0 };
+    const observation = { variable: define(this.#observed(), announcement), announcement, observers: 0 };
     this.#observations.set(name, observation);
     return observation;
   }
@@ -98,7 +93,7 @@ export class Adoption {
   }
 
   #find(name: string): Announcement {
-    const [announcement] = this.#options.announcements.of(name);
+    const [announcement] = this.#announcements.of(name);
     if (announcement !== undefined) {
       const obstacle = obstacleTo(announcement);
       if (obstacle === undefined) return announcement;

@@ -6,9 +6,9 @@
  * version. Within a version, the prevailing definition is shown. The only state is a cache of parsed entries.
  */
 import * as v from 'valibot';
+import { addCount } from '../../base/collections/maps.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
-import type { Scope } from '../sharing/shared-entries.ts';
 import { isInScope } from '../sharing/shared-fold.ts';
 import { differences, variableName, winningClaim } from './definition.ts';
 import { agreedHintKey, type DefinitionEntry, definitionKey, readDefinition } from './entries.ts';
@@ -23,12 +23,14 @@ const maxNamesOfNode = 1_000;
 const maxNamed = 16;
 const maxRuleLength = 4_000;
 
-interface Declaration {
-  readonly kind: AnnouncedVariable['kind'];
-  readonly scope: Scope;
-  readonly sync: AnnouncedVariable['sync'];
-  readonly rule: string;
-}
+/** The terms that all kinds have. A variable with the scope `node` is never announced. */
+const declaration = v.object({
+  kind: v.picklist(variableKinds),
+  scope: v.picklist(['zone', 'cluster']),
+  sync: v.picklist(['eventual', 'strong']),
+  rule: v.pipe(v.string(), v.minLength(1), v.maxLength(maxRuleLength)),
+});
+type Declaration = v.InferOutput<typeof declaration>;
 
 interface NodeAnnouncement extends DefinitionEntry, Declaration {
   readonly node: NodeId;
@@ -87,8 +89,8 @@ export class Announcements {
     if (typeof entry !== 'object' || entry === null) return undefined;
     if (this.#read.has(entry)) return this.#read.get(entry);
     const read = readDefinition(entry);
-    const terms = read && termsOf(read.facts);
-    const definition = read && terms && { ...read, ...terms };
+    const terms = v.safeParse(declaration, read?.facts);
+    const definition = read && terms.success ? { ...read, ...terms.output } : undefined;
     this.#read.set(entry, definition);
     return definition;
   }
@@ -134,23 +136,9 @@ function announcement(
   };
 }
 
-/** Extracts the common terms. Returns undefined if they are invalid. */
-function termsOf({ kind, scope, sync, rule }: DefinitionEntry['facts']): Declaration | undefined {
-  const known = variableKinds.find((one) => one === kind);
-  // A variable with scope 'node' is never announced.
-  if (known === undefined || (scope !== 'zone' && scope !== 'cluster')) return undefined;
-  if ((sync !== 'eventual' && sync !== 'strong') || typeof rule !== 'string') return undefined;
-  if (rule.length === 0 || rule.length > maxRuleLength) return undefined;
-  return { kind: known, scope, sync, rule };
-}
-
 /** Counts a name against each node, and reports whether any is within its quota. So no node can crowd out others. */
 function isAllowed(nodes: Iterable<NodeId>, ofNode: Map<NodeId, number>): boolean {
   let isOne = false;
-  for (const node of nodes) {
-    const count = (ofNode.get(node) ?? 0) + 1;
-    ofNode.set(node, count);
-    if (count <= maxNamesOfNode) isOne = true;
-  }
+  for (const node of nodes) if (addCount(ofNode, node, 1) <= maxNamesOfNode) isOne = true;
   return isOne;
 }

@@ -24,15 +24,11 @@ export class MeshVariables implements Variables {
 
   constructor(tools: VariablesTools) {
     this.#tools = tools;
-    this.#adoption = new Adoption({
-      announcements: new Announcements(tools),
-      own: this,
-      observed: () => {
-        const entries = readOnly(tools.entries);
-        // Observers have no audience: only nodes that define a variable notify agents.
-        this.#observed = new MeshVariables({ ...tools, entries, audience: undefined, onConflict: () => undefined });
-        return this.#observed;
-      },
+    this.#adoption = new Adoption(new Announcements(tools), this, () => {
+      const entries = readOnly(tools.entries);
+      // Observers have no audience: only nodes that define a variable notify agents.
+      this.#observed ??= new MeshVariables({ ...tools, entries, audience: undefined, onConflict: () => undefined });
+      return this.#observed;
     });
   }
 

@@ -37,8 +37,6 @@ export abstract class ShownValue<T> {
   readonly #cursors = new Set<ChangeCursor<VariableChange<T>>>();
   protected current: T;
   version = 0;
-  /** The current choice, and when it was adopted. */
-  #held: Held<T> | undefined;
   protected reading: Reading<T> = { counted: [], ignored: [], held: [], premature: undefined };
   protected decision: Decision<T>;
   protected hasEnded = false;
@@ -140,13 +138,12 @@ export abstract class ShownValue<T> {
     this.decision = decide(this.definition, this.reading, {
       agreed: this.agreement,
       learnt: this.learnt,
-      held: this.#held,
+      held: this.decision.shown?.held,
       contributes: this.contributes,
       wallNowMs: clock.wallNow(),
       stamp: () => hlc.now(),
     });
     const { shown, value } = this.decision;
-    this.#held = shown?.held;
     this.#plan();
     this.#show(value, cause);
     if (shown?.write === true) this.#writeHeld(shown.held);

@@ -12,8 +12,9 @@ import { breakerConfig } from './options.ts';
 export class Breakers {
   readonly #tools: InfrastructureTools;
   readonly #onChange: (change: BreakerChange) => void;
-  readonly #breakers = new Instances<MeshBreaker>('breaker');
-  readonly #byAgent = new Map<AgentId, readonly MeshBreaker[]>();
+  readonly #breakers = new Instances<MeshBreaker>('breaker', () => this.#index());
+  /** The breakers that select their agents by criteria are also in this map, under undefined. */
+  #byAgent = new Map<AgentId | undefined, readonly MeshBreaker[]>();
   #byCriteria: readonly MeshBreaker[] = [];
 
   /** `onChange` receives the changes of every breaker, before that breaker's own listeners. */
@@ -25,11 +26,9 @@ export class Breakers {
   /** Throws `INVALID_ARGUMENT`, `INVALID_CRITERIA`, `ALREADY_EXISTS`, `LIMIT_EXCEEDED`, `STOPPED`. */
   circuitBreaker(options: BreakerOptions): CircuitBreaker {
     const config = breakerConfig(options);
-    const breaker = this.#breakers.obtain(config.id, config, () => {
-      return new MeshBreaker(this.#tools, config, this.#onChange, () => this.#remove(config.id));
+    return this.#breakers.obtain(config.id, config, () => {
+      return new MeshBreaker(this.#tools, config, this.#onChange, () => this.#breakers.forget(config.id));
     });
-    this.#index();
-    return breaker;
   }
 
   get(id: string): CircuitBreaker | undefined {
@@ -75,20 +74,9 @@ export class Breakers {
     };
   }
 
-  #remove(id: string): void {
-    this.#breakers.forget(id);
-    this.#index();
-  }
-
   #index(): void {
-    this.#byAgent.clear();
-    const byCriteria: MeshBreaker[] = [];
-    for (const breaker of this.#breakers.all()) {
-      const { id } = breaker.agents;
-      if (id === undefined) byCriteria.push(breaker);
-      else this.#byAgent.set(id, [...(this.#byAgent.get(id) ?? []), breaker]);
-    }
-    this.#byCriteria = byCriteria;
+    this.#byAgent = Map.groupBy(this.#breakers.all(), ({ agents }) => agents.id);
+    this.#byCriteria = this.#byAgent.get(undefined) ?? [];
   }
 }
 

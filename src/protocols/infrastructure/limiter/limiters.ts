@@ -32,7 +32,7 @@ interface Token {
 export class Limiters {
   readonly #tools: LimitersTools;
   readonly #warn: Warn | undefined;
-  readonly #limiters = new Instances<MeshLimiter>('rate limiter');
+  readonly #limiters = new Instances<MeshLimiter>('rate limiter', () => this.#index());
   /** In-flight queries to the validators, for totals that only other nodes use. */
   readonly #asked = new Map<string, Promise<TotalState | undefined>>();
   /** The limiters that apply to calls. Rejecting ones come first, so that no call waits only to be rejected. */
@@ -45,12 +45,10 @@ export class Limiters {
 
   rateLimiter(options: RateLimiterOptions): RateLimiter {
     const config = limiterConfig(options);
-    const limiter = this.#limiters.obtain(config.id, config, () => {
+    return this.#limiters.obtain(config.id, config, () => {
       warnOfZone(options.timeZone, this.#warn);
-      return new MeshLimiter(this.#tools, config, () => this.#remove(config.id));
+      return new MeshLimiter(this.#tools, config, () => this.#limiters.forget(config.id));
     });
-    this.#index();
-    return limiter;
   }
 
   get(id: string): RateLimiter | undefined {
@@ -166,11 +164,6 @@ export class Limiters {
   #applies({ config, agents }: MeshLimiter, attempt: AttemptInfo): boolean | undefined {
     if (agents === undefined || !coversMethod(config.method, attempt)) return false;
     return agents.id === undefined ? agents.includes(knownOf(this.#tools, attempt.agent)) : agents.id === attempt.agent;
-  }
-
-  #remove(id: string): void {
-    this.#limiters.forget(id);
-    this.#index();
   }
 
   #index(): void {

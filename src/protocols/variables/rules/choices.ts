@@ -16,13 +16,10 @@ export function lastWriter<T>(): Rule<T> {
 }
 
 /** Returns the latest contribution. `contributions` must be non-empty and ordered by node id. */
-export function latest<T>(contributions: readonly Contribution<T>[]): Contribution<T> {
-  let last: Contribution<T> | undefined;
-  for (const one of contributions) {
-    if (one.weight > 0 && (last === undefined || one.at >= last.at)) last = one;
-  }
-  if (last !== undefined) return last;
-  return contributions.reduce((before, one) => (one.at >= before.at ? one : before));
+function latest<T>(contributions: readonly Contribution<T>[]): Contribution<T> {
+  const weighing = contributions.filter(({ weight }) => weight > 0);
+  const counted = weighing.length > 0 ? weighing : contributions;
+  return counted.reduce((before, one) => (one.at >= before.at ? one : before));
 }
 
 export interface Score<T> {

@@ -6,7 +6,7 @@
 import type { Value } from '../../../base/value.ts';
 import type { Checked } from '../kinds/kind.ts';
 import type { BuiltInRule, Contribution } from '../variable-options.ts';
-import { lastWriter, latest, majority } from './choices.ts';
+import { lastWriter, majority } from './choices.ts';
 import { max, median, min, trimmedMean, weightedAverageByPerformance } from './numbers.ts';
 import { type Resolution, type Rule, sharesOf } from './rule.ts';
 
@@ -33,9 +33,8 @@ export function byFields<T>({ fields, check, keyOf }: FieldsOptions<T>): Rule<T>
   return {
     name: `fields(${names.map((name) => `${name}: ${fields[name]}`).join(', ')})`,
     resolve(contributions) {
-      const whole = latest(contributions);
-      const alone = (): number[] => contributions.map((one) => Number(one === whole));
-      if (!isFields(whole.value)) return { value: whole.value, shares: alone };
+      const whole = lastWriter<T>().resolve(contributions);
+      if (!isFields(whole.value)) return whole;
       const merged: Record<string, Value> = { ...whole.value };
       const parts: { readonly of: readonly Contribution<Value>[]; readonly resolution: Resolution<Value> }[] = [];
       for (const name of names) {
@@ -45,7 +44,7 @@ export function byFields<T>({ fields, check, keyOf }: FieldsOptions<T>): Rule<T>
         parts.push(part);
       }
       const checked = check(merged);
-      if (!checked.ok || parts.length === 0) return { value: whole.value, shares: alone };
+      if (!checked.ok || parts.length === 0) return whole;
       return { value: checked.value, shares: () => meanShares(contributions, parts) };
     },
   };

@@ -6,7 +6,7 @@ import type { Value } from '../../../base/value.ts';
 import type { Kind } from '../kinds/kind.ts';
 import type { BuiltInRule, CustomRule } from '../variable-options.ts';
 import type { VariableKind } from '../variables.ts';
-import { lastWriter, latest, majority } from './choices.ts';
+import { lastWriter, majority } from './choices.ts';
 import { byFields, type NumberRule, numberRules } from './fields.ts';
 import type { Rule } from './rule.ts';
 
@@ -79,7 +79,6 @@ function guarded<T>(kind: Kind<T>, rule: CustomRule<T>, onFault: (error: unknown
   return {
     name: `custom(${rule.name})`,
     resolve(contributions) {
-      const last = latest(contributions);
       const shares = (): number[] => contributions.map(() => 1 / contributions.length);
       try {
         const resolved = rule.resolve([...contributions]);
@@ -90,7 +89,7 @@ function guarded<T>(kind: Kind<T>, rule: CustomRule<T>, onFault: (error: unknown
       } catch (error) {
         onFault(error);
       }
-      return { value: last.value, shares: () => contributions.map((one) => Number(one === last)) };
+      return lastWriter<T>().resolve(contributions);
     },
   };
 }
