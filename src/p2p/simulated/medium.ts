@@ -1,9 +1,8 @@
 /** The interfaces through which connections and nodes use the world. `SimulatedWorld` implements them. */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
 import type { NetworkCounters } from '../network.ts';
-import type { ScheduledEvent } from './event-queue.ts';
 
 /** The state of a node's event loop, which runs, holds or drops the node's events. */
 export interface SimulatedProcess {
@@ -30,7 +29,7 @@ export interface Medium<Node> {
   /** Virtual milliseconds since the world began. */
   readonly now: number;
   /** Schedules an event. With `process`, it is held while that process is paused, and dropped if it has crashed. */
-  schedule(delayMs: number, process: SimulatedProcess | undefined, fire: () => void): ScheduledEvent;
+  schedule(delayMs: number, process: SimulatedProcess | undefined, fire: () => void): Timer;
   /** Runs `fire` at a process now, or when it is awake and free again. */
   runAt(process: SimulatedProcess, fire: () => void): void;
   /** Returns the delay of the next frame. */

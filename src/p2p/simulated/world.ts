@@ -9,11 +9,10 @@
  * node (SIGSTOP) runs nothing, and its events are queued in order. A crashed node (kill -9) never runs again.
  */
 
+import { Sorted } from '../../base/collections/sorted.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Rng } from '../../base/runtime/clock.ts';
-import { seededRng } from '../../base/runtime/clock.ts';
-import { EventQueue, type ScheduledEvent } from './event-queue.ts';
+import { type Clock, type Rng, seededRng, type Timer } from '../../base/runtime/clock.ts';
 import type { NodeEnvironment, SimulatedProcess } from './medium.ts';
 import { SimulatedNetwork, type SimulatedNetworkOptions } from './network.ts';
 
@@ -52,6 +51,13 @@ interface PartitionRule {
   readonly direction: 'both' | 'leftToRight' | 'rightToLeft';
 }
 
+interface ScheduledEvent {
+  readonly at: number;
+  /** How many events were scheduled before this one. */
+  readonly order: number;
+  readonly fire: () => void;
+}
+
 const defaultDelay: DelayRange = { minMs: 0.2, maxMs: 2 };
 /**
  * The real event loop gets a turn after this many events, so that a test's own deadline can fire. In between, only
@@ -70,10 +76,11 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   readonly clock: Clock;
   readonly options: Required<Omit<SimulatedWorldOptions, 'seed' | 'delay'>>;
   readonly #delay: NonNullable<SimulatedWorldOptions['delay']>;
-  readonly #events = new EventQueue();
+  readonly #events = new Sorted<ScheduledEvent>((a, b) => a.at - b.at || a.order - b.order);
   readonly #networks: SimulatedNetwork[] = [];
   readonly #partitions = new Set<PartitionRule>();
   #now = 0;
+  #eventsScheduled = 0;
   #eventsRun = 0;
 
   constructor(options: SimulatedWorldOptions) {
@@ -154,8 +161,8 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
 
   async #runUntil(end: number, predicate: () => boolean): Promise<boolean> {
     await turn();
-    for (let event = this.#events.peek(); event !== undefined && event.at <= end; event = this.#events.peek()) {
-      this.#events.pop();
+    for (let event = this.#events.first; event !== undefined && event.at <= end; event = this.#events.first) {
+      this.#events.delete(event);
       this.#now = Math.max(this.#now, event.at);
       this.#eventsRun += 1;
       event.fire();
@@ -167,9 +174,15 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   }
 
   /** Schedules an event. With `process`, it is held while that process is paused, and dropped if it has crashed. */
-  schedule(delayMs: number, process: SimulatedProcess | undefined, fire: () => void): ScheduledEvent {
+  schedule(delayMs: number, process: SimulatedProcess | undefined, fire: () => void): Timer {
     const run = process === undefined ? fire : () => this.runAt(process, fire);
-    return this.#events.push(this.#now + Math.max(0, delayMs), run);
+    return this.#scheduleAt(this.#now + Math.max(0, delayMs), run);
+  }
+
+  #scheduleAt(at: number, fire: () => void): Timer {
+    const event = { at, order: this.#eventsScheduled++, fire };
+    this.#events.add(event);
+    return { cancel: () => this.#events.delete(event) };
   }
 
   /** Runs `fire` at a process now, or when it is awake and free again. */
@@ -187,7 +200,7 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   #workOff(process: SimulatedProcess): void {
     if (process.workingOff || process.state !== 'running') return;
     process.workingOff = true;
-    this.#events.push(Math.max(this.#now, process.busyUntil), () => {
+    this.#scheduleAt(Math.max(this.#now, process.busyUntil), () => {
       process.workingOff = false;
       if (process.state !== 'running') return;
       const fire = process.backlog.shift();
