@@ -15,28 +15,24 @@ export interface KeptEnvelope {
 
 export class FeedLog {
   readonly epoch: number;
-  readonly #firstSeq: number;
+  readonly firstSeq: number;
   readonly #kept: KeptEnvelope[];
   #bytes: number;
 
   constructor(snapshot: Envelope) {
     this.epoch = snapshot.epoch;
-    this.#firstSeq = snapshot.seq;
+    this.firstSeq = snapshot.seq;
     this.#kept = [keep(snapshot)];
     this.#bytes = snapshot.bytes.length;
   }
 
   get head(): FeedHead {
     const last = this.#kept[this.#kept.length - 1] as KeptEnvelope;
-    return { epoch: this.epoch, seq: this.#firstSeq + this.#kept.length - 1, hash: last.hash };
+    return { epoch: this.epoch, seq: this.lastSeq, hash: last.hash };
   }
 
   get lastSeq(): number {
-    return this.#firstSeq + this.#kept.length - 1;
-  }
-
-  get firstSeq(): number {
-    return this.#firstSeq;
+    return this.firstSeq + this.#kept.length - 1;
   }
 
   /** Bytes of all kept envelopes. */
@@ -58,12 +54,12 @@ export class FeedLog {
   }
 
   at(seq: number): KeptEnvelope | undefined {
-    return this.#kept[seq - this.#firstSeq];
+    return this.#kept[seq - this.firstSeq];
   }
 
   /** Returns the envelopes from `seq` on, or all of them if `seq` is before the snapshot. */
   from(seq: number): Uint8Array[] {
-    return this.#kept.slice(Math.max(0, seq - this.#firstSeq)).map((envelope) => envelope.bytes);
+    return this.#kept.slice(Math.max(0, seq - this.firstSeq)).map((envelope) => envelope.bytes);
   }
 }
 

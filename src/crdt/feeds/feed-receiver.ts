@@ -13,7 +13,7 @@ import type { SyncSource } from './feed-sync.ts';
 import type { FeedChange, StoreName } from './feeds.ts';
 import type { FeedLimits } from './limits.ts';
 import { accusedKey, equivocationProof, isProof, type Misbehaviour, verifyProof } from './proof.ts';
-import type { Acceptance, Replicas } from './replicas.ts';
+import type { Acceptance } from './replicas.ts';
 
 /** The result of processing received bytes. */
 export type Outcome =
@@ -34,21 +34,17 @@ export type Outcome =
   | 'not held'
   | 'invalid';
 
-export interface Received {
+export interface Received extends Partial<FeedStoreEvents['head']> {
   /** What the network should do: forward the bytes, drop them silently, or drop them and penalise the sender. */
   readonly verdict: 'accept' | 'ignore' | 'reject';
   readonly outcome: Outcome;
-  readonly author?: NodeId;
-  readonly store?: StoreName;
-  readonly epoch?: number;
-  readonly seq?: number;
   readonly reason?: string;
 }
 
 interface Checked {
   readonly author: AuthorKey;
   readonly envelope: Envelope;
-  readonly about: Pick<Received, 'author' | 'store' | 'epoch' | 'seq'>;
+  readonly about: FeedStoreEvents['head'];
 }
 
 export interface FeedStoreEvents {
@@ -100,18 +96,12 @@ export class FeedReceiver {
   readonly counters = new Map<string, number>();
   readonly #parts: ReceiverParts;
   readonly #policy: ReceivePolicy;
-  readonly #limits: FeedLimits;
-  readonly #replicas: Replicas;
-  readonly #ownKey: AuthorKey;
   /** The feeds for which a large snapshot is being parsed. */
   readonly #reading = new Set<string>();
 
   constructor(parts: ReceiverParts, policy: ReceivePolicy) {
     this.#parts = parts;
     this.#policy = policy;
-    this.#limits = parts.limits;
-    this.#replicas = parts.replicas;
-    this.#ownKey = parts.ownKey;
   }
 
   /**
@@ -127,7 +117,7 @@ export class FeedReceiver {
 
   /** Works like `receive` for repair, but parses a large snapshot in slices. The caller must run it to completion. */
   *receiveInSlices(bytes: Uint8Array, now: () => number): Sliced<Received> {
-    if (isProof(bytes) || bytes.length <= this.#limits.maxDeltaBytes)
+    if (isProof(bytes) || bytes.length <= this.#parts.limits.maxDeltaBytes)
       return this.receive(bytes, now(), { paced: false });
     const checked = this.#check(bytes, now(), false);
     if ('verdict' in checked) return this.#counted(checked);
@@ -138,7 +128,7 @@ export class FeedReceiver {
     const early = this.#refusal(checked, now(), false);
     if (early !== undefined) return this.#counted(early);
     this.#reading.add(feed);
-    const read = yield* FeedDocument.fromSnapshotInSlices(envelope.payload, this.#limits);
+    const read = yield* FeedDocument.fromSnapshotInSlices(envelope.payload, this.#parts.limits);
     this.#reading.delete(feed);
     return this.#counted(this.#refusal(checked, now(), false) ?? this.#accept(checked, now(), false, read));
   }
@@ -151,14 +141,14 @@ export class FeedReceiver {
 
   /** Runs all checks up to the signature. Returns the checked envelope of another author, or a final result. */
   #check(bytes: Uint8Array, now: number, paced: boolean): Checked | Received {
-    if (bytes.length > this.#limits.maxSnapshotBytes) return invalid('size');
+    if (bytes.length > this.#parts.limits.maxSnapshotBytes) return invalid('size');
     const envelope = readEnvelope(bytes, this.#parts.mesh);
     if (envelope === 'version') return { verdict: 'ignore', outcome: 'refused', reason: 'version' };
     if (typeof envelope === 'string') return invalid(envelope);
-    if (envelope.kind === 'delta' && bytes.length > this.#limits.maxDeltaBytes) return invalid('size');
+    if (envelope.kind === 'delta' && bytes.length > this.#parts.limits.maxDeltaBytes) return invalid('size');
     const author = this.#parts.keys.get(envelope.authorKey);
     const about = { author: author.id, store: envelope.store, epoch: envelope.epoch, seq: envelope.seq };
-    if (author.id === this.#ownKey.id) return { ...this.#receiveOwn(envelope), ...about };
+    if (author.id === this.#parts.ownKey.id) return { ...this.#receiveOwn(envelope), ...about };
     if (this.#policy.allowed?.(author.id) === false)
       return { verdict: 'ignore', outcome: 'refused', reason: 'not allowed', ...about };
     if (this.#policy.holds?.(author.id, envelope.store) === false)
@@ -176,29 +166,24 @@ export class FeedReceiver {
   }
 
   #refusal({ author, envelope, about }: Checked, now: number, paced: boolean): Received | undefined {
-    const early = this.#replicas.beforeSignature(author.id, envelope, now, !paced);
+    const early = this.#parts.replicas.beforeSignature(author.id, envelope, now, !paced);
     if (early === 'rate') return { verdict: 'ignore', outcome: 'refused', reason: 'rate', ...about };
     return early && { verdict: 'ignore', outcome: early, ...about };
   }
 
   #accept({ author, envelope, about }: Checked, now: number, paced: boolean, read?: FeedDocument | Fault): Received {
-    this.#replicas.charge(author.id, envelope.bytes.length, now, !paced);
-    let accepted = this.#replicas.accept(author, envelope, now, read);
+    this.#parts.replicas.charge(author.id, envelope.bytes.length, now, !paced);
+    let accepted = this.#parts.replicas.accept(author, envelope, now, read);
     if (accepted.outcome === 'full' && this.#policy.makeRoom?.() === true)
-      accepted = this.#replicas.accept(author, envelope, now, read);
-    return { ...this.#conclude(author, envelope, accepted, now), ...about };
+      accepted = this.#parts.replicas.accept(author, envelope, now, read);
+    return { ...this.#conclude({ author, envelope, about }, accepted, now), ...about };
   }
 
-  #conclude(author: AuthorKey, envelope: Envelope, accepted: Acceptance, now: number): Received {
+  #conclude({ author, envelope, about }: Checked, accepted: Acceptance, now: number): Received {
     switch (accepted.outcome) {
       case 'applied':
         this.#parts.onChanges(accepted.changes);
-        this.#parts.events.emit('head', {
-          author: author.id,
-          store: envelope.store,
-          epoch: envelope.epoch,
-          seq: envelope.seq,
-        });
+        this.#parts.events.emit('head', about);
         return { verdict: 'accept', outcome: 'applied' };
       case 'gap':
         // The signature is valid, so forward the envelope. Other nodes may have the one that is missing here.
@@ -233,22 +218,22 @@ export class FeedReceiver {
       if (kept !== undefined && sameBytes(kept.hash, envelope.hash)) return { verdict: 'ignore', outcome: 'duplicate' };
       if (envelope.seq < log.firstSeq) return { verdict: 'ignore', outcome: 'stale' };
     }
-    if (!verifySigned(envelope, this.#ownKey.key)) return invalid('signature');
+    if (!verifySigned(envelope, this.#parts.ownKey.key)) return invalid('signature');
     this.#parts.events.emit('ownFeedConflict', { store: envelope.store, epoch: envelope.epoch, seq: envelope.seq });
     return { verdict: 'accept', outcome: 'ownFeedConflict' };
   }
 
   #receiveProof(bytes: Uint8Array, now: number): Received {
     // A long proof costs as much as a large snapshot, so verify it only if it would change something.
-    if (bytes.length > this.#limits.maxDeltaBytes) {
+    if (bytes.length > this.#parts.limits.maxDeltaBytes) {
       const { id } = this.#parts.keys.get(accusedKey(bytes));
-      const ineffective = id === this.#ownKey.id ? undefined : this.#replicas.whyIneffective(id, now);
+      const ineffective = id === this.#parts.ownKey.id ? undefined : this.#parts.replicas.whyIneffective(id, now);
       if (ineffective !== undefined) return ineffectiveProof(ineffective, id);
     }
-    const proof = verifyProof(bytes, this.#parts.mesh, this.#parts.keys, this.#limits);
+    const proof = verifyProof(bytes, this.#parts.mesh, this.#parts.keys, this.#parts.limits);
     if (typeof proof === 'string') return invalid(`proof: ${proof}`);
     const author = proof.author.id;
-    if (author === this.#ownKey.id) {
+    if (author === this.#parts.ownKey.id) {
       this.#parts.events.emit('ownFeedConflict', { store: undefined, epoch: this.#parts.ownEpoch, seq: 0 });
       return { verdict: 'accept', outcome: 'ownFeedConflict', author };
     }
@@ -265,7 +250,7 @@ export class FeedReceiver {
     reason: string,
     now: number,
   ): 'done' | 'known' | 'stranger' {
-    const changes = this.#replicas.quarantine(author, proof, now);
+    const changes = this.#parts.replicas.quarantine(author, proof, now);
     if (typeof changes === 'string') return changes;
     this.#parts.onChanges(changes);
     this.#parts.events.emit('quarantined', { author: author.id, misbehaviour, proof, reason });

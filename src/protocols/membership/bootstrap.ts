@@ -24,6 +24,16 @@ export interface BootstrapStatus {
   readonly error: QuorateError | undefined;
 }
 
+export interface BootstrapParts {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  /** Reports whether a peer is a known, reachable member, whose address need not be dialled. */
+  readonly isMember: (peer: NodeId) => boolean;
+  /** True for a node that is often offline and should reconnect quickly. */
+  readonly isOptional: boolean;
+}
+
 export interface BootstrapEvents {
   joined(address: string, peer: NodeId): void;
   /** Reports a failed attempt. If `final`, no address will be tried again. */
@@ -57,40 +67,24 @@ const retryFactor = 1.25;
 
 export class Bootstrap {
   #targets: readonly Target[];
-  readonly #network: Network;
-  readonly #clock: Clock;
+  readonly #parts: BootstrapParts;
   readonly #events: BootstrapEvents;
-  readonly #isMember: (peer: NodeId) => boolean;
-  readonly #isOptional: boolean;
   readonly #stop = new AbortController();
   #everJoined = false;
 
-  /**
-   * `isMember` reports whether a peer is a known, reachable member, whose address need not be dialled. `neighbours` are
-   * the addresses of members that were running a moment ago. Such an address is dropped once it refuses a connection.
-   */
+  /** `neighbours` are addresses of members that ran a moment ago. Each is dropped once it refuses a connection. */
   constructor(
     addresses: readonly string[],
     neighbours: readonly string[],
-    dependencies: {
-      network: Network;
-      clock: Clock;
-      rng: Rng;
-      isMember: (peer: NodeId) => boolean;
-      /** True for a node that is often offline and should reconnect quickly. */
-      isOptional: boolean;
-    },
+    parts: BootstrapParts,
     events: BootstrapEvents,
   ) {
-    this.#network = dependencies.network;
-    this.#clock = dependencies.clock;
-    this.#isMember = dependencies.isMember;
-    this.#isOptional = dependencies.isOptional;
+    this.#parts = parts;
     this.#events = events;
     this.#targets = [...new Set([...addresses, ...neighbours])].map((address) => ({
       address,
       isNeighbour: !addresses.includes(address),
-      backoff: new Backoff(dependencies.rng, firstRetryMs, maxRetryMs, retryFactor),
+      backoff: new Backoff(parts.rng, firstRetryMs, maxRetryMs, retryFactor),
       peer: undefined,
       error: undefined,
       timer: undefined,
@@ -120,7 +114,7 @@ export class Bootstrap {
   onConnected(peer: NodeId): void {
     const isExplained = this.#targets.some((target) => target.peer === peer && target.error === undefined);
     // In a mesh larger than the list, most connections come from other nodes.
-    if (isExplained || this.#network.peers().length > this.#targets.length) return;
+    if (isExplained || this.#parts.network.peers().length > this.#targets.length) return;
     for (const target of this.#targets) if (target.error?.code === 'PEER_UNREACHABLE') void this.#attempt(target);
   }
 
@@ -137,7 +131,7 @@ export class Bootstrap {
   async #attempt(target: Target): Promise<void> {
     if (this.#stop.signal.aborted || target.attempting) return;
     const { peer } = target;
-    if (peer !== undefined && (this.#network.isConnected(peer) || this.#isMember(peer))) {
+    if (peer !== undefined && (this.#parts.network.isConnected(peer) || this.#parts.isMember(peer))) {
       target.error = undefined; // The peer may have connected to this node since the last attempt.
       this.#arm(target, maxRetryMs);
       return;
@@ -146,7 +140,7 @@ export class Bootstrap {
     try {
       const address = this.#everJoined ? target.address.replace(/\/p2p\/[^/]+$/, '') : target.address;
       const options = { signal: this.#stop.signal, timeoutMs: dialTimeoutMs, configured: true };
-      target.peer = await this.#network.connect(address, options);
+      target.peer = await this.#parts.network.connect(address, options);
       target.error = undefined;
       this.#everJoined = true;
       target.backoff.reset();
@@ -183,7 +177,7 @@ export class Bootstrap {
     }
     const refused = error.code !== 'PEER_UNREACHABLE';
     const waitMs = target.backoff.next(refused ? maxRetryMs : 0);
-    const isEager = !refused && this.#isOptional && this.#network.peers().length === 0;
+    const isEager = !refused && this.#parts.isOptional && this.#parts.network.peers().length === 0;
     this.#arm(target, isEager ? Math.min(waitMs, eagerRetryMs) : waitMs);
     this.#events.failed(target.address, error, false);
   }
@@ -200,7 +194,7 @@ export class Bootstrap {
   #arm(target: Target, delayMs: number): void {
     target.timer?.cancel();
     if (!this.#targets.includes(target)) return;
-    target.timer = this.#clock.after(delayMs, () => {
+    target.timer = this.#parts.clock.after(delayMs, () => {
       target.timer = undefined;
       return this.#attempt(target);
     });

@@ -20,7 +20,7 @@ import type { DetectorEffect, DetectorInput, PeerFrame } from '../../p2p/detecto
 import { silenceMs, tickMs } from '../../p2p/detector/timings.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import type { Dialer } from './dialer.ts';
-import type { Member } from './membership.ts';
+import type { MembershipView } from './view.ts';
 
 /** The burst size and sustained rate of frames from one peer. A correct peer sends about one per second. */
 const burstFrames = 100;
@@ -46,9 +46,7 @@ export interface DetectorHost {
   readonly clock: Clock;
   readonly dialer: Dialer;
   readonly options: ProbeOptions;
-  readonly get: (peer: NodeId) => Member | undefined;
-  /** Reports whether another node accuses the peer because its connection was reset. */
-  readonly othersLost: (peer: NodeId) => boolean;
+  readonly view: MembershipView;
   readonly onFinding: (finding: Finding) => void;
   /** Called once after all findings of one step. */
   readonly onFindings: () => void;
@@ -108,13 +106,13 @@ export class DetectorDriver {
 
   /** Updates the short key of a member that was added or forgotten. */
   noteMember(id: NodeId): void {
-    if (this.#host.get(id) === undefined) this.#byTarget.delete(targetKey(id));
+    if (this.#host.view.get(id) === undefined) this.#byTarget.delete(targetKey(id));
     else this.#byTarget.set(targetKey(id), id);
   }
 
   /** Removes the short keys of forgotten members. */
   prune(): void {
-    for (const [key, id] of this.#byTarget) if (this.#host.get(id) === undefined) this.#byTarget.delete(key);
+    for (const [key, id] of this.#byTarget) if (this.#host.view.get(id) === undefined) this.#byTarget.delete(key);
   }
 
   /**
@@ -203,8 +201,8 @@ export class DetectorDriver {
   }
 
   async #dial(peer: NodeId): Promise<void> {
-    const { get, dialer, network } = this.#host;
-    const state = get(peer)?.state;
+    const { view, dialer, network } = this.#host;
+    const state = view.get(peer)?.state;
     if (state === undefined || state === 'left' || state === 'removed') {
       this.step({ type: 'gone', peer });
       if (this.detector.status(peer) === undefined) return;
@@ -214,7 +212,9 @@ export class DetectorDriver {
     if (outcome.ok && network.isConnected(peer)) return;
     const refused = !outcome.ok && outcome.refused;
     const stalled = !outcome.ok && outcome.error.data['stalled'] === true;
-    this.step({ type: 'dial-failed', peer, refused, stalled, othersLost: this.#host.othersLost(peer) });
+    const resets = view.accusations(peer).filter(({ evidence }) => evidence === 'connection-reset');
+    const othersLost = resets.some(({ accuser }) => accuser !== network.self);
+    this.step({ type: 'dial-failed', peer, refused, stalled, othersLost });
   }
 
   #armWake(): void {

@@ -58,7 +58,6 @@ export class MeshMembership implements Membership {
   constructor(dependencies: MeshMembershipDependencies, options: MeshMembershipOptions) {
     const { feeds, network, clock, rng } = dependencies;
     this.#options = options;
-    const { name, zone, home, roles, capacity, version, commit, formats } = options;
     const { logger, liars = 1, removeAfterMs = 30_000 } = options;
     this.self = network.self;
     this.#network = network;
@@ -68,22 +67,9 @@ export class MeshMembership implements Membership {
     );
     const startedAt = Math.floor(clock.wallNow());
     const write = (one: () => void): void => this.#write(one);
-    const release = { version, ...(commit && { commit }), ...(formats && { formats }) };
-    this.#own = new OwnMember(
-      // The incarnation must differ from those of earlier runs, so that accusations against them do not apply.
-      {
-        addresses: [],
-        name,
-        zone,
-        ...(home && { home }),
-        roles,
-        capacity,
-        ...release,
-        incarnation: startedAt,
-        startedAt,
-      },
-      { feeds, network, write },
-    );
+    // The incarnation must differ from those of earlier runs, so that accusations against them do not apply.
+    const info = { addresses: [], ...options.description, incarnation: startedAt, startedAt };
+    this.#own = new OwnMember(info, { feeds, network, write });
     this.#view = new MembershipView({ self: this.self, liars, removeAfterMs, rttMs: (id) => this.rttMs(id) });
     this.#dialer = new Dialer(
       network,
@@ -96,11 +82,7 @@ export class MeshMembership implements Membership {
       clock,
       dialer: this.#dialer,
       options,
-      get: (peer) => this.get(peer),
-      othersLost: (peer) =>
-        this.accusations(peer).some(
-          ({ accuser, evidence }) => accuser !== this.self && evidence === 'connection-reset',
-        ),
+      view: this.#view,
       onFinding: (finding) => this.#onFinding(finding),
       onFindings: () => this.#updater.recompute(),
       onHangUp: () => this.#noticeMove(),

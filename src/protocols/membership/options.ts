@@ -24,10 +24,9 @@ export interface MeshMembershipDependencies {
   readonly rng: Rng;
 }
 
-export interface MeshMembershipOptions
-  extends ProbeOptions,
-    JoinOptions,
-    Pick<MemberInfo, 'name' | 'zone' | 'home' | 'roles' | 'capacity' | 'version' | 'commit' | 'formats'> {
+export interface MeshMembershipOptions extends ProbeOptions, JoinOptions {
+  /** What this node announces about itself. */
+  readonly description: Omit<MemberInfo, 'addresses' | 'incarnation' | 'startedAt'>;
   /** Default 1. */
   readonly liars?: number;
   /** Default 30,000 ms. */

@@ -38,35 +38,15 @@ export interface ExchangeParts {
   onCost(length: number): void;
 }
 
-/** Runs one exchange and closes the channel. Rejects with `SyncViolation`, or with what ended the channel. */
-export async function runExchange(
-  channel: Channel,
-  role: 'initiator' | 'responder',
-  parts: ExchangeParts,
-): Promise<void> {
-  const exchange = new Exchange(channel, role, parts);
-  try {
-    await exchange.run();
-    await channel.close();
-  } catch (error) {
-    const reason = asError(error);
-    channel.abort(reason);
-    throw reason;
-  } finally {
-    exchange.end();
-  }
-}
-
-class Exchange {
+export class Exchange {
   readonly #role: 'initiator' | 'responder';
   readonly #channel: Channel;
   readonly #parts: ExchangeParts;
   /** The receiving side settles these, and the sending side awaits them. */
   readonly #buckets = Promise.withResolvers<Uint8Array>();
   readonly #heads = Promise.withResolvers<Extract<SyncMessage, { type: 'heads' }>>();
-  readonly #total: Timer;
   readonly #intake: Intake;
-  #idle: Timer;
+  #idle: Timer | undefined;
   #gotBuckets = false;
   #gotHeads = false;
   #bytesReceived = 0;
@@ -79,37 +59,32 @@ class Exchange {
     // These promises may never be awaited, so prevent unhandled rejections.
     void whenSettled(this.#buckets.promise);
     void whenSettled(this.#heads.promise);
-    this.#total = parts.clock.after(totalMs, () => channel.abort(new Error('The exchange took too long.')));
-    this.#idle = this.#startIdle();
   }
 
+  /** Runs the exchange and closes the channel. Rejects with `SyncViolation`, or with what ended the channel. */
   async run(): Promise<void> {
-    const outgoing = this.#role === 'initiator' ? this.#initiate() : this.#respond();
-    await exchangeMessages<SyncMessage, SyncMessage>(this.#channel, {
-      outgoing,
-      encode: encodeSync,
-      decode: (frame) => this.#decode(frame),
-      receive: async (messages) => {
-        try {
-          await this.#receive(messages);
-        } catch (error) {
-          this.#fail(error);
-          throw error;
-        }
-      },
-    });
-  }
-
-  end(): void {
-    this.#idle.cancel();
-    this.#total.cancel();
-    this.#fail(new Error('The exchange is over.'));
-  }
-
-  /** Unblocks the sending side if it is waiting for a message from the peer. */
-  #fail(error: unknown): void {
-    this.#buckets.reject(error);
-    this.#heads.reject(error);
+    const channel = this.#channel;
+    const total = this.#parts.clock.after(totalMs, () => channel.abort(new Error('The exchange took too long.')));
+    this.#restartIdle();
+    try {
+      await exchangeMessages<SyncMessage, SyncMessage>(channel, {
+        outgoing: this.#role === 'initiator' ? this.#initiate() : this.#respond(),
+        encode: encodeSync,
+        decode: (frame) => this.#decode(frame),
+        receive: (messages) => this.#receive(messages),
+      });
+      await channel.close();
+    } catch (error) {
+      const reason = asError(error);
+      channel.abort(reason);
+      // The sending side may still be waiting for a message from the peer.
+      this.#buckets.reject(reason);
+      this.#heads.reject(reason);
+      throw reason;
+    } finally {
+      this.#idle?.cancel();
+      total.cancel();
+    }
   }
 
   async *#initiate(): AsyncGenerator<SyncMessage> {
@@ -145,8 +120,7 @@ class Exchange {
   }
 
   #decode(frame: Uint8Array): SyncMessage {
-    this.#idle.cancel();
-    this.#idle = this.#startIdle();
+    this.#restartIdle();
     this.#bytesReceived += frame.length;
     if (this.#bytesReceived > maxReceivedBytes) throw new SyncViolation('sent too much');
     const message = decodeSync(frame);
@@ -155,9 +129,10 @@ class Exchange {
     return message;
   }
 
-  #startIdle(): Timer {
+  #restartIdle(): void {
     const giveUp = (): void => this.#channel.abort(new Error('The peer went silent in an exchange.'));
-    return this.#parts.clock.after(idleMs, giveUp);
+    this.#idle?.cancel();
+    this.#idle = this.#parts.clock.after(idleMs, giveUp);
   }
 
   async #receive(messages: AsyncIterable<SyncMessage>): Promise<void> {
@@ -175,7 +150,7 @@ class Exchange {
         case 'end':
           if (this.#role === 'initiator' ? !this.#gotHeads : !this.#gotBuckets) throw new SyncViolation('early end');
           // The peer may be silent from here on, while this side still sends.
-          this.#idle.cancel();
+          this.#idle?.cancel();
           return;
       }
     }

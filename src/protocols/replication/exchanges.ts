@@ -14,7 +14,7 @@ import { Allowances } from '../../p2p/limits/allowance.ts';
 import { misbehaviourBanMs, Reputation } from '../../p2p/limits/reputation.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import { connectionLost } from '../../p2p/network-errors.ts';
-import { idleMs, runExchange, SyncViolation } from './exchange.ts';
+import { Exchange, idleMs, SyncViolation } from './exchange.ts';
 import { SyncScheduler, type Urgency } from './sync-scheduler.ts';
 import { syncProtocol } from './sync-wire.ts';
 
@@ -60,15 +60,11 @@ export interface ExchangesParts {
   readonly broadcast: (envelope: Uint8Array) => void;
 }
 
-interface Waiter {
-  readonly resolve: () => void;
-  readonly reject: (error: QuorateError) => void;
-}
-
 export class Exchanges {
   readonly #parts: ExchangesParts;
   readonly #scheduler: SyncScheduler;
-  readonly #waiters = new Map<NodeId, Waiter[]>();
+  /** For each neighbour, the promise that the callers of `completed` share. */
+  readonly #awaited = new Map<NodeId, PromiseWithResolvers<void>>();
   readonly #reputation: Reputation;
   /** The rate limits per peer for exchanges that it starts, and for the bytes that it transfers. */
   readonly #exchangesFor: Allowances;
@@ -127,21 +123,19 @@ export class Exchanges {
 
   /** Resolves when an exchange with the neighbour has succeeded. Rejects if its connection is lost. */
   completed(peer: NodeId): Promise<void> {
-    return new Promise((resolve, reject) => {
-      if (this.#stopping || !this.#parts.network.isConnected(peer)) {
-        reject(new QuorateError('PEER_UNREACHABLE', `${peer} is not connected.`, { peer }));
-        return;
-      }
-      getOrInsert(this.#waiters, peer, () => []).push({ resolve, reject });
-      this.request(peer, 'urgent');
-    });
+    if (this.#stopping || !this.#parts.network.isConnected(peer)) {
+      return Promise.reject(new QuorateError('PEER_UNREACHABLE', `${peer} is not connected.`, { peer }));
+    }
+    const { promise } = getOrInsert(this.#awaited, peer, () => Promise.withResolvers());
+    this.request(peer, 'urgent');
+    return promise;
   }
 
   /** Drops the state of a neighbour whose connection is lost. */
   forget(peer: NodeId): void {
     this.#scheduler.drop(peer);
-    const lost = connectionLost(peer);
-    for (const { reject } of this.#takeWaiters(peer)) reject(lost);
+    this.#awaited.get(peer)?.reject(connectionLost(peer));
+    this.#awaited.delete(peer);
   }
 
   /** Tries to sync the last values to a few neighbours, and then stops. */
@@ -151,7 +145,7 @@ export class Exchanges {
     const peers = this.#peers().slice(0, finalSyncPeers);
     const confirmed = peers.map((peer) => this.#exchangeWith(peer));
     if (confirmed.length > 0) await within(this.#parts.clock, finalSyncMs, Promise.all(confirmed));
-    for (const peer of [...this.#waiters.keys()]) for (const { reject } of this.#takeWaiters(peer)) reject(reason);
+    for (const { reject } of this.#awaited.values()) reject(reason);
     for (const channel of this.#channels) channel.abort(reason);
   }
 
@@ -161,7 +155,8 @@ export class Exchanges {
     counters.exchangesStarted += 1;
     try {
       await this.#run(await this.#open(peer), 'initiator');
-      for (const { resolve } of this.#takeWaiters(peer)) resolve();
+      this.#awaited.get(peer)?.resolve();
+      this.#awaited.delete(peer);
       return Buffer.from(store.rootDigest()).toString('hex');
     } catch (error) {
       log('debug', 'An exchange of feeds failed; it is tried again later.', { peer, error: messageOf(error) });
@@ -175,12 +170,6 @@ export class Exchanges {
     const { network, clock } = this.#parts;
     using deadline = new Deadline(clock, idleMs, () => new Error('No answer.'));
     return await network.open(peer, syncProtocol, { signal: deadline.signal });
-  }
-
-  #takeWaiters(peer: NodeId): readonly Waiter[] {
-    const waiting = this.#waiters.get(peer) ?? [];
-    this.#waiters.delete(peer);
-    return waiting;
   }
 
   async #serve(channel: Channel): Promise<void> {
@@ -204,14 +193,14 @@ export class Exchanges {
     const fresh: Uint8Array[] = [];
     this.#channels.add(channel);
     try {
-      await runExchange(channel, role, {
+      await new Exchange(channel, role, {
         store,
         clock,
         onCost: (length) => this.charge(channel.peer, length),
         onReceived: (received, envelope) => {
           if (received.outcome === 'applied' && fresh.length <= maxRelayed) fresh.push(envelope);
         },
-      });
+      }).run();
     } catch (error) {
       if (error instanceof SyncViolation) this.violated(channel.peer, error.message);
       throw error;

@@ -30,7 +30,7 @@ export class Publisher {
   #sending = 0;
   /** One promise for all waiters: thousands of them may each wait for thousands of envelopes. */
   #allSent: Promise<unknown> = Promise.resolve();
-  readonly #stopListening: () => void;
+  readonly #unsubscribe: readonly (() => void)[];
   #started = false;
   #scheduled = false;
   #timer: Timer | undefined;
@@ -43,15 +43,12 @@ export class Publisher {
     this.#parts = parts;
     const { store, clock } = parts;
     this.#allowance = new Allowance(clock, perSecond, burst);
-    const listeners = [
+    this.#unsubscribe = [
       store.on('dirty', () => this.#schedule()),
       store.on('head', () => {
         if (this.#allowance.waitFor(1) < maxGatherMs) this.#allowance.take(1);
       }),
     ];
-    this.#stopListening = () => {
-      for (const stop of listeners) stop();
-    };
   }
 
   /** The number of envelopes that the network has not accepted yet. */
@@ -78,7 +75,7 @@ export class Publisher {
   }
 
   stop(): void {
-    this.#stopListening();
+    for (const unsubscribe of this.#unsubscribe) unsubscribe();
     this.#started = false;
     this.#timer?.cancel();
     this.#flushed.resolve();

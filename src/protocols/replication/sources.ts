@@ -8,20 +8,19 @@
  */
 
 import { isOneOf } from '../../base/catching.ts';
-import type { QuorateError } from '../../base/errors.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { asError } from '../../base/errors.ts';
 import { type NodeId, publicKeyFromNodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { Deadline } from '../../base/runtime/waiting.ts';
 import { bucketCount, bucketOf } from '../../crdt/feeds/digest.ts';
 import { storeNames } from '../../crdt/feeds/envelope.ts';
-import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { RemoteAuthor } from '../../crdt/feeds/feed-sync.ts';
 import { channelDuplex } from '../../p2p/channels/channel-duplex.ts';
-import type { Channel, Network } from '../../p2p/network.ts';
+import type { Channel } from '../../p2p/network.ts';
 import { connectionLost, unanswered } from '../../p2p/network-errors.ts';
 import type { HeldPart } from './held-part.ts';
-import { anybody, partProtocol } from './subscriptions.ts';
+import { anybody, partProtocol, type SubscriptionsParts } from './subscriptions.ts';
 import { decodeSync, encodeSync } from './sync-wire.ts';
 
 export interface SourceChoice {
@@ -37,16 +36,10 @@ export interface SourceChoice {
   connect(others: ReadonlySet<NodeId>): Promise<boolean>;
 }
 
-export interface SourcesParts {
-  readonly store: FeedStore;
-  readonly network: Network;
+export interface SourcesParts extends Omit<SubscriptionsParts, 'allows' | 'onCost'> {
   readonly clock: Clock;
   readonly part: HeldPart;
   readonly choice: SourceChoice;
-  /** Processes an envelope. Returns false if no honest peer would send it. */
-  take(bytes: Uint8Array, from: NodeId): Promise<boolean>;
-  onViolation(peer: NodeId, reason: string): void;
-  onError(error: unknown, peer: NodeId): void;
 }
 
 /** How long a source may be silent while it has an unfinished request. */
@@ -70,17 +63,12 @@ interface Source {
   readonly silence: { timer: Timer | undefined };
 }
 
-interface Waiter {
-  readonly peer: NodeId;
-  resolve(): void;
-  reject(error: QuorateError): void;
-}
-
 export class Sources {
   readonly #parts: SourcesParts;
   readonly #sources = new Map<NodeId, Source>();
   readonly #backingOff = new Map<NodeId, Timer>();
-  readonly #waiters = new Set<Waiter>();
+  /** For each peer, the promise that the callers of `caughtUp` share. */
+  readonly #awaited = new Map<NodeId, PromiseWithResolvers<void>>();
   readonly #unsubscribe: readonly (() => void)[];
   #opening: NodeId | undefined;
   #isConnecting = false;
@@ -120,14 +108,11 @@ export class Sources {
 
   /** Resolves when any source has sent everything. Rejects if the connection to `peer` is lost first. */
   caughtUp(peer: NodeId): Promise<void> {
-    return new Promise((resolve, reject) => {
-      if ([...this.#sources.values()].some(({ owed }) => owed === 0)) resolve();
-      else if (this.#hasStopped || !this.#parts.network.isConnected(peer)) reject(connectionLost(peer));
-      else {
-        this.#waiters.add({ peer, resolve, reject });
-        this.reconcile();
-      }
-    });
+    if ([...this.#sources.values()].some(({ owed }) => owed === 0)) return Promise.resolve();
+    if (this.#hasStopped || !this.#parts.network.isConnected(peer)) return Promise.reject(connectionLost(peer));
+    const { promise } = getOrInsert(this.#awaited, peer, () => Promise.withResolvers());
+    this.reconcile();
+    return promise;
   }
 
   /** Closes all channels, after sending the queued writes. */
@@ -136,7 +121,7 @@ export class Sources {
     this.#round?.cancel();
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     for (const timer of this.#backingOff.values()) timer.cancel();
-    for (const { peer, reject } of this.#waiters) reject(connectionLost(peer));
+    for (const [peer, { reject }] of this.#awaited) reject(connectionLost(peer));
     for (const { channel, silence } of this.#sources.values()) {
       silence.timer?.cancel();
       await channel.close();
@@ -246,8 +231,8 @@ export class Sources {
     source.owed -= 1;
     if (source.owed > 0) return;
     source.silence.timer?.cancel();
-    for (const { resolve } of this.#waiters) resolve();
-    this.#waiters.clear();
+    for (const { resolve } of this.#awaited.values()) resolve();
+    this.#awaited.clear();
     this.reconcile();
   }
 
@@ -278,11 +263,8 @@ export class Sources {
 
   #onDisconnected(peer: NodeId): void {
     this.#leave(peer);
-    for (const waiter of this.#waiters) {
-      if (waiter.peer !== peer) continue;
-      this.#waiters.delete(waiter);
-      waiter.reject(connectionLost(peer));
-    }
+    this.#awaited.get(peer)?.reject(connectionLost(peer));
+    this.#awaited.delete(peer);
     this.reconcile();
   }
 

@@ -34,7 +34,7 @@ export interface SubscriptionsParts {
   allows(peer: NodeId): boolean;
   /** Charges the peer for bytes that were sent to it or received from it. */
   onCost(peer: NodeId, length: number): void;
-  /** Processes and forwards an envelope from the peer. Returns false if no honest peer would send it. */
+  /** Processes an envelope from the peer, and forwards a subscriber's. Returns false if no honest peer would send it. */
   take(bytes: Uint8Array, from: NodeId): Promise<boolean>;
   onViolation(peer: NodeId, reason: string): void;
   onError(error: unknown, peer: NodeId): void;

@@ -224,9 +224,10 @@ export class MembersWorld {
     const feeds = new MemoryFeeds(network, this.#epoch);
     const first = this.nodes.find(({ crashed, identity: { id } }) => !crashed && id !== identity.id);
     const bootstrap = first === undefined ? [] : [...first.network.addresses()];
+    const description = { name, zone: 'z', roles: [], capacity: {}, version: '0.1.0' };
     const membership = new MeshMembership(
       { feeds, network, clock: network.clock, rng: network.rng },
-      { bootstrap, name, zone: 'z', roles: [], capacity: {}, version: '0.1.0', logger: this.#logger(name), ...rest },
+      { bootstrap, description, logger: this.#logger(name), ...rest },
     );
     const history: StateChange[] = [];
     membership.on('change', ({ member, previous }) => {
