@@ -9,6 +9,7 @@ import type { NodeId } from '../base/identity/node-id.ts';
 
 /** The result of validating a broadcast message: forward it, drop it silently, or drop it and penalise the sender. */
 export type Verdict = 'accept' | 'ignore' | 'reject';
+export type TopicValidator = (data: Uint8Array, from: NodeId) => Verdict | Promise<Verdict>;
 
 /**
  * A bidirectional sequence of frames with one authenticated peer, in order, each delivered whole or not
@@ -174,11 +175,7 @@ export interface Network {
    * message is forwarded. `from` is the neighbour that forwarded the message, not its author.
    * Call before `start`.
    */
-  subscribe(
-    topic: string,
-    maxBytes: number,
-    validate: (data: Uint8Array, from: NodeId) => Verdict | Promise<Verdict>,
-  ): void;
+  subscribe(topic: string, maxBytes: number, validate: TopicValidator): void;
 
   on<K extends keyof NetworkEvents>(type: K, listener: (event: NetworkEvents[K]) => void): () => void;
 }

@@ -25,14 +25,12 @@ export interface Route {
   readonly peer: NodeId;
   readonly protocol: string;
   readonly network: Pick<Network, 'open'>;
-  /** Resolves when there is a connection to the peer; dials when there is none. */
-  readonly ensureConnected: (peer: NodeId, signal: AbortSignal) => Promise<void>;
+  /** Resolves when there is a connection to the peer; dials when there is none. Default: nothing is dialled. */
+  readonly ensureConnected?: ((peer: NodeId, signal: AbortSignal) => Promise<void>) | undefined;
 }
 
-export interface OutboundChannelOptions extends Omit<Route, 'ensureConnected'> {
+export interface OutboundChannelOptions extends Route {
   readonly clock: Clock;
-  /** Default: only a connected peer is reached. */
-  readonly ensureConnected?: Route['ensureConnected'] | undefined;
   readonly maxQueuedBytes: number;
   /** Which frames are dropped when the queue is full. */
   readonly drops: 'new' | 'oldest';
@@ -53,6 +51,7 @@ export async function reach(
   { peer, protocol, network, ensureConnected }: Route,
   signal: AbortSignal,
 ): Promise<Channel> {
+  if (ensureConnected === undefined) return network.open(peer, protocol, { signal });
   await ensureConnected(peer, signal);
   try {
     return await network.open(peer, protocol, { signal });
@@ -162,15 +161,13 @@ export class OutboundChannel {
   }
 
   async #open(): Promise<void> {
-    const { peer, protocol, network, clock, ensureConnected } = this.#options;
+    const { clock } = this.#options;
     using opening = new Deadline(clock, openTimeoutMs, () => new Error(`No channel within ${openTimeoutMs} ms.`));
     const { signal } = opening;
     this.#opening = opening;
     let channel: Channel | undefined;
     try {
-      channel = await (ensureConnected === undefined
-        ? network.open(peer, protocol, { signal })
-        : reach({ peer, protocol, network, ensureConnected }, signal));
+      channel = await reach(this.#options, signal);
       if (this.#opening !== opening) throw new Error('This channel is no longer wanted.');
       this.#opening = undefined;
       this.use(channel);

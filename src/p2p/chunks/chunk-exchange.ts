@@ -7,7 +7,7 @@
  */
 import { pipe } from 'it-pipe';
 import { pushable } from 'it-pushable';
-import { keepNewest } from '../../base/collections/maps.ts';
+import { getOrInsert, keepNewest } from '../../base/collections/maps.ts';
 import { stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -106,24 +106,12 @@ export class ChunkExchange {
   }
 
   #linkTo(peer: NodeId): ChunkLink {
-    const { network, clock, ensureConnected } = this.#parts;
     const onEnd = (hasFailed: boolean): void => {
       this.#links.delete(peer);
       if (hasFailed) this.#distrust(peer);
     };
-    const link =
-      this.#links.get(peer) ??
-      new ChunkLink({
-        peer,
-        network,
-        clock,
-        ensureConnected,
-        protocol: this.#protocol,
-        onError: this.#parts.onError,
-        onEnd,
-      });
-    this.#links.set(peer, link);
-    return link;
+    const protocol = this.#protocol;
+    return getOrInsert(this.#links, peer, () => new ChunkLink({ ...this.#parts, peer, protocol, onEnd }));
   }
 
   #distrust(peer: NodeId): void {

@@ -9,11 +9,10 @@
 import { pipe } from 'it-pipe';
 import { pushable } from 'it-pushable';
 import { isOneOf } from '../../base/catching.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { channelDuplex, mapping } from '../channels/channel-duplex.ts';
-import { type OutboundChannelOptions, reach } from '../channels/outbound-channel.ts';
+import { type Route, reach } from '../channels/outbound-channel.ts';
 import type { Channel } from '../network.ts';
 import { decodeAnswer, encodeRequest, type Hash, maxWindow } from './frames.ts';
 
@@ -35,8 +34,7 @@ export interface Ask {
   onEnd(): void;
 }
 
-export interface LinkParts extends Pick<OutboundChannelOptions, 'network' | 'protocol' | 'ensureConnected'> {
-  readonly peer: NodeId;
+export interface LinkParts extends Route {
   readonly clock: Clock;
   readonly onError: (error: unknown, where: string) => void;
   /** Called once. The link cannot be used again. */
@@ -136,11 +134,8 @@ export class ChunkLink {
 
   /** Sends requests, and verifies and stores the answers, until the channel ends. */
   async #run(): Promise<void> {
-    const { peer, protocol, network, ensureConnected } = this.#parts;
     const { signal } = this.#ending;
-    const channel = await (ensureConnected === undefined
-      ? network.open(peer, protocol, { signal })
-      : reach({ peer, protocol, network, ensureConnected }, signal));
+    const channel = await reach(this.#parts, signal);
     this.#channel = channel;
     if (signal.aborted) return channel.abort(signal.reason);
     signal.addEventListener('abort', () => channel.abort(signal.reason));

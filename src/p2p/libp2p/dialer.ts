@@ -155,20 +155,11 @@ export class Dialer {
   /** Resolves when the peer is connected, by any connection; rejects when the signal aborts. */
   #whenConnected(peer: NodeId, signal: AbortSignal): Promise<void> {
     if (this.#port.sessions.isConnected(peer)) return Promise.resolve();
-    if (signal.aborted) return Promise.reject(signal.reason);
-    return new Promise((resolve, reject) => {
-      const onAbort = (): void => {
-        unsubscribe();
-        reject(signal.reason);
-      };
-      const unsubscribe = this.#port.events.on('peer:connected', (event) => {
-        if (event.peer !== peer) return;
-        unsubscribe();
-        signal.removeEventListener('abort', onAbort);
-        resolve();
-      });
-      signal.addEventListener('abort', onAbort, { once: true });
+    const connected = Promise.withResolvers<void>();
+    const unsubscribe = this.#port.events.on('peer:connected', (event) => {
+      if (event.peer === peer) connected.resolve();
     });
+    return untilAborted(connected.promise, signal).finally(unsubscribe);
   }
 
   #remember(address: string, peer: NodeId): void {

@@ -47,16 +47,22 @@ export function loadedWhenUsed<Components>(
 }
 
 /**
- * Answers a dialler that names its muxer only after the encryption handshake, as some implementations do.
+ * Records on the connection that an unexpected peer answered, because libp2p passes on only the text of that error.
+ *
+ * Also answers a dialler that names its muxer only after the encryption handshake, as some implementations do.
  * libp2p would read an unlimited number of names from that peer, which is not admitted.
  */
-export function withBoundedMuxerChoice<Components extends { readonly upgrader: Upgrader }>(
+export function guardedEncryption<Components extends { readonly upgrader: Upgrader }>(
   create: Encryption<Components>,
 ): Encryption<Components> {
   return (components) => {
     const encrypter = create(components);
     return encrypterOf(encrypter.protocol, async (way, connection, options) => {
-      const secured = await encrypter[way](connection, options);
+      const secured = await encrypter[way](connection, options).catch((error: unknown) => {
+        const isWrongPeer = error instanceof Error && error.name === UnexpectedPeerError.name;
+        if (isWrongPeer && connection instanceof GuardedConnection) connection.wrongPeer = true;
+        throw error;
+      });
       const isSettled = secured.streamMuxer !== undefined || options?.skipStreamMuxerNegotiation === true;
       if (isSettled || way === 'secureOutbound') return secured;
       const muxers = components.upgrader.getStreamMuxers();
@@ -83,20 +89,4 @@ async function chosenMuxer(
     if (heard.rest.length > 0) connection.unshift(heard.rest);
     return muxer;
   }
-}
-
-/** Records on the connection that an unexpected peer answered. Libp2p passes on only the text of that error. */
-export function notingWrongPeer<Components>(create: Encryption<Components>): Encryption<Components> {
-  return (components) => {
-    const encrypter = create(components);
-    return encrypterOf(encrypter.protocol, async (way, connection, options) => {
-      try {
-        return await encrypter[way](connection, options);
-      } catch (error) {
-        const isWrongPeer = error instanceof Error && error.name === UnexpectedPeerError.name;
-        if (isWrongPeer && connection instanceof GuardedConnection) connection.wrongPeer = true;
-        throw error;
-      }
-    });
-  };
 }

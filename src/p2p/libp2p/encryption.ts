@@ -5,7 +5,7 @@ import type { TLSComponents } from '@libp2p/tls';
 import { whenSettled } from '../../base/catching.ts';
 import { type Clock, realClock, type Timer } from '../../base/runtime/clock.ts';
 import { hasLibp2pTls } from '../../base/runtimes.ts';
-import { loadedWhenUsed, notingWrongPeer, withBoundedMuxerChoice } from './encrypters.ts';
+import { guardedEncryption, loadedWhenUsed } from './encrypters.ts';
 import { withoutEmptyFrames } from './noise-frames.ts';
 
 /**
@@ -16,7 +16,7 @@ const loadTlsAfterMs = 1_000;
 
 function tls(clock: Clock): (components: TLSComponents) => ConnectionEncrypter & Startable {
   const load = async () => (await import('./tls.ts')).guardedTls(clock);
-  const create = withBoundedMuxerChoice(notingWrongPeer(loadedWhenUsed('/tls/1.0.0', load)));
+  const create = guardedEncryption(loadedWhenUsed('/tls/1.0.0', load));
   return (components) => {
     let timer: Timer | undefined;
     let loading: Promise<unknown> | undefined;
@@ -40,5 +40,5 @@ const noise = loadedWhenUsed('/noise', async () => (await import('@libp2p/noise'
 
 export const encryptions = (clock: Clock) => [
   ...(hasLibp2pTls() ? [tls(clock)] : []),
-  withBoundedMuxerChoice(notingWrongPeer(withoutEmptyFrames(noise))),
+  guardedEncryption(withoutEmptyFrames(noise)),
 ];

@@ -25,10 +25,10 @@ import {
 } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import { type Clock, every } from '../../base/runtime/clock.ts';
 import { Allowances } from '../limits/allowance.ts';
 import { misbehaviourBanMs, Reputation } from '../limits/reputation.ts';
-import type { Verdict } from '../network.ts';
+import type { TopicValidator, Verdict } from '../network.ts';
 import { stopped, topicFor } from '../network-errors.ts';
 import { plainBytes } from './frames.ts';
 import { gossipOptions } from './gossip-options.ts';
@@ -46,7 +46,7 @@ const setBackToleratedMs = 30_000;
 
 export interface GossipTopic {
   readonly maxBytes: number;
-  readonly validate: (data: Uint8Array, from: NodeId) => Verdict | Promise<Verdict>;
+  readonly validate: TopicValidator;
 }
 
 export interface GossipPort {
@@ -73,7 +73,7 @@ export class Gossip {
   #replacing: Promise<void> | undefined;
   /** The most that the wall clock was ahead of the monotonic clock while this service ran. */
   #wallAheadMs = Number.NEGATIVE_INFINITY;
-  #sweep: Timer | undefined;
+  #stopSweeps: (() => void) | undefined;
   #isRunning = false;
 
   constructor(port: GossipPort) {
@@ -180,12 +180,12 @@ export class Gossip {
 
   start(): void {
     this.#isRunning = true;
-    this.#scheduleSweep();
+    if (this.#topics.size > 0) this.#stopSweeps = every(this.#port.clock, sweepMs, () => this.#sweep());
   }
 
   stop(): void {
     this.#isRunning = false;
-    this.#sweep?.cancel();
+    this.#stopSweeps?.();
   }
 
   async publish(topic: string, data: Uint8Array): Promise<void> {
@@ -211,16 +211,12 @@ export class Gossip {
     return verdict;
   }
 
-  #scheduleSweep(): void {
-    if (this.#topics.size === 0) return;
-    this.#sweep = this.#port.clock.after(sweepMs, () => {
-      try {
-        this.#repair();
-      } catch (error) {
-        this.#port.reportError(error, 'gossip sweep');
-      }
-      this.#scheduleSweep();
-    });
+  #sweep(): void {
+    try {
+      this.#repair();
+    } catch (error) {
+      this.#port.reportError(error, 'gossip sweep');
+    }
   }
 
   #repair(): void {

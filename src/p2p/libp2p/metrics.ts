@@ -24,20 +24,16 @@ export class Libp2pMetrics {
     this.#meter = meter;
   }
 
-  start(): void {}
-
-  stop(): void {
-    for (const remove of this.#stopped.splice(0)) remove();
-  }
-
   /** The object to pass to libp2p as `metrics`. */
   get metrics(): Metrics {
     const gauge = (name: string, options?: MetricOptions) => this.#sampled('createObservableGauge', name, options);
     const counter = (name: string, options?: MetricOptions) => this.#sampled('createObservableCounter', name, options);
     const histogram = (name: string, options?: MetricOptions) => this.#histogram(name, options);
     const all = {
-      start: () => this.start(),
-      stop: () => this.stop(),
+      start: () => undefined,
+      stop: () => {
+        for (const remove of this.#stopped.splice(0)) remove();
+      },
       registerMetric: gauge,
       registerMetricGroup: gauge,
       registerCounter: counter,

@@ -15,7 +15,7 @@ import type {
   Network,
   NetworkCounters,
   NetworkEvents,
-  Verdict,
+  TopicValidator,
 } from '../network.ts';
 import { notConnected, ownAddress, startedBefore, stopped } from '../network-errors.ts';
 import { reaches } from '../reach.ts';
@@ -326,11 +326,7 @@ export class Libp2pNetwork implements Network {
 
   // Broadcast.
 
-  subscribe(
-    topic: string,
-    maxBytes: number,
-    validate: (data: Uint8Array, from: NodeId) => Verdict | Promise<Verdict>,
-  ): void {
+  subscribe(topic: string, maxBytes: number, validate: TopicValidator): void {
     if (this.#state !== 'new') throw new Error('Topics are set before start.');
     this.#gossip.add(topic, { maxBytes, validate });
   }

@@ -79,7 +79,7 @@ export class PeerSession {
   readonly #gate: ProtocolGate | undefined;
   readonly #becamePlain = Promise.withResolvers<void>();
   readonly #gone = Promise.withResolvers<void>();
-  #resolveOutcome: (outcome: PeerSessionOutcome) => void = () => undefined;
+  readonly #outcome = Promise.withResolvers<PeerSessionOutcome>();
   #isPlain = false;
   #channel: Libp2pChannel | undefined;
   #sibling: PeerSession | undefined;
@@ -98,9 +98,7 @@ export class PeerSession {
     this.isRelayed = relayOf(connection.remoteAddr.toString()) !== undefined;
     this.#port = port;
     this.gone = this.#gone.promise;
-    this.outcome = new Promise((resolve) => {
-      this.#resolveOutcome = resolve;
-    });
+    this.outcome = this.#outcome.promise;
     this.waited = Promise.race([this.outcome, this.#becamePlain.promise]);
     this.#gate = gateOf(connection);
     connection.addEventListener('close', ({ error }) => {
@@ -233,7 +231,7 @@ export class PeerSession {
     if (this.#over || this.#aborted) return;
     this.#aborted = true;
     this.handshake.onLost();
-    this.#resolveOutcome({ type: 'lost', why });
+    this.#outcome.resolve({ type: 'lost', why });
     this.#cut(new Error(why));
   }
 
@@ -242,7 +240,7 @@ export class PeerSession {
     this.#over = true;
     this.handshake.onLost();
     this.#gone.resolve();
-    this.#resolveOutcome({ type: 'lost', why: 'the connection closed before both sides agreed' });
+    this.#outcome.resolve({ type: 'lost', why: 'the connection closed before both sides agreed' });
     for (const waiter of this.#pongWaiters.splice(0)) waiter(false);
   }
 
@@ -276,12 +274,12 @@ export class PeerSession {
       onAdmitted: () => {
         this.#gate?.admit(this.#port.openings(this.peer));
         this.#port.onAdmitted(this);
-        this.#resolveOutcome({ type: 'admitted' });
+        this.#outcome.resolve({ type: 'admitted' });
       },
       onRefused: (code, detail, by) => {
         this.#closing = true;
         this.#port.onRefused(this, code, detail, by);
-        this.#resolveOutcome({ type: 'refused', code, detail, by });
+        this.#outcome.resolve({ type: 'refused', code, detail, by });
         this.#ended = this.#endConnection();
       },
       onBye: () => {

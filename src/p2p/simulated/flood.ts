@@ -1,17 +1,15 @@
 /** The broadcast of one simulated node. It floods its connections, which approximates gossipsub's visible behaviour. */
 import { hash } from 'node:crypto';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import { misbehaviourBanMs, Reputation } from '../limits/reputation.ts';
-import type { NetworkCounters, Verdict } from '../network.ts';
+import type { Network, TopicValidator, Verdict } from '../network.ts';
 import { topicFor } from '../network-errors.ts';
-import type { NodeEnvironment } from './medium.ts';
-
-type Validator = (data: Uint8Array, from: NodeId) => Verdict | Promise<Verdict>;
+import type { ConnectedNode, NodeEnvironment } from './medium.ts';
 
 interface Topic {
   readonly maxBytes: number;
-  readonly validate: Validator;
+  readonly validate: TopicValidator;
   /** Message id → virtual time it was first seen. */
   readonly seen: Map<string, number>;
 }
@@ -29,34 +27,30 @@ export interface Neighbour {
   transmit(deliver: (flood: Flood) => void, delays: number): void;
 }
 
-export interface FloodPort {
-  readonly self: NodeId;
+interface FloodingNode extends ConnectedNode, Pick<Network, 'isConnected' | 'ban'> {
   readonly clock: Clock;
-  readonly rng: Rng;
-  readonly faults: NodeEnvironment<unknown>['options'];
-  readonly counters: NetworkCounters;
-  neighbours(): Iterable<Neighbour>;
   /** False once the node has stopped or died. */
-  isRunning(): boolean;
-  isConnected(peer: NodeId): boolean;
-  ban(peer: NodeId, forMs: number, reason: string): void;
-  reportError(error: unknown, where: string): void;
+  readonly listening: boolean;
 }
 
 const seenForMs = 120_000;
 const maxSeen = 100_000;
 
 export class Flood {
-  readonly #port: FloodPort;
+  readonly #world: NodeEnvironment<unknown>;
+  readonly #node: FloodingNode;
+  readonly #neighbours: () => Iterable<Neighbour>;
   readonly #topics = new Map<string, Topic>();
   readonly #reputation: Reputation;
 
-  constructor(port: FloodPort) {
-    this.#port = port;
-    this.#reputation = new Reputation(port.clock);
+  constructor(world: NodeEnvironment<unknown>, node: FloodingNode, neighbours: () => Iterable<Neighbour>) {
+    this.#world = world;
+    this.#node = node;
+    this.#neighbours = neighbours;
+    this.#reputation = new Reputation(node.clock);
   }
 
-  subscribe(topic: string, maxBytes: number, validate: Validator): void {
+  subscribe(topic: string, maxBytes: number, validate: TopicValidator): void {
     this.#topics.set(topic, { maxBytes, validate, seen: new Map() });
   }
 
@@ -67,8 +61,9 @@ export class Flood {
   }
 
   #pass(topic: string, message: Message, except: NodeId | undefined): void {
-    const { self, rng, faults, counters } = this.#port;
-    for (const neighbour of this.#port.neighbours()) {
+    const { rng, options: faults } = this.#world;
+    const { self, counters } = this.#node;
+    for (const neighbour of this.#neighbours()) {
       if (neighbour.peer === except) continue;
       counters.bytesSent += message.data.length;
       const copies = rng.float() < faults.broadcastDuplication ? 2 : 1;
@@ -82,30 +77,30 @@ export class Flood {
 
   async #receive(topic: string, message: Message, from: NodeId): Promise<void> {
     const { data } = message;
-    const port = this.#port;
+    const node = this.#node;
     const state = this.#topics.get(topic);
-    if (!port.isRunning() || state === undefined || !port.isConnected(from)) return;
-    port.counters.bytesReceived += data.length;
+    if (!node.listening || state === undefined || !node.isConnected(from)) return;
+    node.counters.bytesReceived += data.length;
     let verdict: Verdict = 'reject';
     if (data.length <= state.maxBytes) {
       if (!this.#markSeen(state, message)) return;
       try {
         verdict = await state.validate(new Uint8Array(data), from);
       } catch (error) {
-        port.reportError(error, `validator of ${topic}`);
+        node.reportError(error, `validator of ${topic}`);
         verdict = 'ignore';
       }
     }
-    if (!port.isRunning()) return;
+    if (!node.listening) return;
     if (verdict === 'accept') this.#pass(topic, message, from);
     if (verdict === 'reject' && this.#reputation.rejected(from)) {
-      port.ban(from, misbehaviourBanMs, 'too many rejected messages');
+      node.ban(from, misbehaviourBanMs, 'too many rejected messages');
     }
   }
 
   /** Marks a message as seen. Returns false if it was seen before. */
   #markSeen(topic: Topic, { id }: Message): boolean {
-    const now = this.#port.clock.now();
+    const now = this.#node.clock.now();
     if (now - (topic.seen.get(id) ?? Number.NEGATIVE_INFINITY) < seenForMs) return false;
     for (const [old, at] of topic.seen) {
       if (now - at < seenForMs && topic.seen.size < maxSeen) break;

@@ -10,25 +10,16 @@ import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/wait
 import { denialOf } from '../handshake/denial.ts';
 import { type Hello, refusalError, wireVersions } from '../handshake/hello.ts';
 import { Bans } from '../limits/reputation.ts';
-import {
-  type Channel,
-  type ChannelLimits,
-  type ConnectOptions,
-  connectTimeoutMs,
-  type Network,
-  type NetworkCounters,
-  type NetworkEvents,
-  type Verdict,
+import type {
+  Channel,
+  ChannelLimits,
+  ConnectOptions,
+  Network,
+  NetworkCounters,
+  NetworkEvents,
+  TopicValidator,
 } from '../network.ts';
-import {
-  notConnected,
-  ownAddress,
-  refused,
-  startedBefore,
-  stopped,
-  unanswered,
-  unreachable,
-} from '../network-errors.ts';
+import { notConnected, ownAddress, startedBefore, stopped, unanswered, unreachable } from '../network-errors.ts';
 import { type Endpoint as ConnectionEnd, connectEndpoints, handshakeOf } from './connection.ts';
 import { Flood, type Neighbour } from './flood.ts';
 import { type ClockFaults, type NodeEnvironment, nodeClock, type SimulatedProcess } from './medium.ts';
@@ -98,18 +89,7 @@ export class SimulatedNetwork implements Network {
     this.clock = nodeClock(world, this.process, options);
     this.#bans = new Bans(this.clock);
     this.#events = new Emitter((error, type) => this.reportError(error, `listener of ${type}`));
-    this.#flood = new Flood({
-      self: this.self,
-      clock: this.clock,
-      rng: world.rng,
-      faults: world.options,
-      counters: this.counters,
-      neighbours: () => this.#neighbours(),
-      isRunning: () => this.listening,
-      isConnected: (peer) => this.isConnected(peer),
-      ban: (peer, forMs, reason) => this.ban(peer, forMs, reason),
-      reportError: (error, where) => this.reportError(error, where),
-    });
+    this.#flood = new Flood(world, this, () => this.#neighbours());
     this.#hello = {
       wireMin: options.wireVersions?.min ?? wireVersions.min,
       wireMax: options.wireVersions?.max ?? wireVersions.max,
@@ -167,25 +147,23 @@ export class SimulatedNetwork implements Network {
     using deadline = new Deadline(this.clock, options.timeoutMs, late);
     const signal = firstOf(deadline.signal, options.signal);
     const dialled = Promise.withResolvers<NodeId>();
-    if (!signal.aborted) this.#dial(host, id, address, { ...dialled, signal });
+    if (!signal.aborted) this.#dial(id, address, { ...dialled, signal });
     return await untilAborted(dialled.promise, signal);
   }
 
   knock(address: string): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    reach<SimulatedNetwork>(this.#world, this, parseAddress(address).host, {
+    reach<SimulatedNetwork>(this.#world, this, address, {
       found: (target) => void this.#world.schedule(this.#world.delay(target, this), this.process, resolve),
-      refused: () => reject(refused(address)),
-      silent: () => reject(unanswered(address, `no answer within ${connectTimeoutMs} ms`)),
+      failed: reject,
     });
     return promise;
   }
 
-  #dial(host: string, expected: NodeId | undefined, address: string, outcome: DialOutcome): void {
+  #dial(expected: NodeId | undefined, address: string, outcome: DialOutcome): void {
     const world = this.#world;
-    reach<SimulatedNetwork>(world, this, host, {
-      refused: () => outcome.reject(refused(address)),
-      silent: () => outcome.reject(unanswered(address, `no answer within ${connectTimeoutMs} ms`)),
+    reach<SimulatedNetwork>(world, this, address, {
+      failed: outcome.reject,
       found: (target) => {
         const problem = this.#encryptionProblem(target, expected, address);
         if (problem !== undefined) {
@@ -343,9 +321,7 @@ export class SimulatedNetwork implements Network {
   }
 
   #closeConnection(endpoint: Endpoint): void {
-    endpoint.transmit(() => {
-      endpoint.other.network.#lost(endpoint.other, true);
-    });
+    endpoint.transmit(() => endpoint.other.network.#lost(endpoint.other, true));
     this.#lost(endpoint, true);
   }
 
@@ -416,11 +392,7 @@ export class SimulatedNetwork implements Network {
 
   // Broadcast.
 
-  subscribe(
-    topic: string,
-    maxBytes: number,
-    validate: (data: Uint8Array, from: NodeId) => Verdict | Promise<Verdict>,
-  ): void {
+  subscribe(topic: string, maxBytes: number, validate: TopicValidator): void {
     if (this.#state !== 'new') throw new Error('Topics are set before start.');
     this.#flood.subscribe(topic, maxBytes, validate);
   }
