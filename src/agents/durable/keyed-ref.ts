@@ -114,9 +114,18 @@ export function keyedTarget(
   return target;
 }
 
+const methodsKey = Symbol('methods');
+/** All references share this prototype. With one each, V8 would keep them until a full collection. */
+const withMethods: object = new Proxy(Object.freeze({}), {
+  get: (_target, name, ref) => (name === methodsKey ? undefined : (ref[methodsKey] ?? Object.prototype)[name]),
+});
+
 /** Returns the reference with its id as a property. */
 export function withId<Api>(ref: AgentRef<Api>, id: AgentId): StartedAgent<Api> {
-  return Object.assign(Object.create(ref as object), { id }) as StartedAgent<Api>;
+  return Object.create(withMethods, {
+    id: { value: id, enumerable: true, writable: true, configurable: true },
+    [methodsKey]: { value: ref },
+  });
 }
 
 const againMs = 50;

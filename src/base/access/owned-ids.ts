@@ -2,12 +2,12 @@
  * The ids of runs and tasks that name their owner: an agent, or the subject of a client. So any process can find them by
  * their key, and a grant is checked without asking the validators. Users keep these ids.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { AgentId } from '../value.ts';
 
 const maxAgentLength = 120;
 
-const digestOf = (text: string): string => `~${createHash('sha256').update(text).digest('hex').slice(0, 32)}`;
+const digestOf = (text: string): string => `~${hash('sha256', text, 'hex').slice(0, 32)}`;
 const short = (text: string): string => (/^[\w.@-]{1,40}$/.test(text) ? text : digestOf(text));
 
 /** Returns an agent as the ids of its runs have it. A shortened one is longer than any other. */

@@ -59,11 +59,13 @@ export function withCheckedSteps(flow: MeshFlow, draft: Draft, execution: Execut
     return result;
   };
   const { step } = flow;
-  flow.step = (name, work, options) =>
+  const checkedStep: MeshFlow['step'] = (name, work, options) =>
     step(
       name,
       (draft.state || memory.isStrict) && typeof work === 'function' ? (checked(name, work) as typeof work) : work,
       options,
     );
+  // V8 allocates a function in the old generation if it is written in place here, and it would keep the whole run there.
+  flow.step = checkedStep;
   return flow;
 }

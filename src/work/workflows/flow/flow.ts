@@ -4,7 +4,8 @@ import * as v from 'valibot';
 import { ignorePromise, isThenable } from '../../../base/catching.ts';
 import { checkCall, checked, functionOf, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
-import { forwarded, type RunControl } from '../../../base/forwarding.ts';
+import { forwarded } from '../../../base/forwarding.ts';
+import { sharedGetter } from '../../../base/runtime/shared-getter.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { encodeInput, givenName, type Store, signalArguments } from '../../../protocols/store/store.ts';
@@ -73,13 +74,23 @@ const childArguments = v.object({
 const maxShownBytes = 1_024;
 
 const coordinating = Symbol('coordinating');
-type OwnFlow = MeshFlow & { readonly [forwarded]: RunControl; readonly [coordinating]: () => Coordinator };
+type OwnFlow = MeshFlow & { readonly [forwarded]: Execution; readonly [coordinating]: () => Coordinator };
 
 /** Returns what the library's own code needs of a flow that `flowOver` has made. */
 export function partsOfFlow(flow: MeshFlow): { readonly store: Store; readonly coordinator: Coordinator } {
   const coordinator = (flow as OwnFlow)[coordinating]();
   return { store: coordinator.store, coordinator };
 }
+
+const getters = {
+  now: sharedGetter((flow: OwnFlow) => flow[forwarded].state.now),
+  signal: sharedGetter((flow: OwnFlow) => flow[forwarded].halted.share()),
+  token: sharedGetter(({ [forwarded]: execution }: OwnFlow) => {
+    // This stops a tentative run. Its code goes on like that of a former owner, with an older token.
+    execution.tell({ type: 'needsAssignment' });
+    return execution.token;
+  }),
+};
 
 export function flowOver(
   execution: Execution,
@@ -125,22 +136,11 @@ export function flowOver(
     return results;
   });
 
-  const flow: OwnFlow = {
+  const members: Omit<OwnFlow, keyof typeof getters> = {
     id,
     version,
     subject,
     [forwarded]: execution,
-    get now() {
-      return execution.state.now;
-    },
-    get token() {
-      // This stops a tentative run. Its code goes on like that of a former owner, with an older token.
-      execution.tell({ type: 'needsAssignment' });
-      return execution.token;
-    },
-    get signal() {
-      return execution.halted.share();
-    },
     step: handedOut(async <T>(name: string, run: (context: StepContext) => T | Promise<T>, given?: StepOptions<T>) => {
       checkCall('flow.step', stepArguments, given, { name, run });
       const { undo, input, timeoutMs, retries, backoffMs, key, signal } = given ?? {};
@@ -215,6 +215,7 @@ export function flowOver(
       return new Promise<never>(() => undefined);
     }),
   };
+  const flow: OwnFlow = Object.defineProperties(members, getters) as OwnFlow;
   return flow;
 }
 

@@ -6,6 +6,7 @@ import type { EagerPermit } from '../../../base/forwarding.ts';
 import { during, type Work } from '../../../base/reporting/telemetry.ts';
 import { Backoff } from '../../../base/runtime/backoff.ts';
 import { pause } from '../../../base/runtime/clock.ts';
+import { sharedGetter } from '../../../base/runtime/shared-getter.ts';
 import { Deadline, firstOf, hasLeft, untilAborted } from '../../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../../base/thrown.ts';
 import { underLease } from '../../../protocols/store/store.ts';
@@ -370,15 +371,11 @@ const lacksQuorum = (error: unknown): boolean => isQuorateError(error, 'NO_QUORU
 
 /** What the function of a step receives. Its signal is made only if the step reads it. */
 class AttemptContext implements StepContext {
-  /** The signal is an own property, so that a spread copies it. A getter for each object would be much slower. */
-  static readonly #lazySignal = {
-    enumerable: true,
-    configurable: true,
-    get(this: AttemptContext): AbortSignal {
-      this.#signal ??= firstOf(this.#unwanted.share(), this.#late);
-      return this.#signal;
-    },
-  };
+  /** The signal is an own property, so that a spread copies it. */
+  static readonly #lazySignal = sharedGetter((context: AttemptContext) => {
+    context.#signal ??= firstOf(context.#unwanted.share(), context.#late);
+    return context.#signal;
+  });
 
   readonly key: string;
   readonly token: number;
