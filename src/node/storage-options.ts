@@ -47,7 +47,7 @@ export function storageProblems(options: StorageOptions, env: NodeJS.ProcessEnv)
   if (isLocal(options)) return { ...problems, archive: `has no effect ${inLocalMode}, or leave it out` };
   const parsed = v.safeParse(archiveSchema, archive, { message: problemOf });
   const found = problemsIn(parsed.issues);
-  const { url, homeUrl, takeOver } = Object(archive);
+  const { url, homeUrl, takeOver } = (archive ?? {}) as Partial<v.InferOutput<typeof archiveSchema>>;
   if ((url ?? homeUrl) === undefined) found['url'] = `${problemWithArchiveUrl(url)}`;
   for (const [name, location] of parsed.success ? Object.entries({ url, homeUrl }) : []) {
     if (location !== undefined && isLostWithNode(location, options.dataDir, env))

@@ -124,7 +124,7 @@ const withMethods: object = new Proxy(Object.freeze({}), {
 export function withId<Api>(ref: AgentRef<Api>, id: AgentId): StartedAgent<Api> {
   return Object.create(withMethods, {
     id: { value: id, enumerable: true, writable: true, configurable: true },
-    [methodsKey]: { value: ref },
+    [methodsKey]: { value: ref, configurable: true },
   });
 }
 

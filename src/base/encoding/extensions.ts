@@ -98,7 +98,8 @@ export function subjectOf(fields: Fields): Value {
 
 /** Returns the value that a record with a note stands for. Undefined if it has no note. */
 export function noted(fields: Fields): Value {
-  const [subject, note] = [subjectOf(fields), fields[noteField]];
+  const subject = subjectOf(fields);
+  const note = fields[noteField];
   if (subject === undefined) return undefined;
   delete fields[noteField];
   return withNote(subject, note);

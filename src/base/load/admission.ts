@@ -111,7 +111,8 @@ export const patienceMsOf = (remainingMs: number, subject: string | undefined): 
   subject === undefined ? remainingMs : Math.min(remainingMs, userPatienceMs);
 
 /** Starts in a second while the node is not behind. */
-const [leastRate, mostRate] = [20, 50_000];
+const leastRate = 20;
+const mostRate = 50_000;
 /** The most starts between two ticks, which bounds a turn of the event loop. */
 const maxBurst = 512;
 const doublingMs = 1_000;

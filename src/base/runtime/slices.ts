@@ -79,7 +79,8 @@ export class Slices {
     const { shortestMs, longestMs } = this.#share;
     const count = Math.min(this.#waiting.length, shortestMs / leastUseMs);
     if (count === 0) {
-      [this.#pieces, this.#until] = [0, undefined];
+      this.#pieces = 0;
+      this.#until = undefined;
       return;
     }
     const plannedAt = clock.now();

@@ -30,7 +30,9 @@ export const barriers: readonly Operation[] = [
     input: {
       id,
       participants: argument('<participants>', 'agents by id, and people as { subject }', participants),
-      ...{ onLost, minimum, deadlineMs },
+      onLost,
+      minimum,
+      deadlineMs,
       timeoutMs: timeout(),
     },
     run: async ({ coordination }, terms, { signal }) => void (await coordination.barrier({ ...terms, signal })),

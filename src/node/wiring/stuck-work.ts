@@ -3,6 +3,7 @@
 import { unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
 import { kindKey } from '../../agents/shared/hosts/entries.ts';
 import { agentInIds } from '../../base/access/owned-ids.ts';
+import { fieldOf } from '../../base/thrown-fields.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { rootName } from '../../work/homes/names.ts';
@@ -18,7 +19,7 @@ export const agentFactsIn = (entries: SharedEntries, home: string): AgentFacts =
     entries
       .of(kindKey(kind))
       .values()
-      .some((host) => home === rootName || Object(host).servesHome === home),
+      .some((host) => home === rootName || fieldOf(host, 'servesHome') === home),
   whyUnwakeable: (agent) => unwakeable(entries).some.find(({ id }) => agentInIds(id) === agent)?.why,
   whyOthersFail(kind) {
     const { count, some } = unwakeable(entries);

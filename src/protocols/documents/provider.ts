@@ -65,14 +65,23 @@ export class Provider {
       });
     this.#standings = new Standings(updateLog, this.store.unmarked);
     this.review = new Review({
-      ...{ updateLog, standings: this.#standings, clock, held: holders.held },
+      updateLog,
+      standings: this.#standings,
+      clock,
+      held: holders.held,
       drop: (key) => this.#drop(key),
       handIn: async (key, last) => (holders.held.has(key) ? this.#roomOf(key).handIn(last) : undefined),
     });
     this.visitors = new Visitors((name, signal) => this.#host(name, signal), clock);
     const report = reportUnless(onError, 'removing a document', 'STOPPED');
     this.#roomParts = {
-      ...{ store: this.store, holders, updateLog, clock, rng, logger, onError },
+      store: this.store,
+      holders,
+      updateLog,
+      clock,
+      rng,
+      logger,
+      onError,
       onDeleted: (key) => void this.#drop(key).catch((error) => this.review.problems.set(key, messageOf(error))),
       onEmpty: (key) => void this.#remove(key).catch(report),
       onAhead: (key, problem) =>
@@ -259,7 +268,11 @@ export class Provider {
     const link =
       this.#links.get(peer) ??
       new Link(peer, {
-        ...{ self: this.#holders.self, clock, rng, onMisbehaviour, onError },
+        self: this.#holders.self,
+        clock,
+        rng,
+        onMisbehaviour,
+        onError,
         open: (to, signal) => openChannel(this.#parts, to, signal),
         mayHold: (node, name) => this.#parts.updateLog.mayHold(node, name),
         onFrame: (from, wire, frame) => this.#take(from, wire, frame),

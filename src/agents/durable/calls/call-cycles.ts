@@ -69,7 +69,9 @@ const mailboxLane = (agent: AgentId): string => `agent ${agent}`;
 const handlerLane = (agent: AgentId, key: string | undefined): string => `handler ${key} of ${agent}`;
 
 function currentCaller(): Caller | undefined {
-  const [call, draft, run] = [currentCall(), drafts.getStore(), inRun.getStore()?.tenure.run.id];
+  const call = currentCall();
+  const draft = drafts.getStore();
+  const run = inRun.getStore()?.tenure.run.id;
   if (draft?.memory.record)
     return { lane: durableLane(draft.memory.record.id), isDurable: true, holds: draft.isRunning, offersKeys: true };
   if (call === undefined)

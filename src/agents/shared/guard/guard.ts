@@ -82,7 +82,8 @@ function ofRun(id: string, sender: GuardContext): Answer | undefined {
 
 /** A parent takes the result of a run that exists already. So that run must be as well protected as the parent. */
 function ofAdoption(parentId: string, id: string, { rows }: GuardContext): Answer | undefined {
-  const [parent, known] = [findRun(rows, parentId), findRun(rows, id)];
+  const parent = findRun(rows, parentId);
+  const known = findRun(rows, id);
   const kind = kindAbove((parent && agentOf(parent)) ?? '');
   if (known === undefined || hostsOfKind(rows, kind) === undefined) return undefined;
   return kindAbove(agentOf(known) ?? '') === kind

@@ -154,7 +154,8 @@ export class Shares {
   }
 
   #writeUse(subject: string, use: Use): void {
-    const [[before], [bytes]] = [useOf(this.#tables, subject), use];
+    const [before] = useOf(this.#tables, subject);
+    const [bytes] = use;
     this.#tables.set(uses, [subject], bytes === 0 ? undefined : use);
     this.#tables.set(subjectsBySize, [before, subject], undefined);
     if (bytes > 0) this.#tables.set(subjectsBySize, [bytes, subject], true);

@@ -164,7 +164,9 @@ export class Coordinator implements Coordinating {
     what: { readonly sort: 'lock' | 'semaphore'; readonly permits: number; readonly count: number },
     { wait: waits = true, ...patient }: Patience & { readonly wait?: boolean | undefined },
   ): Promise<RunLock> {
-    const [label, releasing, { sort, ...counts }] = [`lock ${name}`, `release ${name}`, what];
+    const label = `lock ${name}`;
+    const releasing = `release ${name}`;
+    const { sort, ...counts } = what;
     const claim: Claim = {
       command: () => ({ kind: 'grant.hold', id, ...what, waits }),
       errorOf: (refusal) => lockError(name, refusal, this.store.nameOf),
@@ -193,7 +195,8 @@ export class Coordinator implements Coordinating {
     const { as = this.#agent ?? this.tenure.id, timeoutMs, signal, scope, ...terms } = { ...options };
     checkId(name);
     checked(v.object({ as: nameSchema, ...patience.entries }), { as, timeoutMs, signal });
-    const [{ id, isHere }, label] = [this.#place(name, scope), `barrier ${name}`];
+    const { id, isHere } = this.#place(name, scope);
+    const label = `barrier ${name}`;
     const config = configFromOptions({ ...terms, id });
     const { store } = this;
     const zone = standsInZone ?? store.zone;
@@ -218,7 +221,10 @@ export class Coordinator implements Coordinating {
       deadlineMs: options?.deadlineMs ?? defaultDeadlineMs,
     });
     const certificate = await this.#gather(name, options, {
-      ...{ what: 'propose', label: `vote ${name}`, agents: invitedBy(terms), certified: 'proposals.decision' },
+      what: 'propose',
+      label: `vote ${name}`,
+      agents: invitedBy(terms),
+      certified: 'proposals.decision',
       command: (id) => openingOf(this.store, { ...terms, id }),
       errorOf: (refusal) => proposalError(refusal, errorMessages),
     });
@@ -237,7 +243,10 @@ export class Coordinator implements Coordinating {
     );
     const located = () => agents && { bidders: agents.map((agent) => locateBidder(this.store, agent)) };
     const certificate = await this.#gather(name, options, {
-      ...{ what: 'auction', label: `auction ${name}`, agents: agents ?? [], certified: 'auction.inspect' },
+      what: 'auction',
+      label: `auction ${name}`,
+      agents: agents ?? [],
+      certified: 'auction.inspect',
       command: (id) => ({ kind: 'auction.open', id, terms: { ...terms, ...located() } }),
       errorOf: (refusal) => auctionError(refusal, auctions.errorMessages),
     });
@@ -250,7 +259,9 @@ export class Coordinator implements Coordinating {
     { signal, scope, ...options }: Patience & InScope & { readonly id?: string | undefined },
     { what, label, agents, command, errorOf, certified }: Gathering,
   ): Promise<Certificate> {
-    const [store, chosen, to] = [this.store, options.id, what === 'propose' ? 'vote' : 'bid'] as const;
+    const { store } = this;
+    const chosen = options.id;
+    const to = what === 'propose' ? 'vote' : 'bid';
     checked(v.object({ id: v.optional(nameSchema), ...patience.entries }), { id: chosen, signal });
     if (!this.#place(chosen ?? '', scope).isHere)
       return delegate(this, label, { what, name, options }, { signal }).outcome<Certificate>(`outcome of ${name}`);

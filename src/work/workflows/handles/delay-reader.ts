@@ -1,5 +1,7 @@
 /** Finds the delays of the runs in one status or one page of a list. It asks nothing twice, and reads no journal. */
+
 import { agentOfRun } from '../../../base/access/owned-ids.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store } from '../../../protocols/store/store.ts';
 import { decoded, failureIn, stuckError } from '../failures.ts';
@@ -108,7 +110,7 @@ export class DelayReader {
     const [label] = waits.find(([name]) => isApproval(name)) ?? (isWorking ? [] : waits[0]) ?? [];
     if (label !== undefined) return delays.asking(label);
     if (isWorking) return undefined;
-    return ofChild ?? (sleep && delays.sleeping(Object(decoded(await this.#load(sleep))).until));
+    return ofChild ?? (sleep && delays.sleeping(fieldOf(decoded(await this.#load(sleep)), 'until') as number));
   }
 
   /** The runs that the caller has read share their queries. */

@@ -8,6 +8,7 @@ import { duration } from '../../../base/reporting/duration.ts';
 import { closable, endsNormally } from '../../../base/runtime/closable.ts';
 import { Deadline, firstOf } from '../../../base/runtime/waiting.ts';
 import { thrownIn } from '../../../base/thrown.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { Value } from '../../../base/value.ts';
 import type { ForSubject, OrderingOptions } from '../../../protocols/store/options.ts';
 import {
@@ -179,7 +180,7 @@ async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }
     needsArchive: true,
     async read(within) {
       const { head, outcome } = await reader.find(id, { signal: within });
-      const lacksPatch = head.state === 'stuck' && Object(decoded(outcome)).patch !== undefined;
+      const lacksPatch = head.state === 'stuck' && fieldOf(decoded(outcome), 'patch') !== undefined;
       const now = clock.now();
       lacksPatchSince = lacksPatch ? (lacksPatchSince ?? now) : undefined;
       // During a deploy, a host that has the patch takes the run over.

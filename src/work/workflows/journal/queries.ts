@@ -153,7 +153,8 @@ type Listing = JournalQuery & { kind: 'journal.list' };
 /** Returns one page of the matching runs, newest first. */
 function pageOfRuns(rows: RowReader, query: Listing): Value {
   const runs: Head[] = [];
-  let [room, rowsLeft] = [maxPageBytes, maxPageRows];
+  let room = maxPageBytes;
+  let rowsLeft = maxPageRows;
   let next: number | undefined;
   let visited: number | undefined;
   for (const [number, run] of query.agent === undefined ? candidates(rows, query) : runsOf(rows, query.agent, query)) {

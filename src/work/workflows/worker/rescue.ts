@@ -70,7 +70,8 @@ export class Rescue {
 
   async #read(signal: AbortSignal): Promise<void> {
     const { client, clock, onError } = this.#store;
-    const [tried, isNewCode] = [this.#tried, this.#isNewCode];
+    const tried = this.#tried;
+    const isNewCode = this.#isNewCode;
     const stuck = new Set<string>();
     const runs = openRuns(client, 'stuck');
     const work = async (): Promise<void> => {
