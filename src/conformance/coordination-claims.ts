@@ -4,13 +4,12 @@ import assert from 'node:assert/strict';
 import { ignorePromise } from '../base/catching.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { ClaimStatus, Claims } from '../protocols/coordination/primitives/claims/claims.ts';
-import { eventually, failure, longTimeout, type MeshSubject, suite, three, wrongFields } from './suite.ts';
+import { eventually, failure, longTimeout, suiteWith, three, wrongFields } from './suite.ts';
 
 export interface ClaimsNode {
   readonly id: NodeId;
   readonly coordination: Claims;
 }
-type Subject = MeshSubject<ClaimsNode>;
 
 const list = ({ coordination }: ClaimsNode, overlapping?: string): Promise<readonly ClaimStatus[]> =>
   coordination.claims({ ...longTimeout, ...(overlapping === undefined ? {} : { overlapping }) });
@@ -22,9 +21,8 @@ const inLine = (node: ClaimsNode, count: number): Promise<void> =>
     async () => (await list(node)).filter(({ token }) => token === undefined).length === count,
   );
 
-export const claimsConformance = suite<Subject>({
-  'overlapping claims exclude each other, and the error names holder and purpose': async (subject) => {
-    const [one, two] = three(subject);
+export const claimsConformance = suiteWith(three<ClaimsNode>, {
+  'overlapping claims exclude each other, and the error names holder and purpose': async ([one, two]) => {
     const terms = { purpose: 'rewrite the login', agent: 'ada', ...longTimeout };
     await using held = await one.coordination.claim(['src/auth', 'port:3000'], terms);
     assert.deepEqual([held.held, held.paths, held.purpose], [true, ['src/auth', 'port:3000'], terms.purpose]);
@@ -38,8 +36,7 @@ export const claimsConformance = suite<Subject>({
     assert.ok(other.token > held.token);
   },
 
-  'a claim waits for all its paths, and overlapping later claims cannot overtake it': async (subject) => {
-    const [one, two, other] = three(subject);
+  'a claim waits for all its paths, and overlapping later claims cannot overtake it': async ([one, two, other]) => {
     const held = await one.coordination.claim(['a'], { purpose: 'first', ...longTimeout });
     const both = two.coordination.claim(['a', 'b'], { purpose: 'second', ...longTimeout });
     await inLine(one, 1);
@@ -64,8 +61,7 @@ export const claimsConformance = suite<Subject>({
     assert.deepEqual(await list(two), []);
   },
 
-  'claims of one owner do not conflict, and skip waiters that this owner blocks': async (subject) => {
-    const [one, two, other] = three(subject);
+  'claims of one owner do not conflict, and skip waiters that this owner blocks': async ([one, two, other]) => {
     const mine = { owner: 'session 1', purpose: 'mine', ...longTimeout };
     await one.coordination.claim(['a'], mine);
     const behind = two.coordination.claim(['a', 'b'], { purpose: 'behind', ...longTimeout });
@@ -77,8 +73,7 @@ export const claimsConformance = suite<Subject>({
     for (const waiting of [behind, further]) ignorePromise(waiting);
   },
 
-  'a claim can be extended, and is released as a whole': async (subject) => {
-    const [one, two] = three(subject);
+  'a claim can be extended, and is released as a whole': async ([one, two]) => {
     const claim = await one.coordination.claim(['a'], { purpose: 'grow', agent: 'ada', ...longTimeout });
     const { token } = claim;
     await claim.add(['b/**'], longTimeout);
@@ -95,8 +90,7 @@ export const claimsConformance = suite<Subject>({
     await two.coordination.claim(['a', 'b/x', 'c'], { purpose: 'next', wait: false });
   },
 
-  'claims can be listed by overlapping path': async (subject) => {
-    const [one, two] = three(subject);
+  'claims can be listed by overlapping path': async ([one, two]) => {
     await one.coordination.claim(['src/**'], { purpose: 'sources', owner: 's1', ...longTimeout });
     await two.coordination.claim(['docs/'], { purpose: 'documents', ...longTimeout });
     assert.deepEqual(
@@ -108,8 +102,7 @@ export const claimsConformance = suite<Subject>({
     assert.deepEqual(await list(one, 'README.md'), []);
   },
 
-  'an aborted claim leaves the queue': async (subject) => {
-    const [one, two] = three(subject);
+  'an aborted claim leaves the queue': async ([one, two]) => {
     await one.coordination.claim(['a'], { purpose: 'first', ...longTimeout });
     const stop = new AbortController();
     const waiting = two.coordination.claim(['a'], { purpose: 'second', signal: stop.signal, ...longTimeout });
@@ -119,7 +112,7 @@ export const claimsConformance = suite<Subject>({
     await inLine(one, 0);
   },
 
-  'errors name the invalid arguments': async ({ nodes: [{ coordination }] }) => {
+  'errors name the invalid arguments': async ([{ coordination }]) => {
     const wrong = coordination.claim(['../secrets'], { purpose: '', timeoutMs: -1 });
     assert.deepEqual(wrongFields(await failure('INVALID_ARGUMENT', wrong)), ['paths', 'purpose', 'timeoutMs']);
     await failure('INVALID_ARGUMENT', coordination.claim([], { purpose: 'none' }));

@@ -14,7 +14,8 @@ import {
   type MeshSubject,
   nodeAt,
   numbers,
-  suite,
+  suiteWith,
+  type Three,
   three,
   wrongFields,
 } from './suite.ts';
@@ -32,9 +33,8 @@ const inspect = ({ coordination }: GrantNode, name: string): ReturnType<Grants['
 const inLine = (node: GrantNode, name: string, count: number): Promise<void> =>
   eventually(`${count} wait for ${name}`, async () => ((await inspect(node, name))?.waiting ?? 0) === count);
 
-const lockCases: Cases<Subject> = {
-  'a lock is granted in request order, with increasing tokens': async (subject) => {
-    const [one, two, other] = three(subject);
+const lockCases: Cases<Three<GrantNode>, Subject> = {
+  'a lock is granted in request order, with increasing tokens': async ([one, two, other]) => {
     const first = await one.coordination.lock('door', longTimeout);
     assert.deepEqual([first.held, first.name], [true, 'door']);
     const second = two.coordination.lock('door', longTimeout);
@@ -49,8 +49,7 @@ const lockCases: Cases<Subject> = {
     assert.ok((await third).token > heldSecond.token);
   },
 
-  'a waiter that timed out is skipped, and the next one gets the lock': async (subject) => {
-    const [one, two, other] = three(subject);
+  'a waiter that timed out is skipped, and the next one gets the lock': async ([one, two, other]) => {
     const held = await one.coordination.lock('door', longTimeout);
     const next = inLine(one, 'door', 1).then(() => other.coordination.lock('door', longTimeout));
     const late = two.coordination.lock('door', { timeoutMs: 1_000 });
@@ -60,8 +59,7 @@ const lockCases: Cases<Subject> = {
     assert.equal((await inspect(one, 'door'))?.waiting, 0);
   },
 
-  'a waiter whose signal aborts leaves the queue': async (subject) => {
-    const [one, two] = three(subject);
+  'a waiter whose signal aborts leaves the queue': async ([one, two]) => {
     await one.coordination.lock('door', longTimeout);
     const stop = new AbortController();
     const waiting = two.coordination.lock('door', { ...longTimeout, signal: stop.signal });
@@ -71,14 +69,12 @@ const lockCases: Cases<Subject> = {
     await inLine(one, 'door', 0);
   },
 
-  'with wait: false, the error immediately names the holder': async (subject) => {
-    const [one, two] = three(subject);
+  'with wait: false, the error immediately names the holder': async ([one, two]) => {
     await one.coordination.lock('door', longTimeout);
     await failure('TIMED_OUT', two.coordination.lock('door', { wait: false, ...longTimeout }), { holder: one.id });
   },
 
-  'a lock is renewed for as long as its holder is alive': async (subject) => {
-    const [one, two] = three(subject);
+  'a lock is renewed for as long as its holder is alive': async ([one, two]) => {
     const leaseMs = 2_000;
     const held = await one.coordination.lock('door', { leaseMs, ...longTimeout });
     const leaseEnd = async () => (await inspect(two, 'door'))?.holders[0]?.leaseEndsAt ?? 0;
@@ -90,8 +86,7 @@ const lockCases: Cases<Subject> = {
     await failure('TIMED_OUT', two.coordination.lock('door', { wait: false, ...longTimeout }));
   },
 
-  'a released lock reports that it is lost, and releasing it again has no effect': async (subject) => {
-    const [one, two] = three(subject);
+  'a released lock reports that it is lost, and releasing it again has no effect': async ([one, two]) => {
     const held = await one.coordination.lock('door', longTimeout);
     held.assertHeld();
     await Promise.all([held.release(), held.release()]);
@@ -104,8 +99,7 @@ const lockCases: Cases<Subject> = {
     assert.equal((await inspect(one, 'door'))?.holders[0]?.token, next.token);
   },
 
-  'a lock is released at the end of its block': async (subject) => {
-    const [one, two] = three(subject);
+  'a lock is released at the end of its block': async ([one, two]) => {
     {
       await using lock = await one.coordination.lock('door', longTimeout);
       assert.equal(lock.held, true);
@@ -113,7 +107,7 @@ const lockCases: Cases<Subject> = {
     assert.equal((await two.coordination.lock('door', { wait: false, ...longTimeout })).held, true);
   },
 
-  'under contention, every caller holds the lock once and exclusively': async (subject) => {
+  'under contention, every caller holds the lock once and exclusively': async (_, subject) => {
     let inside = 0;
     const tokens: number[] = [];
     const visit = async ({ coordination }: GrantNode): Promise<void> => {
@@ -129,8 +123,7 @@ const lockCases: Cases<Subject> = {
     assert.equal(tokens.length, 30);
   },
 
-  'held lists all locks by name, across several pages': async (subject) => {
-    const [one, two] = three(subject);
+  'held lists all locks by name, across several pages': async ([one, two]) => {
     const names = numbers(60).map((number) => `held/${String(number).padStart(2, '0')}`);
     await Promise.all(names.map((name) => one.coordination.lock(name, longTimeout)));
     const waiting = new AbortController();
@@ -149,7 +142,7 @@ const lockCases: Cases<Subject> = {
     await waits;
   },
 
-  'errors name the invalid arguments, and nothing changes': async ({ nodes: [node] }) => {
+  'errors name the invalid arguments, and nothing changes': async ([node]) => {
     const error = await failure('INVALID_ARGUMENT', node.coordination.lock('', { leaseMs: 1, timeoutMs: -1 }));
     assert.deepEqual(wrongFields(error), ['leaseMs', 'name', 'timeoutMs']);
     await failure('INVALID_ARGUMENT', node.coordination.semaphore('gpu', { permits: 2, count: 3 }));
@@ -157,9 +150,8 @@ const lockCases: Cases<Subject> = {
   },
 };
 
-const semaphoreCases: Cases<Subject> = {
-  'a semaphore grants at most its permits, and small requests do not overtake': async (subject) => {
-    const [one, two, other] = three(subject);
+const semaphoreCases: Cases<Three<GrantNode>, Subject> = {
+  'a semaphore grants at most its permits, and small requests do not overtake': async ([one, two, other]) => {
     const terms = { permits: 3, ...longTimeout };
     const large = await one.coordination.semaphore('gpu', { ...terms, count: 2 });
     const small = await two.coordination.semaphore('gpu', terms);
@@ -174,8 +166,7 @@ const semaphoreCases: Cases<Subject> = {
     assert.equal((await waiting).count, 2);
   },
 
-  'conflicting permit counts are rejected, and the error reports both': async (subject) => {
-    const [one, two] = three(subject);
+  'conflicting permit counts are rejected, and the error reports both': async ([one, two]) => {
     await one.coordination.semaphore('gpu', { permits: 3, ...longTimeout });
     const other = two.coordination.semaphore('gpu', { permits: 4, ...longTimeout });
     await failure('ALREADY_EXISTS', other, { permits: 3, asked: 4 });
@@ -183,9 +174,8 @@ const semaphoreCases: Cases<Subject> = {
   },
 };
 
-const electionCases: Cases<Subject> = {
-  'all nodes see the same leader, and a new one after it resigns': async (subject) => {
-    const [one, two, other] = three(subject);
+const electionCases: Cases<Three<GrantNode>, Subject> = {
+  'all nodes see the same leader, and a new one after it resigns': async ([one, two, other]) => {
     const leader = () => other.coordination.election('scheduler').leader(longTimeout);
     assert.equal(await leader(), undefined);
     const first = await one.coordination.election('scheduler').campaign({ value: { at: 'one' }, ...longTimeout });
@@ -199,8 +189,7 @@ const electionCases: Cases<Subject> = {
     assert.deepEqual(await leader(), { node: two.id, token, value: 'two' });
   },
 
-  'an election can be watched': async (subject) => {
-    const [one, two] = three(subject);
+  'an election can be watched': async ([one, two]) => {
     const stop = new AbortController();
     const terms = two.coordination.election('scheduler').watch({ signal: stop.signal })[Symbol.asyncIterator]();
     const next = async (): Promise<Leader | undefined> => (await terms.next()).value as Leader | undefined;
@@ -214,10 +203,10 @@ const electionCases: Cases<Subject> = {
     assert.equal((await end).done, true);
   },
 
-  'an oversized leader value is rejected': async ({ nodes: [{ coordination }] }) => {
+  'an oversized leader value is rejected': async ([{ coordination }]) => {
     const campaign = coordination.election('scheduler').campaign({ value: 'x'.repeat(3_000), ...longTimeout });
     await failure('PAYLOAD_TOO_LARGE', campaign);
   },
 };
 
-export const grantConformance = suite<Subject>({ ...lockCases, ...semaphoreCases, ...electionCases });
+export const grantConformance = suiteWith(three<GrantNode>, { ...lockCases, ...semaphoreCases, ...electionCases });

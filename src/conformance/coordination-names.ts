@@ -1,7 +1,7 @@
 /** Conformance suite for names with one owner. */
 import assert from 'node:assert/strict';
 import type { NodeId } from '../base/identity/node-id.ts';
-import { failure, type MeshSubject, nodeAt, numbers, suite, three } from './suite.ts';
+import { failure, nodeAt, numbers, suiteWith, three } from './suite.ts';
 
 /** Names that have one owner in the mesh. */
 export interface OwnedNames {
@@ -17,8 +17,8 @@ export interface NamesNode {
   readonly names: OwnedNames;
 }
 
-export const namesConformance = suite<MeshSubject<NamesNode>>({
-  'exactly one of several concurrent claims on a name succeeds': async (subject) => {
+export const namesConformance = suiteWith(three<NamesNode>, {
+  'exactly one of several concurrent claims on a name succeeds': async (_, subject) => {
     const claims = await Promise.allSettled(numbers(6).map((index) => nodeAt(subject, index).names.claim('x')));
     const winner = claims.findIndex(({ status }) => status === 'fulfilled');
     for (const [index, claim] of claims.entries()) {
@@ -30,8 +30,7 @@ export const namesConformance = suite<MeshSubject<NamesNode>>({
     assert.deepEqual([owner?.node, owner?.token], [nodeAt(subject, winner).id, won.value.token]);
   },
 
-  'a released name can be claimed again, with a higher token': async (subject) => {
-    const [{ names, id }, { names: others }] = three(subject);
+  'a released name can be claimed again, with a higher token': async ([{ names, id }, { names: others }]) => {
     const first = await names.claim('x');
     await failure('ALREADY_REGISTERED', () => others.claim('x'), { node: id });
     assert.equal(await names.release('x'), true);
@@ -42,16 +41,14 @@ export const namesConformance = suite<MeshSubject<NamesNode>>({
     assert.equal(await names.owner('nobody'), undefined);
   },
 
-  'a grant can be certified while it is held': async (subject) => {
-    const [{ names }, { names: others }] = three(subject);
+  'a grant can be certified while it is held': async ([{ names }, { names: others }]) => {
     const { token } = await names.claim('x');
     assert.ok((await others.certify('x', token)).signatures.length > 0);
     await failure('NOT_SETTLED', () => others.certify('x', token + 1));
     await failure('NOT_SETTLED', () => others.certify('y', token));
   },
 
-  'a node releases its names when it stops': async (subject) => {
-    const [{ names }] = subject.nodes;
+  'a node releases its names when it stops': async ([{ names }], subject) => {
     const claims = [await names.claim('x'), await names.claim('y')];
     await names.stop();
     assert.ok(claims.every(({ held }) => !held));

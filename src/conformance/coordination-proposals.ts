@@ -10,7 +10,7 @@ import {
   encodeCertificate,
 } from '../protocols/store/certificates/certificate-codec.ts';
 import type { CertificateTrust } from '../protocols/store/certificates/verify.ts';
-import { type AgentNode, failure, type MeshSubject, nodeAt, suite } from './suite.ts';
+import { type AgentNode, failure, type MeshSubject, nodeAt, suiteWith } from './suite.ts';
 
 export interface ProposalNode extends AgentNode {
   readonly id: NodeId;
@@ -47,9 +47,8 @@ async function untilOpen(node: Proposals, agent?: string): Promise<void> {
     await failure('NOT_FOUND', () => node.decision('none', { wait: false }));
 }
 
-export const proposalConformance = suite<ProposalSubject>({
-  'voters on all nodes reach a decision, and every node reports the same one': async (subject) => {
-    const all = await registerAll(subject);
+export const proposalConformance = suiteWith(registerAll, {
+  'voters on all nodes reach a decision, and every node reports the same one': async (all, subject) => {
     letVote(all, (index) => ({ proposal }) => ({ accept: index > 0, reason: String(proposal) }));
     const last = subject.nodes.at(-1)?.coordination as Proposals;
     const decision = await last.propose({ id: 'd', ...asked });
@@ -61,8 +60,7 @@ export const proposalConformance = suite<ProposalSubject>({
     }
   },
 
-  'an alternative value with enough votes becomes the decision': async (subject) => {
-    const all = await registerAll(subject);
+  'an alternative value with enough votes becomes the decision': async (all) => {
     const better = { who: 'bob', tags: ['a', 1n, new Uint8Array([7])] };
     letVote(all, (index) => () => (index === 0 ? true : { accept: true, value: better }));
     const decision = await all[0].propose({ ...asked, proposal: { who: 'ann' }, rule: { byzantine: 1 } });
@@ -70,8 +68,7 @@ export const proposalConformance = suite<ProposalSubject>({
     assert.equal(decision.tally.needed, 3);
   },
 
-  'an expired proposal lists the participants that did not vote': async (subject) => {
-    const [node] = await registerAll(subject);
+  'an expired proposal lists the participants that did not vote': async ([node], subject) => {
     node.voter('ann', () => true);
     const decision = await node.propose({ ...asked, rule: 'unanimous', deadlineMs: 1_500 });
     assert.deepEqual([decision.accepted, decision.outcome, decision.value], [false, 'expired', undefined]);
@@ -80,14 +77,12 @@ export const proposalConformance = suite<ProposalSubject>({
     assert.deepEqual(votes, [['ann', subject.nodes[0].id, 'plan']]);
   },
 
-  'a proposal is rejected as soon as no value can be accepted': async (subject) => {
-    const [node, other] = await registerAll(subject);
+  'a proposal is rejected as soon as no value can be accepted': async ([node, other]) => {
     other.voter('bob', () => false);
     assert.equal((await node.propose({ ...asked, rule: 'unanimous' })).outcome, 'rejected');
   },
 
-  'a voter added later is asked about the open proposals': async (subject) => {
-    const [node, other] = await registerAll(subject);
+  'a voter added later is asked about the open proposals': async ([node, other], subject) => {
     const deciding = node.propose({ id: 'd', ...asked, participants: ['bob'] });
     await untilOpen(other, 'bob');
     await failure('NOT_SETTLED', () => other.decision('d', { wait: false }));
@@ -98,8 +93,7 @@ export const proposalConformance = suite<ProposalSubject>({
     assert.deepEqual(await other.openProposals(), []);
   },
 
-  'a vote counts once, only from the node of its agent, and is final': async (subject) => {
-    const [node] = await registerAll(subject);
+  'a vote counts once, only from the node of its agent, and is final': async ([node], subject) => {
     const { id: home } = subject.nodes[0];
     const participants = ['ann', { agent: 'robot', node: home }];
     const deciding = node.propose({ id: 'd', ...asked, participants, rule: 'unanimous' });
@@ -121,8 +115,7 @@ export const proposalConformance = suite<ProposalSubject>({
     await failure('NOT_FOUND', () => node.vote('e', { as: 'ann', accept: true }), { id: 'e' });
   },
 
-  'reusing an id returns the same decision, and is rejected for other terms': async (subject) => {
-    const [node, second, third] = await registerAll(subject);
+  'reusing an id returns the same decision, and is rejected for other terms': async ([node, second, third]) => {
     second.voter('bob', () => true);
     const terms = { id: 'd', ...asked, participants: ['bob'] };
     const first = await node.propose(terms);
@@ -130,8 +123,7 @@ export const proposalConformance = suite<ProposalSubject>({
     await failure('ALREADY_EXISTS', () => node.propose({ ...terms, proposal: 2 }));
   },
 
-  'a proposal that could never be decided is not opened': async (subject) => {
-    const [node] = await registerAll(subject);
+  'a proposal that could never be decided is not opened': async ([node]) => {
     const unknown = { ...asked, participants: ['ann', 'zoe'] };
     await failure('NOT_FOUND', () => node.propose(unknown), { agents: ['zoe'] });
     const tooFew = { ...asked, rule: { byzantine: 2 } };
@@ -141,8 +133,7 @@ export const proposalConformance = suite<ProposalSubject>({
     assert.deepEqual(await node.openProposals(), []);
   },
 
-  'aborting a proposal withdraws it on all nodes': async (subject) => {
-    const [node, other] = await registerAll(subject);
+  'aborting a proposal withdraws it on all nodes': async ([node, other]) => {
     const asking = Promise.withResolvers<void>();
     const left = Promise.withResolvers<void>();
     other.voter('bob', (_, { signal }) => {
@@ -159,8 +150,7 @@ export const proposalConformance = suite<ProposalSubject>({
     await left.promise;
   },
 
-  'a third party can verify a certificate, in binary and in JSON form': async (subject) => {
-    const all = await registerAll(subject);
+  'a third party can verify a certificate, in binary and in JSON form': async (all, subject) => {
     letVote(all, () => () => ({ accept: true, value: 'better' }));
     const decision = await all[1].propose(asked);
     const certificate = await decision.certificate();

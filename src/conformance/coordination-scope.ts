@@ -1,7 +1,7 @@
 /** Conformance suite for zone-scoped coordination. All nodes of the subject must be in one zone. */
 import assert from 'node:assert/strict';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
-import { type AgentNode, failure, type MeshSubject, suite, three } from './suite.ts';
+import { type AgentNode, failure, suiteWith, three } from './suite.ts';
 
 export interface ScopeNode extends AgentNode {
   readonly coordination: Coordination;
@@ -10,9 +10,8 @@ export interface ScopeNode extends AgentNode {
 
 const here = { scope: 'zone' } as const;
 
-export const scopeConformance = suite<MeshSubject<ScopeNode>>({
-  'a zone-scoped object is distinct from the mesh-wide one with the same name': async (subject) => {
-    const [one, two] = three(subject);
+export const scopeConformance = suiteWith(three<ScopeNode>, {
+  'a zone-scoped object is distinct from the mesh-wide one with the same name': async ([one, two]) => {
     assert.equal(await one.coordination.counter('runs').add(1), 1);
     assert.equal(await one.coordination.counter('runs', here).add(5), 5);
     assert.equal(await two.coordination.counter('runs', here).get(), 5);
@@ -22,8 +21,7 @@ export const scopeConformance = suite<MeshSubject<ScopeNode>>({
     assert.equal(held.name, `zone/${one.zone}/door`);
   },
 
-  'a zone-scoped object can be reached by its full name': async (subject) => {
-    const [one, two] = three(subject);
+  'a zone-scoped object can be reached by its full name': async ([one, two]) => {
     await one.coordination.map('stock', here).set('apples', 3);
     const found = await two.coordination.map(`zone/${one.zone}/stock`).get('apples');
     assert.equal(found?.value, 3);
@@ -33,8 +31,7 @@ export const scopeConformance = suite<MeshSubject<ScopeNode>>({
     await task?.finish();
   },
 
-  'elections, barriers, proposals and auctions can be zone-scoped': async (subject) => {
-    const [one, two] = three(subject);
+  'elections, barriers, proposals and auctions can be zone-scoped': async ([one, two]) => {
     await using _ = await one.coordination.election('leader', here).campaign({ value: 'one' });
     assert.equal((await two.coordination.election('leader', here).leader())?.value, 'one');
     assert.equal(await two.coordination.election('leader').leader(), undefined);
@@ -58,8 +55,7 @@ export const scopeConformance = suite<MeshSubject<ScopeNode>>({
     );
   },
 
-  'an unknown scope is rejected': async (subject) => {
-    const [{ coordination }] = subject.nodes;
+  'an unknown scope is rejected': async ([{ coordination }]) => {
     const wrong = { scope: 'planet' } as unknown as typeof here;
     await failure('INVALID_ARGUMENT', () => coordination.lock('x', wrong));
     await failure('INVALID_ARGUMENT', () => coordination.counter('x', wrong));

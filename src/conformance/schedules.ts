@@ -13,7 +13,8 @@ import {
   longTimeout,
   type MeshSubject,
   numbers,
-  suite,
+  suiteWith,
+  type Three,
   three,
   wrongFields,
 } from './suite.ts';
@@ -41,9 +42,8 @@ async function once(
   return found as ScheduleDetails;
 }
 
-const cases: Cases<Subject> = {
-  'each tick starts one run, which knows its tick, however many nodes set the schedule': async (subject) => {
-    const [a, b] = three(subject);
+const cases: Cases<Three<SchedulesNode>, Subject> = {
+  'each tick starts one run, which knows its tick, however many nodes set the schedule': async ([a, b], subject) => {
     const seen: [at: number | undefined, input: unknown][] = [];
     b.workflows.define('report', (flow, input) => flow.step('note', () => seen.push([tickOf(flow.id)?.at, input])));
     const definition = { cron: '* * * * * *', workflow: 'report', input: { to: 'ada' }, overlap: 'queue' } as const;
@@ -57,8 +57,7 @@ const cases: Cases<Subject> = {
     assert.deepEqual(seen.slice(0, 2), expected);
   },
 
-  'a tick adds a task, and get tells what became of it': async (subject) => {
-    const [a, b] = three(subject);
+  'a tick adds a task, and get tells what became of it': async ([a, b]) => {
     const at = Date.now();
     const input = new Uint8Array(100_000).fill(7);
     const definition = { at, queue: 'jobs', input, group: 'ada', priority: 3 };
@@ -76,8 +75,7 @@ const cases: Cases<Subject> = {
     assert.deepEqual([recent[0]?.state, counts], ['done', { started: 1, missed: 0, skipped: 0 }]);
   },
 
-  'a call waits for an absent agent, and one that throws is not repeated': async (subject) => {
-    const [a, b, c] = three(subject);
+  'a call waits for an absent agent, and one that throws is not repeated': async ([a, b, c]) => {
     const calls: unknown[] = [];
     await a.schedules.set('tidy', { at: Date.now(), agent: 'janitor', method: 'sweep', input: 'hall' }, longTimeout);
     const { recent, input } = await once(b, 'tidy', (found) => found.recent[0]?.error !== undefined);
@@ -97,8 +95,7 @@ const cases: Cases<Subject> = {
     ]);
   },
 
-  'set keeps the phase and the pause, and a changed definition applies': async (subject) => {
-    const [a, b] = three(subject);
+  'set keeps the phase and the pause, and a changed definition applies': async ([a, b]) => {
     await a.schedules.set('poll', hourly, longTimeout);
     const { createdAt, next, definition } = await once(b, 'poll');
     const every = (ms: number): number[] => numbers(5).map((index) => createdAt + (index + 1) * ms);
@@ -113,8 +110,7 @@ const cases: Cases<Subject> = {
     assert.deepEqual((await once(b, 'poll')).next, every(2 * hourMs));
   },
 
-  'an id never repeats: not with trigger, and not after delete': async (subject) => {
-    const [{ schedules, coordination }] = subject.nodes;
+  'an id never repeats: not with trigger, and not after delete': async ([{ schedules, coordination }], subject) => {
     const at = Date.now();
     for (const input of [1, 2]) {
       await schedules.set('again', { at, queue: 'jobs', input }, longTimeout);
@@ -129,8 +125,7 @@ const cases: Cases<Subject> = {
     for (const verb of ['pause', 'resume', 'trigger'] as const) await failure('NOT_FOUND', schedules[verb]('again'));
   },
 
-  'a missed tick starts late, or is counted': async (subject) => {
-    const [node] = subject.nodes;
+  'a missed tick starts late, or is counted': async ([node]) => {
     for (const [missed, state] of [['latest', 'open'] as const, ['skip', 'missed'] as const]) {
       await node.schedules.set(missed, { at: Date.now() - hourMs, queue: 'jobs', missed }, longTimeout);
       const { recent, counts } = await once(node, missed, (found) => found.state === 'ended');
@@ -138,8 +133,7 @@ const cases: Cases<Subject> = {
     }
   },
 
-  'a tick that overlaps is skipped, queued or allowed, or cancels': async (subject) => {
-    const [node] = subject.nodes;
+  'a tick that overlaps is skipped, queued or allowed, or cancels': async ([node]) => {
     const { schedules, coordination } = node;
     const expected = { skip: 'skipped open', queue: 'open cancelled', allow: 'open open', cancel: 'open cancelled' };
     for (const overlap of ['skip', 'queue', 'allow', 'cancel'] as const) {
@@ -155,8 +149,7 @@ const cases: Cases<Subject> = {
     }
   },
 
-  'schedules are listed and deleted by prefix, beyond a page': async (subject) => {
-    const [a, b] = three(subject);
+  'schedules are listed and deleted by prefix, beyond a page': async ([a, b]) => {
     const names = numbers(120).map((index) => `user/${1_000 + index}`);
     await Promise.all(['user', 'users', ...names].map((name) => a.schedules.set(name, hourly, longTimeout)));
     const listed = (options = {}): Promise<string[]> =>
@@ -168,8 +161,7 @@ const cases: Cases<Subject> = {
     assert.deepEqual(await listed(), ['user', 'users']);
   },
 
-  'a wrong definition is refused, and names its field': async (subject) => {
-    const [{ schedules }] = subject.nodes;
+  'a wrong definition is refused, and names its field': async ([{ schedules }]) => {
     const wrong: readonly (readonly [field: string, timing: object])[] = [
       ['cron', {}],
       ['cron', { cron: '61 * * * *' }],
@@ -195,4 +187,4 @@ const cases: Cases<Subject> = {
 };
 
 /** Declares the tests that an implementation of `Schedules` must pass. */
-export const schedulesConformance = suite(cases);
+export const schedulesConformance = suiteWith(three<SchedulesNode>, cases);

@@ -30,18 +30,20 @@ export interface AgentNode {
   register(agent: string, handler?: AgentHandler): Promise<unknown>;
 }
 
-export type Cases<Subject> = Readonly<Record<string, (subject: Subject) => Promise<void>>>;
+export type Cases<Given, Subject = Given> = Readonly<Record<string, (given: Given, subject: Subject) => Promise<void>>>;
+export type Three<T> = [T, T, T];
 
-/** Returns a function that declares each case as a test with its own subject. */
-export function suite<Subject extends ConformanceSubject>(
-  cases: Cases<Subject>,
+/** Returns a function that declares each case as a test with its own subject, and with what `setUp` makes of that. */
+export function suiteWith<Subject extends ConformanceSubject, Given>(
+  setUp: (subject: Subject) => Given | Promise<Given>,
+  cases: NoInfer<Cases<Given, Subject>>,
 ): (options: ConformanceOptions<Subject>) => void {
   return ({ test, create }) => {
     for (const [name, body] of Object.entries(cases)) {
       test(name, async () => {
         const subject = await create();
         try {
-          await body(subject);
+          await body(await setUp(subject), subject);
         } finally {
           await subject.stop();
         }
@@ -50,9 +52,13 @@ export function suite<Subject extends ConformanceSubject>(
   };
 }
 
+export const suite = <Subject extends ConformanceSubject>(
+  cases: Cases<Subject>,
+): ((options: ConformanceOptions<Subject>) => void) => suiteWith((subject: Subject) => subject, cases);
+
 export const nodeAt = <Node>({ nodes }: MeshSubject<Node>, index: number): Node => nodes[index % nodes.length] as Node;
 
-export const three = <Node>(subject: MeshSubject<Node>): [Node, Node, Node] => [
+export const three = <Node>(subject: MeshSubject<Node>): Three<Node> => [
   nodeAt(subject, 0),
   nodeAt(subject, 1),
   nodeAt(subject, 2),
