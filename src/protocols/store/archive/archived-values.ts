@@ -4,7 +4,7 @@ import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { FetchChunks } from '../values/tree-walk.ts';
 import type { ValueArchive } from '../values/value-archive.ts';
-import type { ArchiveSource, ArchiveStores } from './archive.ts';
+import type { ArchiveSettings, ArchiveSource } from './archive.ts';
 import {
   blocksFrom,
   chunksFrom,
@@ -25,11 +25,9 @@ const checksAtOnce = 2;
 /** About as many bytes as `uploadsAtOnce` other blocks, so that a slow store finishes one as often. */
 const packsAtOnce = 6;
 
-export interface ArchivedValuesParts {
+export interface ArchivedValuesParts extends Pick<ArchiveSettings, 'stores' | 'coldAfterMs'> {
   readonly source: ArchiveSource;
   readonly part: ArchivePart;
-  readonly stores: ArchiveStores;
-  readonly coldAfterMs: number;
   /** Returns true if an entry or a snapshot that has yet to be written may need the value. */
   readonly isWanted: (value: ValueReference) => boolean;
   readonly isOutrun: () => boolean;

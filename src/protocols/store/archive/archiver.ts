@@ -71,7 +71,6 @@ export class Archiver {
   /** Whether this process has looked for expired groups. */
   #hasSwept = false;
   #earliest: number | undefined;
-  readonly #failures: Failures;
   #flush: { readonly at: number; readonly resolve: () => void } | undefined;
   // On the monotonic clock.
   #behindSince: number;
@@ -87,19 +86,15 @@ export class Archiver {
     const { signal } = this.#stopping;
     this.#parts = parts;
     this.#source = source;
-    this.#failures = parts.failures;
     this.#part = new ArchivePart(parts.stores, source.group, signal);
     this.#feeds = new FeedBacklog(parts.journal, parts.keepsFeeds);
-    this.#audit = new Audit({ ...parts, source, signal, part: this.#part, onSnapshotDue: this.#wake });
+    const common = { ...parts, source, signal, part: this.#part };
+    this.#audit = new Audit({ ...common, onSnapshotDue: this.#wake });
     this.#behindSince = this.#now;
     this.#turns = new Alarm(source.clock, () => this.#turn());
     this.#expiry = new Alarm(source.clock, () => this.#expire());
     this.values = new ArchivedValues({
-      source,
-      signal,
-      part: this.#part,
-      stores: parts.stores,
-      coldAfterMs: parts.coldAfterMs,
+      ...common,
       isOutrun: () => this.#isOutrun,
       isWanted: (value) => this.#writer?.isTakingSnapshot === true || this.#backlog.usesAfter(this.#archived, value),
     });
@@ -140,7 +135,7 @@ export class Archiver {
       location: this.#parts.stores.root.location,
       lagMs: Math.round(Math.max(0, this.#now - this.#lackingSince)),
       earliest: this.#earliest,
-      failure: this.#failures.worst ?? this.#audit.failureOf(this.#log),
+      failure: this.#parts.failures.worst ?? this.#audit.failureOf(this.#log),
     };
   }
 
@@ -190,7 +185,7 @@ export class Archiver {
 
   get #isOutrun(): boolean {
     const lagMs = this.#now - this.#behindSince;
-    if (lagMs < outrun.leastLagMs || lagMs > outrun.mostLagMs || this.#failures.has('writing')) return false;
+    if (lagMs < outrun.leastLagMs || lagMs > outrun.mostLagMs || this.#parts.failures.has('writing')) return false;
     return this.#backlog.usesBytesAfter(this.#archived, outrun.leastBytes);
   }
 
@@ -210,7 +205,7 @@ export class Archiver {
   async #turn(): Promise<void> {
     const began = this.#now;
     this.#isBusy = true;
-    const restMs = await this.#failures.attempt('writing', () => this.#work());
+    const restMs = await this.#parts.failures.attempt('writing', () => this.#work());
     this.#isBusy = false;
     if (this.#stopping.signal.aborted) return;
     if (restMs === undefined) {
@@ -378,7 +373,7 @@ export class Archiver {
   async #expire(): Promise<void> {
     const { heldHead, keepMs } = this.#parts;
     const part = this.#part;
-    await this.#failures.attempt('deleting', async () => {
+    await this.#parts.failures.attempt('deleting', async () => {
       const { date } = this.#source.replica();
       const base =
         this.#writer &&
@@ -393,7 +388,7 @@ export class Archiver {
       this.#earliest = await part.earliest();
     });
     // A container may be replaced long before the usual interval has passed.
-    const isSoon = this.#failures.has('deleting') || (!this.#hasSwept && this.#rank === 0);
+    const isSoon = this.#parts.failures.has('deleting') || (!this.#hasSwept && this.#rank === 0);
     const waitMs = isSoon ? this.#checkMs : snapshotIntervalMs(keepMs) / 4;
     if (!this.#stopping.signal.aborted) this.#expiry.set(this.#now + waitMs);
   }

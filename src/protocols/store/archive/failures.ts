@@ -1,10 +1,11 @@
 /** Remembers why work on the archive fails, and logs the beginning and the end of an outage once. */
 import { messageOf, QuorateError } from '../../../base/errors.ts';
+import type { ArchiveStores } from './archive.ts';
 
 type Work = 'writing' | 'leasing' | 'deleting';
 
 export interface FailureParts {
-  readonly location: string;
+  readonly stores: ArchiveStores;
   readonly signal: AbortSignal;
   /** A sentence that says what an outage means for the mesh. */
   readonly consequence: string;
@@ -30,7 +31,8 @@ export class Failures {
 
   /** Returns undefined if the work fails. The failure stands until the same work succeeds. */
   async attempt<T>(what: Work, work: () => Promise<T>): Promise<T | undefined> {
-    const { report, location, signal, onError, consequence } = this.#parts;
+    const { report, stores, signal, onError, consequence } = this.#parts;
+    const { location } = stores.root;
     const messages = this.#messages;
     try {
       const result = await work();

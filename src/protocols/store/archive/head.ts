@@ -21,43 +21,36 @@ const maxSkewMs = 300_000;
 
 const maxTerms = 100;
 
-/** The time during which one group is the current one. */
-export interface Term {
-  readonly group: string;
-  /** The node that renewed the lease last. It is empty after a promotion, until the group runs. */
-  readonly writer: string;
-  /** In milliseconds since 1970. */
-  readonly since: number;
-  /** True once the group has a snapshot. Until then, the state of the mesh is that of the term before. */
-  readonly isStored: boolean;
-  /** The number of the last entry at the last renewal. A log that ends earlier has lost its end. */
-  readonly lastEntry?: number | undefined;
-}
+const whole = v.pipe(v.number(), v.safeInteger());
 
-export interface Head {
-  readonly mesh: string;
+const term = v.object({
+  group: v.pipe(v.string(), v.regex(/^[\da-f]{64}$/)),
+  /** The node that renewed the lease last. It is empty after a promotion, until the group runs. */
+  writer: v.string(),
+  /** In milliseconds since 1970. */
+  since: whole,
+  /** True once the group has a snapshot. Until then, the state of the mesh is that of the term before. */
+  isStored: v.boolean(),
+  /** The number of the last entry at the last renewal. A log that ends earlier has lost its end. */
+  lastEntry: v.optional(whole),
+});
+/** The time during which one group is the current one. */
+export type Term = Readonly<v.InferOutput<typeof term>>;
+
+const schema = v.object({
+  mesh: v.string(),
   /** The current term, and then the earlier ones. */
-  readonly terms: readonly [Term, ...Term[]];
-  readonly beat: number;
+  terms: v.tupleWithRest([term], term),
+  beat: whole,
   /** True if the writer has stopped, and the archive has all that it confirmed. */
-  readonly isReleased: boolean;
+  isReleased: v.boolean(),
   /** True if an empty node asks the writer to hand over. */
-  readonly isWanted: boolean;
-}
+  isWanted: v.boolean(),
+});
+export type Head = Readonly<v.InferOutput<typeof schema>>;
 
 /** What a restore or a recovery leaves for its new group: the beat that it may succeed, or that it is a copy. */
 export type Claim = number | 'any' | 'copy';
-
-const whole = v.pipe(v.number(), v.safeInteger());
-const group = v.pipe(v.string(), v.regex(/^[\da-f]{64}$/));
-const term = v.object({ group, writer: v.string(), since: whole, isStored: v.boolean(), lastEntry: v.optional(whole) });
-const schema = v.object({
-  mesh: v.string(),
-  terms: v.tupleWithRest([term], term),
-  beat: whole,
-  isReleased: v.boolean(),
-  isWanted: v.boolean(),
-});
 
 const digestOf = (text: string): string => hashOf(Buffer.from(text));
 

@@ -9,7 +9,8 @@
 import { QuorateError } from '../../../base/errors.ts';
 import { type Clock, delay } from '../../../base/runtime/clock.ts';
 import { Deadline, within } from '../../../base/runtime/waiting.ts';
-import type { ArchiveSource, ArchiveStores } from './archive.ts';
+import type { ArchiveOwner, ArchiveSource, ArchiveStores } from './archive.ts';
+import type { Failures } from './failures.ts';
 import { groupKey } from './format.ts';
 import {
   type Claim,
@@ -38,14 +39,13 @@ export interface LeaseParts {
   readonly source: Pick<ArchiveSource, 'identity' | 'clock' | 'mesh' | 'group' | 'definition' | 'ancestors'>;
   readonly stores: ArchiveStores;
   readonly takeOver: boolean;
-  readonly claim: Claim | undefined;
+  readonly claim?: Claim | undefined;
   readonly signal: AbortSignal;
   /** Returns the number of the log's last entry, if the group can be restored. */
   readonly lastEntry: () => number | undefined;
-  /** Returns true for a group that this node has left because it had decided nothing. Its lease counts for nothing. */
-  readonly wasBlank: (group: string) => boolean;
-  /** Reports a failure of the work, and then resolves with undefined. */
-  readonly attempt: <T>(work: () => Promise<T>) => Promise<T | undefined>;
+  /** The lease of a group that was blank counts for nothing. */
+  readonly owner: Pick<ArchiveOwner, 'wasBlank'>;
+  readonly failures: Failures;
   /** Called whenever a getter may have changed. */
   readonly onChange: () => void;
 }
@@ -95,10 +95,11 @@ export class HeadLease {
 
   /** Resolves when the validator stops. */
   async run(): Promise<void> {
-    const { takeOver, attempt, onChange } = this.#parts;
+    const { takeOver, failures, onChange } = this.#parts;
     const signal = AbortSignal.any([this.#parts.signal, this.#closing.signal]);
     while (!signal.aborted) {
-      const looking = attempt(() => this.#bounded((limit) => this.#look(limit))).then((isSettled) => ({ isSettled }));
+      const look = (): Promise<boolean> => this.#bounded((limit) => this.#look(limit));
+      const looking = failures.attempt('leasing', look).then((isSettled) => ({ isSettled }));
       this.#looking = looking;
       let outcome: Awaited<typeof looking> | undefined;
       while (outcome === undefined && !signal.aborted) {
@@ -115,10 +116,10 @@ export class HeadLease {
 
   /** Lets a successor begin at once. The group must confirm nothing more, and the archive must have all of it. */
   async release(): Promise<void> {
-    const { attempt, source, signal } = this.#parts;
+    const { failures, source, signal } = this.#parts;
     this.#closing.abort();
     await this.#looking;
-    await attempt(async () => {
+    await failures.attempt('leasing', async () => {
       while (this.role === 'current') {
         const seen = await this.#object.read(signal);
         if (seen.head?.terms[0].group !== source.group) return;
@@ -190,7 +191,7 @@ export class HeadLease {
   }
 
   #isVoid(head: Head | undefined): boolean {
-    return head?.terms.every(({ group }) => this.#parts.wasBlank(group)) === true;
+    return head?.terms.every(({ group }) => this.#parts.owner.wasBlank(group)) === true;
   }
 
   /** Decides the role of a group that the head does not name, and takes the head if the group is entitled to it. */
@@ -233,11 +234,11 @@ export class HeadLease {
 
   /** Returns true if no other group in an archive without a head could be the current one. */
   async #isOnlyHeir(signal: AbortSignal): Promise<boolean> {
-    const { stores, source, wasBlank } = this.#parts;
+    const { stores, source, owner } = this.#parts;
     const listed = (await listGroups(stores, '', signal)).filter(({ mesh, newest }) => mesh === source.mesh && newest);
     const ongoing = { modifiedAt: Number.POSITIVE_INFINITY };
     const first = listed.find(({ group }) => group === source.group)?.first ?? ongoing;
-    const others = listed.filter(({ group }) => group !== source.group && !wasBlank(group));
+    const others = listed.filter(({ group }) => group !== source.group && !owner.wasBlank(group));
     const own = { ...source, isCopy: false, first, last: ongoing };
     return rolesIn(undefined, [own, ...others]).get(source.group) === 'current';
   }

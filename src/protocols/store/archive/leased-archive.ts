@@ -40,18 +40,12 @@ export class LeasedArchive implements ValidatorArchive {
   #isFarBehind = false;
 
   constructor(source: ArchiveSource, parts: LeasedArchiveParts) {
-    const { stores, report, owner, claim, takeOver = false } = parts;
+    const { takeOver = false } = parts;
     const { signal } = this.#stopping;
     const consequence = takeOver
       ? 'The mesh tries again, and confirms nothing after about ten seconds.'
       : 'The mesh goes on, and tries again.';
-    const failures = new Failures({
-      location: stores.root.location,
-      signal,
-      consequence,
-      report,
-      onError: source.onError,
-    });
+    const failures = new Failures({ ...parts, signal, consequence, onError: source.onError });
     const heldHead = (): Head | undefined =>
       this.role === 'current' && this.mayConfirm ? this.#lease.head : undefined;
     this.#source = source;
@@ -59,14 +53,12 @@ export class LeasedArchive implements ValidatorArchive {
     this.#archiver = new Archiver(source, { ...parts, failures, heldHead });
     this.values = this.#archiver.values;
     this.#lease = new HeadLease({
+      ...parts,
       source,
-      stores,
       takeOver,
-      claim,
       signal,
+      failures,
       lastEntry: () => this.#archiver.lastEntry,
-      wasBlank: (group) => owner.wasBlank(group),
-      attempt: (work) => failures.attempt('leasing', work),
       onChange: () => this.#onLease(),
     });
   }

@@ -8,6 +8,7 @@ import { readPageBytes } from '../../../storage/tree/stored-pages.ts';
 import { encodeStable } from '../../pbft/encoding.ts';
 import { CoordinationMachine } from '../machine/machine.ts';
 import { localFirst } from '../values/tree-walk.ts';
+import { pagesOf } from '../values/value-store.ts';
 import type { ArchiveSource } from './archive.ts';
 import type { ArchivedValues } from './archived-values.ts';
 import { blocksFrom, inParallel, ofPage, type UploadRound } from './blocks.ts';
@@ -74,11 +75,7 @@ export class SnapshotUpload {
     const tree = new RowTree(source.pages, { cacheBytes: 1 << 20 });
     tree.open(this.#root);
     const known = new CoordinationMachine([], undefined, { tree }).values;
-    for (
-      let some = known.after(undefined, valuesPerStep);
-      some.length > 0;
-      some = known.after(some.at(-1), valuesPerStep)
-    ) {
+    for (const some of pagesOf(known, valuesPerStep)) {
       for (const value of some.filter(({ state }) => state === 'used')) {
         this.roots.add(value.hash);
         if (log.blocks.has(value.hash)) continue;

@@ -7,7 +7,7 @@
 import { ignoring } from '../../../base/catching.ts';
 import { addCount } from '../../../base/collections/maps.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
-import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import { pause } from '../../../base/runtime/clock.ts';
 import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import { inSlices, type Sliced } from '../../../base/runtime/slices.ts';
 import { within } from '../../../base/runtime/waiting.ts';
@@ -15,10 +15,9 @@ import { type Hash, hashOf } from '../../../storage/chunk-store.ts';
 import type { MachineValues } from '../machine/row-store.ts';
 import { keyOf } from './carrier.ts';
 import type { ColdMarks } from './cold-marks.ts';
-import { Cooling } from './cooling.ts';
-import { holderOf } from './released-values.ts';
+import { Cooling, type CoolingParts } from './cooling.ts';
+import { holderOf, holdsWhole } from './released-values.ts';
 import { dataPartsOf, type FetchChunks, localFirst, type Supply } from './tree-walk.ts';
-import type { ValueArchive } from './value-archive.ts';
 import type { ValueStore } from './value-store.ts';
 
 const maxWakes = 16;
@@ -35,19 +34,15 @@ const [auditMs, auditBytes] = [60_000, 256 << 10];
 /** `unknown`: the archive does not have the value. `unavailable`: the store fails. `stranded`: the option is gone. */
 export type Woken = 'whole' | 'unknown' | 'unavailable' | 'stranded';
 
-export interface ColdParts {
-  readonly archive: ValueArchive;
+export interface ColdParts extends Omit<CoolingParts, 'evict'> {
   readonly store: ValueStore;
   readonly marks: ColdMarks;
   readonly values: MachineValues;
-  readonly clock: Clock;
-  readonly signal: AbortSignal;
   readonly peers: () => Supply;
   /** Stores a value, and resolves with whether it is whole. */
   readonly fill: (value: ValueReference, fetch: FetchChunks) => Promise<boolean>;
   /** Asks for a sweep. */
   readonly onChanged: () => void;
-  readonly onError: (error: unknown) => void;
 }
 
 export class ColdValues {
@@ -103,7 +98,7 @@ export class ColdValues {
     const end = (): void => {
       addCount(this.#fills, key, -1);
       if (this.#parts.signal.aborted) return;
-      if (this.#isHere(value)) {
+      if (holdsWhole(this.#parts.store, value)) {
         this.#gone.delete(key);
         if (this.#parts.values.stateOf(value) !== undefined) this.#cooling.touch(value);
       } else if (this.includes(value)) this.#leave(value);
@@ -177,11 +172,11 @@ export class ColdValues {
   }
 
   *#unsorted(last: ValueReference | undefined): Sliced<ValueReference[]> {
-    const { values } = this.#parts;
+    const { store, values } = this.#parts;
     const found: ValueReference[] = [];
     for (let page = values.after(last, pageValues); page.length > 0; page = values.after(page.at(-1), pageValues)) {
       for (const value of page.filter(({ state }) => state === 'used')) {
-        if (this.#isHere(value)) this.onFound(value);
+        if (holdsWhole(store, value)) this.onFound(value);
         // A crash may have left a part of it.
         else if (this.includes(value)) this.#leave(value);
         else if (this.#mayLeave(value) && found.push(value) === probeValues) return found;
@@ -195,7 +190,8 @@ export class ColdValues {
     const { store, values: known } = this.#parts;
     for (const value of values) {
       // Nobody has vouched for the archive's copy, so a part that is here stays, and is completed.
-      const isAbsent = !this.#isHere(value) && store.chunk(value.hash) === undefined && !store.damaged.has(value.hash);
+      const isAbsent =
+        !holdsWhole(store, value) && store.chunk(value.hash) === undefined && !store.damaged.has(value.hash);
       if (isAbsent && known.stateOf(value) === 'used') this.#leave(value);
       yield;
     }
@@ -204,10 +200,6 @@ export class ColdValues {
   #mayLeave(value: ValueReference): boolean {
     const { archive } = this.#parts;
     return Number.isFinite(archive.coldAfterMs) && archive.has(value) !== false && !this.#gone.has(keyOf(value));
-  }
-
-  #isHere(value: ValueReference): boolean {
-    return this.#parts.store.holdOf(value.hash, holderOf(value))?.isWhole === true;
   }
 
   #leave(value: ValueReference): void {
@@ -269,12 +261,7 @@ export class ColdValues {
       const found = new Map<Hash, Uint8Array>();
       const data = hashes.filter((hash) => !lists.has(hash));
       if (data.length > 0) await checked(data, (hash, chunk) => found.set(hash, chunk));
-      await localFirst(
-        this.#parts.clock,
-        (hash) => lists.get(hash) ?? found.get(hash),
-        undefined,
-        signal,
-      )(hashes, onChunk);
+      await localFirst(clock, (hash) => lists.get(hash) ?? found.get(hash), undefined, signal)(hashes, onChunk);
     };
   }
 

@@ -8,7 +8,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { every } from '../../../base/runtime/clock.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
-import { PeerChannels, type PeerChannelsOptions } from '../../../p2p/channels/peer-channels.ts';
+import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
 import { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { type Group, quorum } from '../../pbft/group.ts';
@@ -24,7 +24,7 @@ import {
   valuesProtocol,
   wakesProtocol,
 } from './frames.ts';
-import { Pushes } from './pushes.ts';
+import { Pushes, type PushesParts } from './pushes.ts';
 import { reading } from './reading.ts';
 import { type FetchChunks, localFirst } from './tree-walk.ts';
 import { Upload } from './upload.ts';
@@ -40,16 +40,11 @@ export const graceMs = 5_000;
 
 const knownAnswer = v.strictTuple([v.array(v.boolean())]);
 
-export interface GroupValuesParts extends Pick<Runtime, 'clock' | 'onError'> {
-  readonly network: PeerChannelsOptions['network'];
-  readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
+export interface GroupValuesParts extends PushesParts, Pick<Runtime, 'onError'> {
   /** Returns the validators of an epoch, by default the current one. */
   readonly group: (epoch?: number) => Group | undefined;
-  /** Undefined unless this node runs a validator. */
-  readonly replicator: () => ValueReplicator | undefined;
   /** Reads the agreed state, linearizably. */
   readonly query: (query: Uint8Array, signal: AbortSignal) => Promise<Uint8Array>;
-  readonly onMalformed: (peer: NodeId) => void;
 }
 
 export class GroupValues implements ValueCarrier {
@@ -85,7 +80,7 @@ export class GroupValues implements ValueCarrier {
       pauses: true,
       shared: true,
     } as const;
-    this.#wakes = new Wakes({ ...framing, protocol: wakesProtocol }, parts.replicator, parts.onMalformed);
+    this.#wakes = new Wakes({ ...framing, protocol: wakesProtocol }, parts);
     this.#pushes = new Pushes(parts, (...asked) => this.#keep(...asked));
     this.#frames = new PeerChannels({
       ...framing,

@@ -32,6 +32,7 @@ const maxUnanswered = 64;
 const trustedMs = 1_000;
 
 export interface PushesParts extends Pick<PeerChannelsOptions, 'network' | 'clock' | 'ensureConnected'> {
+  /** Undefined unless this node runs a validator. */
   readonly replicator: () => ValueReplicator | undefined;
   readonly onMalformed: (peer: NodeId) => void;
 }

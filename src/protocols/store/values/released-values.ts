@@ -40,6 +40,8 @@ interface Released extends ValueReference {
 
 /** A validator holds a value under its size, because a hash that is declared with a wrong size is another value. */
 export const holderOf = ({ bytes }: ValueReference): string => String(bytes);
+export const holdsWhole = (store: ValueStore, value: ValueReference): boolean =>
+  store.holdOf(value.hash, holderOf(value))?.isWhole === true;
 
 export class ReleasedValues {
   readonly #parts: ReleasedParts;

@@ -20,11 +20,11 @@ import { listEntries } from './chunk-tree.ts';
 import { ColdMarks } from './cold-marks.ts';
 import { ColdValues } from './cold-values.ts';
 import { slowedWhile } from './intake.ts';
-import { holderOf, type ReleasedParts, ReleasedValues } from './released-values.ts';
+import { holderOf, holdsWhole, type ReleasedParts, ReleasedValues } from './released-values.ts';
 import { type Flaw, localFirst, type Supply } from './tree-walk.ts';
 import type { ValueArchive } from './value-archive.ts';
 import { type Round, scrubForEver } from './value-scrub.ts';
-import { type Hold, ValueStore } from './value-store.ts';
+import { type Hold, pagesOf, ValueStore } from './value-store.ts';
 
 /** How long an upload waits for this replica to execute its reservation, and the archive for an upload, in milliseconds. */
 const lagMs = 1_000;
@@ -294,7 +294,7 @@ export class ValueReplicator {
     await this.#uploads.get(keyOf(value));
     signal.throwIfAborted();
     if (this.cold?.includes(value)) return 'done';
-    if (this.#has(value)) {
+    if (holdsWhole(this.#store, value)) {
       this.cold?.onFound(value);
       return 'done';
     }
@@ -307,10 +307,6 @@ export class ValueReplicator {
     if (rescued === 'whole') return 'done';
     if (!supply.isExhausted()) return 'failed';
     return rescued === 'unavailable' ? rescued : 'lost';
-  }
-
-  #has(value: ValueReference): boolean {
-    return this.#store.holdOf(value.hash, holderOf(value))?.isWhole === true;
   }
 
   #sweepIn(ms: number): void {
@@ -328,16 +324,9 @@ export class ValueReplicator {
     const began = clock.now();
     await this.#store.collect(signal);
     await inSlices(this.#parts.clock, this.#store.dropDamagedOrphans(), signal);
-    await inSlices(
-      this.#parts.clock,
-      this.#findReleased<Hold>((last) => this.#store.held(last, pageValues)),
-      signal,
-    );
-    await inSlices(
-      this.#parts.clock,
-      this.#findReleased((last) => this.#marks.after(last, pageValues)),
-      signal,
-    );
+    const holds = pagesOf<Hold>({ after: (last, limit) => this.#store.held(last, limit) }, pageValues);
+    await inSlices(clock, this.#findReleased(holds), signal);
+    await inSlices(clock, this.#findReleased(pagesOf(this.#marks, pageValues)), signal);
     this.#missing = await inSlices(this.#parts.clock, this.#countMissing(), signal);
     const costMs = clock.now() - began;
     const [repairs, asked] = [supply(undefined, signal), [...this.#store.damaged]];
@@ -359,8 +348,8 @@ export class ValueReplicator {
     this.#sweepIn(isDone ? Number.POSITIVE_INFINITY : Math.max(restMs, 10 * costMs));
   }
 
-  *#findReleased<T extends ValueReference = ValueReference>(after: (last?: T) => T[]): Sliced<void> {
-    for (let holds = after(); holds.length > 0; holds = after(holds.at(-1))) {
+  *#findReleased(pages: Iterable<readonly ValueReference[]>): Sliced<void> {
+    for (const holds of pages) {
       for (const hold of holds) {
         if (this.#parts.values.stateOf(hold) !== undefined || this.#released.add(hold)) continue;
         this.#sweepIn(this.#parts.graceMs);
@@ -387,13 +376,10 @@ export class ValueReplicator {
 
   /** Yields the used values that are neither whole here nor cold, a page of the machine's values at a time. */
   *#lacking(): Generator<ValueReference[], void> {
-    const { values } = this.#parts;
-    for (
-      let page = values.after(undefined, pageValues);
-      page.length > 0;
-      page = values.after(page.at(-1), pageValues)
-    ) {
-      yield page.filter((value) => value.state === 'used' && !this.cold?.includes(value) && !this.#has(value));
+    for (const page of pagesOf(this.#parts.values, pageValues)) {
+      yield page.filter(
+        (value) => value.state === 'used' && !this.cold?.includes(value) && !holdsWhole(this.#store, value),
+      );
     }
   }
 

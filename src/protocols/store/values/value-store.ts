@@ -29,6 +29,14 @@ export interface Hold extends ValueReference {
 
 const nameOf = (hash: Hash, holder: string): string => `h${hash}${holder}`;
 
+/** Yields a list page by page. Each page is read only when it is due, so the list may change in between. */
+export function* pagesOf<T>(
+  list: { after(last: NoInfer<T> | undefined, limit: number): T[] },
+  limit: number,
+): Generator<T[]> {
+  for (let page = list.after(undefined, limit); page.length > 0; page = list.after(page.at(-1), limit)) yield page;
+}
+
 export class ValueStore {
   readonly #store: ChunkStore;
   readonly #chunks: CountedChunks;

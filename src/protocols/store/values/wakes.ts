@@ -7,7 +7,7 @@ import { PeerChannels, type PeerChannelsOptions } from '../../../p2p/channels/pe
 import { keyOf, type Loading } from './carrier.ts';
 import type { Woken } from './cold-values.ts';
 import { decodeWakeFrame, encodeWakeFrame, type WakeFrame } from './frames.ts';
-import type { ValueReplicator } from './value-replicator.ts';
+import type { PushesParts } from './pushes.ts';
 import { WakeServer } from './wake-server.ts';
 
 const askAgainMs = 500;
@@ -23,11 +23,7 @@ export class Wakes {
   readonly #channels: PeerChannels;
   readonly #listeners = new Set<Listener>();
 
-  constructor(
-    options: Omit<PeerChannelsOptions, 'onFrame'>,
-    replicator: () => ValueReplicator | undefined,
-    onMalformed: (peer: NodeId) => void,
-  ) {
+  constructor(options: Omit<PeerChannelsOptions, 'onFrame'>, { replicator, onMalformed }: PushesParts) {
     this.#clock = options.clock;
     this.#channels = new PeerChannels({
       ...options,
