@@ -9,7 +9,7 @@ import { spawnSync } from 'node:child_process';
 import { accessSync, chmodSync, constants, lstatSync, mkdirSync, readdirSync, statSync, symlinkSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { isOneOf, isSystemError } from '../base/catching.ts';
+import { attempt, isOneOf, isSystemError } from '../base/catching.ts';
 import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import { isOpenToOthers, type System, systemOf } from '../base/system.ts';
 
@@ -106,11 +106,9 @@ function temporaryAtLogin(env: NodeJS.ProcessEnv, { temporaryQuery }: System): s
 export function socketsInAll([first, ...others]: readonly [string, ...string[]]): string[] {
   const found = new Map(controlSockets(first).map((path) => [basename(path), path]));
   for (const directory of others) {
-    try {
-      for (const path of controlSockets(directory)) if (!found.has(basename(path))) found.set(basename(path), path);
-    } catch (error) {
-      if (!isQuorateError(error)) throw error; // No node of this user would use that directory.
-    }
+    // No node of this user would use a directory that is refused.
+    const paths = attempt(() => controlSockets(directory), isQuorateError) ?? [];
+    for (const path of paths) if (!found.has(basename(path))) found.set(basename(path), path);
   }
   return [...found.values()];
 }
@@ -129,12 +127,7 @@ export function prepareControlDirectory(directory: string): void {
  */
 export function controlSockets(directory: string): string[] {
   return explained(directory, () => {
-    try {
-      requireOwn(directory);
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []; // No node has ever run here.
-      throw error;
-    }
+    if (attempt(() => requireOwn(directory), 'ENOENT') === undefined) return []; // No node has ever run here.
     const paths = readdirSync(directory)
       .sort()
       .map((name) => join(directory, name));

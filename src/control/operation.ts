@@ -6,6 +6,7 @@
 
 import * as v from 'valibot';
 import type { Need, Principal, Resource, Verbs } from '../base/access/access.ts';
+import { getOrInsert } from '../base/collections/maps.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Mesh } from '../node/mesh.ts';
 import type { Facts } from './facts.ts';
@@ -114,13 +115,10 @@ export function operation<Of extends Fields, Answer>(declared: Operation<Of, Ans
 
 const schemas = new WeakMap<Fields, v.GenericSchema<Input<Fields>>>();
 
-function schemaOf(fields: Fields): v.GenericSchema<Input<Fields>> {
-  const known = schemas.get(fields);
-  if (known !== undefined) return known;
-  const made = v.strictObject(Object.fromEntries(Object.entries(fields).map(([name, { schema }]) => [name, schema])));
-  schemas.set(fields, made);
-  return made;
-}
+const schemaOf = (fields: Fields): v.GenericSchema<Input<Fields>> =>
+  getOrInsert(schemas, fields, () =>
+    v.strictObject(Object.fromEntries(Object.entries(fields).map(([name, { schema }]) => [name, schema]))),
+  );
 
 /** Validates the input against the declared fields. Throws `INVALID_ARGUMENT` with a list of the invalid ones. */
 export function checkInput({ name, input: fields, check }: Signature, received: unknown): Input<Fields> {

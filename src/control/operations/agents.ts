@@ -66,11 +66,7 @@ export const agents = operation({
     if (all !== undefined) {
       if (asked.limit === 0) return [];
       return lacking(homes, (onAbsent) =>
-        collect(mesh.agents.all(all, { prefix, signal, onAbsent }), {
-          limit: asked.limit,
-          values: [],
-          narrowing: '--prefix',
-        }),
+        collect(mesh.agents.all(all, { prefix, signal, onAbsent }), { limit: asked.limit, narrowing: '--prefix' }),
       );
     }
     const records = await find(mesh, asked);

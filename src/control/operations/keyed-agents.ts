@@ -54,7 +54,7 @@ export const keyedAgents: readonly Operation[] = [
         const how = { signal, onAbsent };
         const found =
           kind === undefined ? inAllKinds(agents, prefix, how) : agents.all(kind, { prefix, ...range, ...how });
-        return collect<KeyedRow>(found, { limit: most, values: [], narrowing: '--prefix' });
+        return collect<KeyedRow>(found, { limit: most, narrowing: '--prefix' });
       }),
   }),
   operation({

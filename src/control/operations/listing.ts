@@ -53,8 +53,8 @@ export const tooLong = (narrowing?: string): QuorateError =>
 
 interface Bounds<Item> {
   readonly limit: number | undefined;
-  /** The fields that hold the application's values. */
-  readonly values: readonly (keyof Item)[];
+  /** The fields that hold the application's values, if the items have any. */
+  readonly values?: readonly (keyof Item)[];
   /** The flag that makes the list shorter. */
   readonly narrowing?: string;
 }
@@ -62,7 +62,7 @@ interface Bounds<Item> {
 /** Collects a list. Without a limit it is whole, or else refused: a script must not mistake a part for all. */
 export async function collect<Item extends object>(
   items: AsyncIterable<Item & { readonly omittedBytes?: number }>,
-  { limit: most, values, narrowing }: Bounds<Item>,
+  { limit: most, values = [], narrowing }: Bounds<Item>,
 ): Promise<Item[]> {
   const found: Item[] = [];
   let room = maxListedBytes;

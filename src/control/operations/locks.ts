@@ -71,19 +71,15 @@ const questions: readonly Operation[] = [
     run: (mesh, options, { signal }) => mesh.coordination.held({ ...options, signal }),
     text(found, { nameOf }) {
       if (found.length === 0) return `${paint.dim('No locks are held.')}\n`;
+      const named = (some: readonly { readonly node: string }[]): string => {
+        const names = some.map(({ node }) => nameOf(node));
+        return few(names, maxNamed);
+      };
       const rows = found.map(({ name: of, sort, holders, waiters, waiting }) => [
         of,
         sort,
-        few(
-          holders.map(({ node }) => nameOf(node)),
-          maxNamed,
-        ),
-        waiting === 0
-          ? ''
-          : `${waiting}: ${few(
-              waiters.map(({ node }) => nameOf(node)),
-              maxNamed,
-            )}`,
+        named(holders),
+        waiting === 0 ? '' : `${waiting}: ${named(waiters)}`,
       ]);
       return table(['NAME', 'SORT', 'HELD BY', 'WAITING'], rows);
     },

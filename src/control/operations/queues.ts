@@ -56,7 +56,7 @@ export const queues: readonly Operation[] = [
     input: { queue, limit, timeoutMs },
     async run({ coordination }, { queue: name, limit: most, ...options }, { signal }) {
       const all = coordination.tasks(name).groups({ ...options, signal });
-      const found = await collect<Group>(all, { limit: most, values: [] });
+      const found = await collect<Group>(all, { limit: most });
       return found.sort((a, b) => loadOf(b) - loadOf(a));
     },
     text(found, _, { queue: name }) {

@@ -1,5 +1,5 @@
 /** The reads behind the dashboard's details of a run and of a task. They have no commands, and bounded replies. */
-import { isQuorateError } from '../../base/errors.ts';
+import { ignoring } from '../../base/catching.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
@@ -115,10 +115,8 @@ async function haltedChildren(
       all
         .get(child)
         .status({ largeValues: false, ...waitOptions })
-        .catch((error: unknown) => {
-          // The parent notes a child before it starts it.
-          if (!isQuorateError(error, 'NOT_FOUND')) throw error;
-        }),
+        // The parent notes a child before it starts it.
+        .catch(ignoring('NOT_FOUND')),
     ),
   );
   return new Map(found.flatMap((child) => (child?.delay?.needsRepair ? [[child.id, `${child.delay.message}`]] : [])));

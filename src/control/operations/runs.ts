@@ -122,16 +122,12 @@ function detailsOf({ state, result, error, child, omittedBytes }: Step): string 
 
 export function describeStep({ kind, name, state, tries, child, input, result, error, omittedBytes }: Step): string {
   const failure = error && errorLines(error).join(`\n${' '.repeat(9)}`);
-  return Object.entries({
-    [kind]: name,
-    state,
-    tries,
-    run: child,
-    input,
-    result,
-    error: failure,
-    omitted: omittedBytes && omitted(omittedBytes),
-  })
+  const size = omittedBytes && omitted(omittedBytes);
+  return labelled({ [kind]: name, state, tries, run: child, input, result, error: failure, omitted: size });
+}
+
+/** Formats each field that has a value as a line that begins with its name. */
+export const labelled = (fields: Readonly<Record<string, unknown>>): string =>
+  Object.entries(fields)
     .map(([label, value]) => (value === undefined ? '' : `${paint.dim(label.padEnd(8))} ${plainValue(value)}\n`))
     .join('');
-}

@@ -58,11 +58,7 @@ export const schedules: readonly Operation[] = [
     },
     run: (mesh, { limit: most, without: homes, ...options }, { signal }) =>
       lacking(homes, (onAbsent) =>
-        collect(mesh.schedules.list({ ...options, signal, onAbsent }), {
-          limit: most,
-          values: [],
-          narrowing: '--prefix',
-        }),
+        collect(mesh.schedules.list({ ...options, signal, onAbsent }), { limit: most, narrowing: '--prefix' }),
       ),
     text(all) {
       if (all.length === 0) return `${paint.dim('There are no schedules.')}\n`;

@@ -1,5 +1,5 @@
 /** One screen about a node, its mesh, and the validators. */
-import { isQuorateError } from '../../base/errors.ts';
+import { ignoring } from '../../base/catching.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { founding } from '../diagnosis/agreement.ts';
 import { describeArchive } from '../diagnosis/archive.ts';
@@ -29,10 +29,7 @@ export const status = operation({
     const totals = mesh.infrastructure.limits(); // Refreshes the totals that `mesh.status` returns.
     // Refreshes the usage in `mesh.status`. If the validators do not answer, the rest of the screen says so.
     const usage = readStorage(mesh, { timeoutMs: 1_000, ...options, signal });
-    const validators = await askValidators(mesh, { ...options, signal }).catch((error: unknown) => {
-      if (isQuorateError(error, 'NO_VALIDATORS')) return null;
-      throw error;
-    });
+    const validators = (await askValidators(mesh, { ...options, signal }).catch(ignoring('NO_VALIDATORS'))) ?? null;
     await Promise.all([totals, usage]);
     const [, ...homes] = mesh.homes.list().map(({ name, isOwn, state }) => ({ name, isOwn, state }));
     return { ...mesh.status(), validators, health: mesh.health(), ...(homes.length > 0 && { homes }) };

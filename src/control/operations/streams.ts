@@ -30,11 +30,7 @@ export const streams: readonly Operation[] = [
     input: { prefix: argument('[prefix]', 'only names that start with this', text), limit, without, timeoutMs },
     run: (mesh, { limit: most, without: homes, ...options }, { signal }) =>
       lacking(homes, (onAbsent) =>
-        collect(mesh.streams.list({ ...options, signal, onAbsent }), {
-          limit: most,
-          values: [],
-          narrowing: 'a prefix',
-        }),
+        collect(mesh.streams.list({ ...options, signal, onAbsent }), { limit: most, narrowing: 'a prefix' }),
       ),
     text(all) {
       if (all.length === 0) return `${paint.dim('No stream was found.')}\n`;

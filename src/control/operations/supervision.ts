@@ -72,11 +72,7 @@ export const supervision: readonly Operation[] = [
     input: { prefix: option('--prefix <text>', 'only ids with this prefix', text), limit, without },
     run: (mesh, { limit: most, without: homes, ...options }, { signal }) =>
       lacking(homes, (onAbsent) =>
-        collect(mesh.agents.saved({ ...options, signal, onAbsent }), {
-          limit: most,
-          values: [],
-          narrowing: '--prefix',
-        }),
+        collect(mesh.agents.saved({ ...options, signal, onAbsent }), { limit: most, narrowing: '--prefix' }),
       ),
     text: (saved) =>
       saved.length === 0

@@ -30,6 +30,7 @@ import { ago, paint, plural, table } from '../text.ts';
 import { HeldByClients } from './held.ts';
 import { collect, limit, maxListed, omitted, tooLong } from './listing.ts';
 import { queue, queues } from './queues.ts';
+import { labelled } from './runs.ts';
 import { sameScope } from './scope.ts';
 
 type Info = NonNullable<Awaited<ReturnType<ReturnType<Mesh['coordination']['tasks']>['get']>>>;
@@ -169,9 +170,7 @@ You can leave out the word 'list', unless the queue is named like a command.`,
     text({ key: of, state, group, input, note, question, questionId, error, failure, result }, _, asked) {
       const answer = question && answerTo(asked.queue, of, questionId).command + sameScope(asked);
       const whole = failure === undefined ? error : errorLines(failure).join(`\n${' '.repeat(9)}`);
-      return Object.entries({ state, group, input, note, question, answer, error: whole, result })
-        .map(([label, value]) => (value === undefined ? '' : `${paint.dim(label.padEnd(8))} ${plainValue(value)}\n`))
-        .join('');
+      return labelled({ state, group, input, note, question, answer, error: whole, result });
     },
   }),
   operation({

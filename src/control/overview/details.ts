@@ -22,12 +22,7 @@ export interface FoundPage {
   readonly indexing: readonly string[];
 }
 
-export interface RunPage {
-  readonly workflow: string;
-  readonly state: string;
-  readonly node: string | undefined;
-  readonly startedAt: number;
-  readonly endedAt: number | undefined;
+export interface RunPage extends Pick<RunRow, 'workflow' | 'state' | 'node' | 'startedAt' | 'endedAt'> {
   readonly version: number | undefined;
   readonly parent: string | undefined;
   readonly rerunOf: string | undefined;

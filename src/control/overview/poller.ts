@@ -127,15 +127,12 @@ class OverviewPoller {
     signal.addEventListener('abort', end, { once: true });
     this.#agentsChanged = true;
     void this.#reporting('the agents', () => this.#followAgents(signal), signal);
-    this.#look(variables, calls);
+    const look = (): void => this.#look(variables, calls);
+    look();
     const pauseMs = (): number => askMs * Math.max(1, (this.#value('homes')?.length ?? 0) / homesPerAsk);
     const asking = this.#ask(signal);
     this.#first = asking;
-    void repeat(
-      'this node',
-      () => this.#look(variables, calls),
-      () => lookMs,
-    );
+    void repeat('this node', look, () => lookMs);
     void whenSettled(asking).then(() => repeat('the agreed state', () => this.#ask(signal), pauseMs));
     void repeat(
       'the diagnosis',

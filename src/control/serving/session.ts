@@ -27,15 +27,8 @@ function sharedOn(mesh: Mesh) {
 function poolOf(mesh: Mesh, offer: Offer): Pool {
   const { pools, resuming } = sharedOn(mesh);
   const key = `${offer.type} ${'version' in offer ? offer.version : 1} ${offer.name}`;
-  const pool =
-    pools.get(key) ??
-    new Pool(
-      (latest, workers) => define(mesh, latest, workers),
-      resuming,
-      () => pools.delete(key),
-    );
-  pools.set(key, pool);
-  return pool;
+  const defineHere = (latest: Offer, workers: Workers): Undefine | Promise<Undefine> => define(mesh, latest, workers);
+  return getOrInsert(pools, key, () => new Pool(defineHere, resuming, () => pools.delete(key)));
 }
 
 function define(mesh: Mesh, offer: Offer, workers: Workers): Undefine | Promise<Undefine> {

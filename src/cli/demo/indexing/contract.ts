@@ -1,5 +1,5 @@
 /** The messages between the coordinator and the indexers. Both sides import this file. */
-import type { TextFile } from './term-index.ts';
+import type { Hit, TermCounts, TextFile } from './term-index.ts';
 
 /** The coordinator finds the indexing agents by this capability, not by name. */
 export const capability = 'index-text';
@@ -10,10 +10,7 @@ export interface IndexRequest {
 }
 
 /** Terms and counts are two parallel lists, which takes half the space of a list of pairs. */
-export interface IndexReply {
-  readonly files: number;
-  readonly words: number;
-  readonly postings: number;
+export interface IndexReply extends Omit<TermCounts, 'terms'> {
   readonly terms: readonly string[];
   readonly counts: readonly number[];
 }
@@ -28,7 +25,7 @@ export interface SearchReply {
   /** The requested batches that this agent does not hold. */
   readonly missing: readonly number[];
   readonly documentFrequencies: readonly number[];
-  readonly hits: readonly { readonly path: string; readonly words: number; readonly occurrences: readonly number[] }[];
+  readonly hits: readonly Hit[];
 }
 
 /** The agent kind that every indexer process can host. */

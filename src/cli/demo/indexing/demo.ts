@@ -50,11 +50,9 @@ export async function runDemo(options: DemoOptions, terminal: Terminal, interrup
   const corpus = readCorpus(options.folder);
   const view = new JobView(terminal);
   const processes = new DemoProcesses();
+  const late = (): Error => new Error(`The job did not end within ${options.deadlineMs / 1000} s (--deadline).`);
   const deadline = new AbortController();
-  const timer = setTimeout(
-    () => deadline.abort(new Error(`The job did not end within ${options.deadlineMs / 1000} s (--deadline).`)),
-    options.deadlineMs,
-  );
+  const timer = setTimeout(() => deadline.abort(late()), options.deadlineMs);
   const demo = new Demo(options, corpus, view, processes, AbortSignal.any([deadline.signal, interrupted]));
   try {
     const finished = await demo.run();
@@ -125,10 +123,7 @@ class Demo {
     this.#view.event(`the work begins${this.#options.paceMs > 0 ? ', slowed down so that you can follow' : ''}`);
     const counts = await job.run();
     this.#view.endProgress();
-    const single = new SingleProcessIndex(this.#corpus);
-    const searches = await this.#search(job, single);
-    const kill = this.#describeKill(mesh);
-    const summary = this.#summarise(mesh, job, batches.length, counts, single, searches, kill);
+    const summary = await this.#summarise(mesh, job, batches.length, counts);
     return { summary, mesh, search: (text) => job.search(wordsOf(text)) };
   }
 
@@ -296,15 +291,10 @@ class Demo {
     };
   }
 
-  #summarise(
-    mesh: Mesh,
-    job: IndexJob,
-    batches: number,
-    counts: TermCounts,
-    single: SingleProcessIndex,
-    searches: DemoSummary['searches'],
-    kill: KillSummary | undefined,
-  ): DemoSummary {
+  async #summarise(mesh: Mesh, job: IndexJob, batches: number, counts: TermCounts): Promise<DemoSummary> {
+    const single = new SingleProcessIndex(this.#corpus);
+    const searches = await this.#search(job, single);
+    const kill = this.#describeKill(mesh);
     const countsVerified = sameCounts(counts, single.counts);
     const killDone = kill !== undefined || !this.#options.kill;
     return {

@@ -175,15 +175,12 @@ export class IndexJob {
     const busy = [...this.#inFlight].filter(([, batches]) => batches.size >= callsPerAgent).map(([agent]) => agent);
     const inVain = this.#inVain.get(batch.id) ?? new Set();
     if (inVain.size >= this.#mesh.registry.count({ capabilities: capability })) inVain.clear();
-    const agent = this.#choose([...busy, ...inVain]);
+    const exclude = [...busy, ...inVain];
+    const agent = this.#mesh.registry.resolve({ capabilities: capability }, { strategy: 'leastLoaded', exclude });
     if (agent === undefined) return false;
     this.#waiting.shift();
     void this.#index(agent, batch);
     return true;
-  }
-
-  #choose(exclude: readonly string[]): AgentRecord | undefined {
-    return this.#mesh.registry.resolve({ capabilities: capability }, { strategy: 'leastLoaded', exclude });
   }
 
   /** Sends a batch to an agent and records the outcome. Never rejects. */

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CallContext } from '../../../index.ts';
 import type { IndexReply, IndexRequest, SearchReply, SearchRequest } from './contract.ts';
-import { type Hit, TermIndex, type TextFile } from './term-index.ts';
+import { TermIndex, type TextFile } from './term-index.ts';
 
 export class Shards {
   readonly #shards = new Map<number, TermIndex>();
@@ -32,19 +32,11 @@ export class Shards {
   };
 
   readonly search = ({ terms, batches }: SearchRequest): SearchReply => {
-    const hits: Hit[] = [];
-    const documentFrequencies = terms.map(() => 0);
-    const missing: number[] = [];
-    for (const batch of batches) {
-      const shard = this.#shards.get(batch);
-      if (shard === undefined) missing.push(batch);
-      else {
-        hits.push(...shard.search(terms));
-        for (const [i, term] of terms.entries()) {
-          documentFrequencies[i] = (documentFrequencies[i] ?? 0) + shard.documentFrequency(term);
-        }
-      }
-    }
-    return { missing, documentFrequencies, hits };
+    const shards = batches.flatMap((batch) => this.#shards.get(batch) ?? []);
+    return {
+      missing: batches.filter((batch) => !this.#shards.has(batch)),
+      documentFrequencies: terms.map((term) => shards.reduce((sum, shard) => sum + shard.documentFrequency(term), 0)),
+      hits: shards.flatMap((shard) => shard.search(terms)),
+    };
   };
 }

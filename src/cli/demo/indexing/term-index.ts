@@ -1,4 +1,5 @@
 /** Counts the words of texts, and builds an inverted index for searching them. */
+import { isDeepStrictEqual } from 'node:util';
 import { getOrInsert } from '../../../base/collections/maps.ts';
 
 export interface TextFile {
@@ -118,12 +119,7 @@ export function mergeCounts(parts: Iterable<TermCounts>): TermCounts {
 }
 
 /** Reports whether all totals and all term counts are equal. */
-export function sameCounts(a: TermCounts, b: TermCounts): boolean {
-  if (a.files !== b.files || a.words !== b.words || a.postings !== b.postings) return false;
-  if (a.terms.size !== b.terms.size) return false;
-  for (const [term, count] of a.terms) if (b.terms.get(term) !== count) return false;
-  return true;
-}
+export const sameCounts = (a: TermCounts, b: TermCounts): boolean => isDeepStrictEqual(a, b);
 
 /** Common English words that carry no information about a text. */
 export const stopWords = new Set(
