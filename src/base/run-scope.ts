@@ -17,6 +17,7 @@ export interface RunScope {
     readonly isOfAgent: boolean;
     readonly over: { readonly aborted: boolean };
     beforeEffect(): Promise<void> | undefined;
+    beforeRead(): Promise<unknown> | undefined;
   };
   readonly step?: { readonly isUndo: boolean };
 }

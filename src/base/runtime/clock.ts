@@ -20,6 +20,8 @@ export interface Clock extends WorkClock {
    * throws or its promise rejects, `FaultBoundary` runs it again.
    */
   after(delayMs: number, fire: () => unknown): Timer;
+  /** Keeps virtual time still for work that goes on in the next tick, which a simulation cannot see. */
+  readonly hold?: (() => void) | undefined;
 }
 
 export interface Rng {

@@ -98,7 +98,7 @@ export class FaultBoundary {
         },
       };
     };
-    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk: clock.bulk };
+    return { now: () => clock.now(), wallNow: () => clock.wallNow(), after, bulk: clock.bulk, hold: clock.hold };
   }
 
   /** Records a failure and returns the delay before the retry. */

@@ -42,6 +42,7 @@ export interface Medium<Node> {
 export interface NodeEnvironment<Node> extends Medium<Node> {
   readonly seed: number;
   readonly rng: Rng;
+  readonly clock: Clock;
   readonly options: {
     readonly broadcastLoss: number;
     readonly broadcastDuplication: number;
@@ -69,5 +70,6 @@ export function nodeClock(world: NodeEnvironment<unknown>, process: SimulatedPro
     now: () => world.now * rate,
     wallNow: () => Math.floor(world.options.wallStart + world.now * rate + skew),
     after: (delayMs, fire) => world.schedule(delayMs / rate, process, fire),
+    hold: world.clock.hold,
   };
 }

@@ -65,6 +65,8 @@ const defaultDelay: DelayRange = { minMs: 0.2, maxMs: 2 };
  * because their order is not repeatable.
  */
 const eventsPerTurn = 256;
+/** `Clock.hold` delays the next event at most this often, because a loop of calls may be waiting for that event. */
+const maxHeldWaits = 64;
 /** The real `setImmediate`, saved in case a test runner replaces it with a fake. */
 const { setImmediate } = globalThis;
 
@@ -82,6 +84,7 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
   #now = 0;
   #eventsScheduled = 0;
   #eventsRun = 0;
+  #holds = 0;
 
   constructor(options: SimulatedWorldOptions) {
     this.seed = options.seed;
@@ -98,6 +101,7 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
       now: () => this.#now,
       wallNow: () => this.options.wallStart + this.#now,
       after: (delayMs, fire) => this.schedule(delayMs, undefined, fire),
+      hold: () => void this.#holds++,
     };
   }
 
@@ -166,7 +170,11 @@ export class SimulatedWorld implements NodeEnvironment<SimulatedNetwork> {
       this.#now = Math.max(this.#now, event.at);
       this.#eventsRun += 1;
       event.fire();
-      await (this.#eventsRun % eventsPerTurn === 0 ? turn() : drainMicrotasks());
+      let waits = 0;
+      do {
+        this.#holds = 0;
+        await (this.#eventsRun % eventsPerTurn === 0 ? turn() : drainMicrotasks());
+      } while (this.#holds > 0 && ++waits < maxHeldWaits);
       if (predicate()) return true;
     }
     this.#now = end;

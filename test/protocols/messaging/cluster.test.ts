@@ -532,6 +532,7 @@ test('a peer is told that a call comes from a run', async () => {
     isOfAgent: false,
     over: { aborted: false },
     beforeEffect: () => undefined,
+    beforeRead: () => undefined,
   };
   await runScope.run({ tenure }, () => a.messaging.call('agent', 1, { subject: 'ada' }));
   b.register('asked', (_, call) => Reflect.get(call, 'hasBegun') === true);

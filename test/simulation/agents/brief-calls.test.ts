@@ -114,6 +114,25 @@ describe('commits', () => {
     await all.expectKept([...'acd'], [...'ad']);
   });
 
+  it('the code of a round takes no virtual time', async () => {
+    await using all = await scene();
+    const names = Array.from({ length: 30 }, (_, n) => `${n}`);
+    const { commands } = await count(async () =>
+      expect(await all.signAll(names, { timeoutMs: 10 })).toEqual(names.map((_, n) => n + 2)),
+    );
+    expect(commands).toEqual({ 'states.write': 1 });
+  });
+
+  it('rounds without a pause do not stop the virtual time of a single node', async () => {
+    await using sim = await simulateMesh({ nodes: 1 });
+    const bell = sim.nodes[0].agents.host(defineAgent({ name: 'bell', actions: { ring: () => 1 } })).get('a');
+    await bell.ring();
+    await sim.advance(137);
+    const began = sim.now;
+    for (let n = 0; n < 200 && sim.now === began; n++) await Promise.all(Array.from({ length: 8 }, () => bell.ring()));
+    expect(sim.now).toBeGreaterThan(began);
+  });
+
   it('the end of a call brings the next, and many callers get back to sharing', async () => {
     await using all = await scene({ slow: ({ flow }) => flow.sleep(50) });
     const { book } = all;
@@ -187,6 +206,15 @@ describe('a call that turns out not to be brief', () => {
     }
     expect(all.ran).toEqual(sent);
     await all.expectKept(sent);
+  });
+
+  it.each<[string, Twist, object]>([
+    ['its own run', ({ flow }, node) => node.workflows.get(flow.id).status(), { state: 'running' }],
+    ['the calls before it', ({ agents, id }) => agents.inspect(id), { state: { names: ['first', 'a'] } }],
+  ])('finds %s when it reads from the mesh', async (_, read, found) => {
+    await using all = await scene({ read });
+    expect(await all.signAll(['a', 'read', 'b'])).toMatchObject([2, found, 4]);
+    expect(all.ran).toEqual(['a', 'read', 'b']);
   });
 
   it('is replayed if its code needs the token at once, but only the first time', async () => {

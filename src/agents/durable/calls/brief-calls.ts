@@ -193,6 +193,7 @@ export class BriefCalls {
     let bytes = 0;
     for (const arrival of calls) {
       if (!arrival.isNew || !this.#mayRunFirst(arrival)) break;
+      if (tentative.length > 0) clock.hold?.();
       arrival.isNew = false;
       const after = tentative.at(-1)?.commit;
       const begun = this.#parts.prepare(arrival, after);

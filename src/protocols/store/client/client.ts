@@ -10,7 +10,7 @@ import { ignorePromise } from '../../../base/catching.ts';
 import { decodePayload, encodePayload } from '../../../base/encoding/codec.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
-import { beforeEffect } from '../../../base/run-scope.ts';
+import { beforeEffect, runScope } from '../../../base/run-scope.ts';
 import { Backoff, backoffDelay } from '../../../base/runtime/backoff.ts';
 import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
@@ -202,6 +202,8 @@ export class CommandClient {
 
   /** Returns the answer to a query, refusals included. Rejects as `Ordering.query` does. */
   async query(query: Sent, options?: ReadOptions): Promise<Answer> {
+    const storing = runScope.getStore()?.tenure.beforeRead();
+    if (storing !== undefined) await storing;
     this.timeoutOf(options?.timeoutMs);
     const within = this.#mustWait(query) ? await this.#waitForFormat('query', options) : options;
     const answer = await this.#ask(query, within);

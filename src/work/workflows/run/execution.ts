@@ -510,6 +510,10 @@ export class Execution implements RunControl, Tenure {
     return passing;
   }
 
+  beforeRead(): Promise<unknown> | undefined {
+    return this.state.isAssigned ? undefined : this.pass('effect');
+  }
+
   /** Takes no more calls, and ends the run with the entry that `last` resolves with. Only the first call counts. */
   async close(last: () => Promise<Written>): Promise<void> {
     if (this.state.end !== undefined) return;

@@ -122,6 +122,8 @@ export interface Tenure {
   write(entry: Written): Promise<void> | undefined;
   /** Returns a promise if a command that the code sends between steps must wait. It rejects if the run is lost. */
   beforeEffect(): Promise<void> | undefined;
+  /** Returns a promise while the run is not stored, because a read would miss the run and the calls before it. */
+  beforeRead(): Promise<unknown> | undefined;
   onEntry(entry: Entry): void;
   warn(error: unknown): void;
 }
