@@ -5,6 +5,7 @@ export type {
   DeployProgress,
   DeployReport,
 } from './agents/durable/deploys/report.ts';
+export type { Latency } from './base/runtime/clock.ts';
 export { type BackupToCheck, checkDeploy, type DeployedCode } from './testing/check-deploy.ts';
-export type { Latency, SimulatedNodeOptions, SimulationOptions } from './testing/options.ts';
+export type { SimulatedNodeOptions, SimulationOptions } from './testing/options.ts';
 export { type SimulatedBackup, type SimulatedMesh, simulateMesh } from './testing/simulated-mesh.ts';

@@ -9,6 +9,7 @@ import {
   wrongOptions,
 } from '../base/checks/arguments.ts';
 import type { Logger } from '../base/reporting/log.ts';
+import type { Latency } from '../base/runtime/clock.ts';
 import { defaultLogger } from '../node/default-logger.ts';
 import type { CoordinationOptions, MeshOptions, ResolvedOptions } from '../node/options.ts';
 import { resolveOptions } from '../node/resolve-options.ts';
@@ -33,12 +34,6 @@ export type SimulatedNodeOptions = Pick<
 > & {
   readonly coordination?: Omit<CoordinationOptions, 'validators' | 'zoneValidators' | 'group' | 'found' | 'durable'>;
 };
-
-/** A latency that is uniformly distributed between two bounds, in milliseconds. */
-export interface Latency {
-  readonly minMs: number;
-  readonly maxMs: number;
-}
 
 export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOptions[]> {
   /** The number of nodes (1 to 100), or a list with the options of each node. */

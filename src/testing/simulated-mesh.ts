@@ -13,7 +13,7 @@ import { messageOf, QuorateError } from '../base/errors.ts';
 import { deploysOf } from '../base/forwarding.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { backoffDelay } from '../base/runtime/backoff.ts';
-import { pause, type Rng } from '../base/runtime/clock.ts';
+import { type Latency, pause, type Rng } from '../base/runtime/clock.ts';
 import { version } from '../base/version.ts';
 import { loadMigrations } from '../migrate/reducers.ts';
 import { assemble } from '../node/assemble.ts';
@@ -34,7 +34,6 @@ import { rootName } from '../work/homes/names.ts';
 import { loadCron } from '../work/schedules/calendar.ts';
 import { auditWith } from './audit.ts';
 import {
-  type Latency,
   maxNodes,
   type ResolvedSimulation,
   resolveNode,

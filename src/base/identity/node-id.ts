@@ -49,6 +49,12 @@ export function publicKeyFromNodeId(id: string): Uint8Array | undefined {
  */
 export const endOfId = (id: string): string => `…${id.slice(-8)}`;
 
+export interface SignatureClaim {
+  readonly signer: NodeId;
+  readonly bytes: Uint8Array;
+  readonly signature: Uint8Array;
+}
+
 export function isNodeId(id: unknown): id is NodeId {
   return typeof id === 'string' && publicKeyFromNodeId(id) !== undefined;
 }

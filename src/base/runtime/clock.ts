@@ -24,6 +24,12 @@ export interface Clock extends WorkClock {
   readonly hold?: (() => void) | undefined;
 }
 
+/** A latency that is uniformly distributed between two bounds, in milliseconds. */
+export interface Latency {
+  readonly minMs: number;
+  readonly maxMs: number;
+}
+
 export interface Rng {
   /** Returns a uniformly distributed number in [0, 1). */
   float(): number;
@@ -145,3 +151,11 @@ export function seededRng(seed: number): Rng {
     bytes: (length) => new Uint8Array(length).map(next),
   };
 }
+
+/** A moment on both clocks. The monotonic one stands still while a virtual machine is suspended. */
+export interface Moment {
+  readonly now: number;
+  readonly wall: number;
+}
+
+export const momentOf = (clock: Clock): Moment => ({ now: clock.now(), wall: clock.wallNow() });

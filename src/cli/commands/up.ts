@@ -1,6 +1,7 @@
 /** `quorate up`: one node in the foreground, until Ctrl-C. */
 
 import { join } from 'node:path';
+import { ignoring } from '../../base/catching.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { type NodeHealth, unready } from '../../base/reporting/finding.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
@@ -189,12 +190,8 @@ async function serveTools(port: number, mesh: Mesh, control: Own['control']): Pr
 /** Starts the node. Returns undefined if it was interrupted during startup. */
 async function started(options: MeshOptions & { readonly signal: AbortSignal }): Promise<Mesh | undefined> {
   const { createMesh } = await import('../../index.ts');
-  try {
-    return await createMesh(options);
-  } catch (error) {
-    if (options.signal.aborted && error === options.signal.reason) return undefined;
-    throw error;
-  }
+  const isInterruption = (error: unknown): boolean => options.signal.aborted && error === options.signal.reason;
+  return createMesh(options).catch(ignoring(isInterruption));
 }
 
 async function registerAgents(mesh: Mesh, options: Options, modules: readonly Loaded[]): Promise<void> {

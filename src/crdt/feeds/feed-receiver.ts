@@ -3,7 +3,7 @@
  * of the checks.
  */
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
+import type { NodeId, SignatureClaim } from '../../base/identity/node-id.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
 import type { Sliced } from '../../base/runtime/slices.ts';
 import type { AuthorKey, AuthorKeys } from './author-keys.ts';
@@ -74,13 +74,7 @@ export interface ReceivePolicy {
   /** Evicts a departed author to make room for a new one, and returns whether it did. Default: evicts none. */
   readonly makeRoom?: () => boolean;
   /** Verifies a signature. Default: Node.js verifies each one. Simulated nodes use this to share their results. */
-  readonly verify?: ((claim: SignedBytes) => boolean) | undefined;
-}
-
-interface SignedBytes {
-  readonly signer: NodeId;
-  readonly bytes: Uint8Array;
-  readonly signature: Uint8Array;
+  readonly verify?: ((claim: SignatureClaim) => boolean) | undefined;
 }
 
 interface ReceiverParts extends SyncSource {

@@ -70,11 +70,6 @@ export class RegistryView {
     return this.#slots.get(id)?.claims.find((claim) => claim.node === author);
   }
 
-  /** Returns how many ids the author claims, visible or not. */
-  claimCount(author: NodeId): number {
-    return this.#slotsOf.get(author)?.size ?? 0;
-  }
-
   select(tests: readonly Test[], limit?: number): AgentRecord[] {
     return this.#index.select(tests, limit);
   }

@@ -12,20 +12,14 @@
 import { Sorted } from '../../base/collections/sorted.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Clock, type Rng, seededRng, type Timer } from '../../base/runtime/clock.ts';
+import { type Clock, type Latency, type Rng, seededRng, type Timer } from '../../base/runtime/clock.ts';
 import type { NodeEnvironment, SimulatedProcess } from './medium.ts';
 import { SimulatedNetwork, type SimulatedNetworkOptions } from './network.ts';
-
-/** A uniform distribution of delays, in virtual milliseconds. */
-export interface DelayRange {
-  readonly minMs: number;
-  readonly maxMs: number;
-}
 
 export interface SimulatedWorldOptions {
   readonly seed: number;
   /** One-way delay of each frame. Default 0.2 to 2 ms; or a function for other distributions. */
-  readonly delay?: DelayRange | ((rng: Rng, from: SimulatedNetwork, to: SimulatedNetwork) => number);
+  readonly delay?: Latency | ((rng: Rng, from: SimulatedNetwork, to: SimulatedNetwork) => number);
   /** Chance that a broadcast message is lost on one hop. Default 0. */
   readonly broadcastLoss?: number;
   /** Chance that a broadcast message arrives twice on one hop. Default 0. */
@@ -58,7 +52,7 @@ interface ScheduledEvent {
   readonly fire: () => void;
 }
 
-const defaultDelay: DelayRange = { minMs: 0.2, maxMs: 2 };
+const defaultDelay: Latency = { minMs: 0.2, maxMs: 2 };
 /**
  * The real event loop gets a turn after this many events, so that a test's own deadline can fire. In between, only
  * promises and ticks run, at a tenth of the cost. Simulated code must not wait for real immediates, timers or threads,

@@ -2,10 +2,10 @@
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
-import type { Clock } from '../../base/runtime/clock.ts';
+import { type Clock, momentOf } from '../../base/runtime/clock.ts';
 import { EntryPace } from '../../crdt/feeds/entry-pace.ts';
 import type { FeedChange, Feeds } from '../../crdt/feeds/feeds.ts';
-import type { MembershipView, Moment, ViewChange } from './view.ts';
+import type { MembershipView, ViewChange } from './view.ts';
 
 /**
  * Rate limits per author, because each change can alter the rings of all nodes. A correct member rarely changes its
@@ -69,7 +69,7 @@ export class ViewUpdater {
       while (this.#mustRecompute) {
         this.#mustRecompute = false;
         beforeSettling();
-        for (const change of view.recompute(this.#moment())) onChange(change);
+        for (const change of view.recompute(momentOf(this.#host.clock))) onChange(change);
         onRound();
       }
     } finally {
@@ -96,12 +96,7 @@ export class ViewUpdater {
 
   #expire(): void {
     const { view, onChange } = this.#host;
-    for (const change of view.expire(this.#moment())) onChange(change);
+    for (const change of view.expire(momentOf(this.#host.clock))) onChange(change);
     this.recompute();
-  }
-
-  #moment(): Moment {
-    const { clock } = this.#host;
-    return { now: clock.now(), wall: clock.wallNow() };
   }
 }

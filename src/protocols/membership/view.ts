@@ -13,6 +13,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Moment } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Rings } from '../../p2p/detector/rings.ts';
 import { type ActiveAccusation, accusedOfKey, parseAccusation, parseSelf, type SelfEntry, selfKey } from './entries.ts';
@@ -26,12 +27,6 @@ export interface ViewOptions {
   readonly liars: number;
   readonly removeAfterMs: number;
   readonly rttMs: (id: NodeId) => number | undefined;
-}
-
-/** The current time on both clocks: the monotonic one for durations, and the wall clock for display. */
-export interface Moment {
-  readonly now: number;
-  readonly wall: number;
 }
 
 export interface ViewChange {

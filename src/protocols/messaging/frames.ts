@@ -39,6 +39,7 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
+import type { Position } from '../../crdt/feeds/replicas.ts';
 import type { MessageHeader } from './invocation.ts';
 import { maxHeaderBytes } from './limits.ts';
 import { wireCodes } from './outcome.ts';
@@ -65,10 +66,7 @@ export const frameType = {
 } as const;
 
 /** A position in a registry feed, as sent with replies. */
-export interface ReplyHead {
-  readonly epoch: number;
-  readonly seq: number;
-}
+export type ReplyHead = Position;
 
 interface SentHeader extends Omit<MessageHeader, 'callerNode'> {
   /** True if the sender only forwards the message. */

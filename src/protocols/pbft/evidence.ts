@@ -5,7 +5,7 @@
  *
  * Each statement that arrives, alone or inside a certificate, is compared with those that the replica holds.
  */
-import type { NodeId } from '../../base/identity/node-id.ts';
+import type { NodeId, SignatureClaim } from '../../base/identity/node-id.ts';
 import type { Evidence } from './effects.ts';
 import { decodeMessage, encodeMessage, headDigest } from './encoding.ts';
 import { type Group, primaryOf } from './group.ts';
@@ -24,7 +24,7 @@ import {
   type ViewChange,
 } from './messages.ts';
 import { type ReplicaState, report, type Turn } from './state.ts';
-import type { SignatureClaim, ValidationContext } from './validate.ts';
+import type { ValidationContext } from './validate.ts';
 
 type Statement = PrePrepare | Prepare | Checkpoint | ViewChange;
 type Pair = readonly [first: Statement, second: Statement];

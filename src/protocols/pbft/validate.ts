@@ -7,7 +7,7 @@
  * thread, in bulk, or from a cache.
  */
 
-import type { NodeId } from '../../base/identity/node-id.ts';
+import type { NodeId, SignatureClaim } from '../../base/identity/node-id.ts';
 import { type Decoded, foundingDigest, headDigest, openPacket, type Packet } from './encoding.ts';
 import {
   type Group,
@@ -35,12 +35,6 @@ import {
   type ViewChange,
 } from './messages.ts';
 import { planNewView } from './re-proposals.ts';
-
-export interface SignatureClaim {
-  readonly signer: NodeId;
-  readonly bytes: Uint8Array;
-  readonly signature: Uint8Array;
-}
 
 declare const accepted: unique symbol;
 /** A message that passed every check which needs no state. Only this module makes them. */
@@ -129,13 +123,9 @@ function check(
       );
       return undefined;
     }
-    case 'commit': {
-      if (message.replica !== from) return 'impersonation';
-      const group = context.groups.get(message.epoch);
-      if (group === undefined) return 'unknown-epoch';
-      return isValidator(group, from) ? undefined : 'not-a-member';
-    }
+    case 'commit':
     case 'committed': {
+      if (message.type === 'commit' && message.replica !== from) return 'impersonation';
       const group = context.groups.get(message.epoch);
       if (group === undefined) return 'unknown-epoch';
       return isValidator(group, from) ? undefined : 'not-a-member';

@@ -90,8 +90,6 @@ describe('RegistryView', () => {
             }
           }
           for (const id of agentIds) expect(view.get(id)).toEqual(model.winners().find((agent) => agent.id === id));
-          for (const who of authors)
-            expect(view.claimCount(who)).toBe(model.claims().filter(({ node }) => node === who).length);
         },
       ),
       { numRuns: runs(costly(300)) },

@@ -9,7 +9,7 @@
  */
 
 import { calledMethod, isGeneratedKey, runIdOf } from '../../../base/access/owned-ids.ts';
-import { isOneOf } from '../../../base/catching.ts';
+import { attempt } from '../../../base/catching.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { messageOf } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
@@ -44,12 +44,8 @@ export function copyOf(call: Outgoing, actions: readonly string[] | undefined, c
 }
 
 function inputOf(message: unknown): Uint8Array | undefined {
-  try {
-    return encodeLarge('The message of a durable call', message, maxInputBytes);
-  } catch (error) {
-    if (!isOneOf(error, 'PAYLOAD_TOO_LARGE', 'UNSUPPORTED_VALUE')) throw error;
-    return undefined;
-  }
+  const encode = (): Uint8Array => encodeLarge('The message of a durable call', message, maxInputBytes);
+  return attempt(encode, 'PAYLOAD_TOO_LARGE', 'UNSUPPORTED_VALUE');
 }
 
 interface Parts {

@@ -4,7 +4,7 @@
  */
 
 import { asError, QuorateError, stopped } from '../../../base/errors.ts';
-import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { NodeId, SignatureClaim } from '../../../base/identity/node-id.ts';
 import { duration } from '../../../base/reporting/duration.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
@@ -14,7 +14,7 @@ import { type ClientSetup, type ClientState, createClient } from '../client-stat
 import { type Packet, type SendPacket, sendPackets } from '../encoding.ts';
 import { type Group, quorumOf, weakQuorumOf } from '../group.ts';
 import type { CatchUp } from '../messages.ts';
-import { type Accepted, inspect, type SignatureClaim, type Verdict } from '../validate.ts';
+import { type Accepted, inspect, type Verdict } from '../validate.ts';
 import type { SignatureVerifier } from './verifier.ts';
 
 type NameOf = (node: NodeId) => string;

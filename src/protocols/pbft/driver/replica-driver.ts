@@ -7,7 +7,7 @@
  */
 
 import { messageOf, QuorateError } from '../../../base/errors.ts';
-import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { NodeId, SignatureClaim } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { maxSlewedMs } from '../agreed-time.ts';
@@ -21,7 +21,7 @@ import { executedBy, isSilent, type ReplicaSetup, type ReplicaState } from '../s
 import { behind } from '../status.ts';
 import { estimatedTime } from '../timekeeping.ts';
 import { isNeeded } from '../triage.ts';
-import { type Accepted, inspect, type SignatureClaim, type Verdict } from '../validate.ts';
+import { type Accepted, inspect, type Verdict } from '../validate.ts';
 import type { CheckpointStore } from './checkpoint-store.ts';
 import type { SignatureVerifier } from './verifier.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';

@@ -5,8 +5,12 @@
 import { hash, type KeyObject, verify } from 'node:crypto';
 import { promisify } from 'node:util';
 import { LRUCache } from 'lru-cache';
-import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../base/identity/node-id.ts';
-import type { SignatureClaim } from '../validate.ts';
+import {
+  type NodeId,
+  publicKeyFromNodeId,
+  type SignatureClaim,
+  verifyKeyFromPublicKey,
+} from '../../../base/identity/node-id.ts';
 
 /** The size of the signature cache: several windows of batches at n = 7. An entry takes about 250 bytes. */
 const maxRemembered = 20_000;
@@ -14,11 +18,10 @@ const maxRemembered = 20_000;
 const maxOwn = 1_024;
 /** The size of the key cache: more than there are validators and busy clients. */
 const maxKeys = 1_024;
+/** Enough checks to keep the four threads of the pool busy, few enough to stop early at a bad one. */
+const inPoolAtOnce = 32;
 
-const verifyInPool = promisify(
-  (bytes: Uint8Array, key: KeyObject, signature: Uint8Array, done: (error: Error | null, good: boolean) => void) =>
-    verify(null, bytes, key, signature, done),
-);
+const verifyInPool = promisify(verify);
 
 export class SignatureVerifier {
   /** The numbers of verifications and of cache hits, for status reports. */
@@ -68,7 +71,7 @@ export class SignatureVerifier {
     const key = this.#key(claim.signer);
     if (key === undefined) return false;
     this.counters.verified += 1;
-    const good = await verifyInPool(claim.bytes, key, claim.signature);
+    const good = await verifyInPool(null, claim.bytes, key, claim.signature);
     if (good) this.#good.set(known.signature, known.what);
     return good;
   }
@@ -91,6 +94,3 @@ export class SignatureVerifier {
     return key;
   }
 }
-
-/** Enough to keep the four threads of the pool busy, few enough to stop early at a bad one. */
-const inPoolAtOnce = 32;

@@ -7,7 +7,7 @@
  */
 
 import { QuorateError } from '../../../base/errors.ts';
-import { type Clock, delay } from '../../../base/runtime/clock.ts';
+import { type Clock, delay, type Moment, momentOf } from '../../../base/runtime/clock.ts';
 import { Deadline, within } from '../../../base/runtime/waiting.ts';
 import type { ArchiveOwner, ArchiveSource, ArchiveStores } from './archive.ts';
 import type { Failures } from './failures.ts';
@@ -48,12 +48,6 @@ export interface LeaseParts {
   readonly failures: Failures;
   /** Called whenever a getter may have changed. */
   readonly onChange: () => void;
-}
-
-/** A moment on both clocks. The monotonic one stands still while a virtual machine is suspended. */
-interface Moment {
-  readonly now: number;
-  readonly wall: number;
 }
 
 const longAgo: Moment = { now: Number.NEGATIVE_INFINITY, wall: Number.NEGATIVE_INFINITY };
@@ -103,7 +97,7 @@ export class HeadLease {
       this.#looking = looking;
       let outcome: Awaited<typeof looking> | undefined;
       while (outcome === undefined && !signal.aborted) {
-        const began = this.#moment();
+        const began = momentOf(this.#clock);
         outcome = await within(this.#clock, patienceMs, looking);
         if (!takeOver && outcome?.isSettled !== false) this.#trust(began);
         if (!signal.aborted) onChange();
@@ -128,10 +122,6 @@ export class HeadLease {
     });
   }
 
-  #moment(): Moment {
-    return { now: this.#clock.now(), wall: this.#clock.wallNow() };
-  }
-
   #trust(from: Moment): void {
     if (from.now >= this.#trustedFrom.now) this.#trustedFrom = from;
   }
@@ -150,7 +140,7 @@ export class HeadLease {
   /** Returns false if a write has lost a race. */
   async #look(signal: AbortSignal): Promise<boolean> {
     const { group, identity } = this.#parts.source;
-    const began = this.#moment();
+    const began = momentOf(this.#clock);
     const seen = await this.#object.read(signal);
     const known = this.head;
     // A head that is gone, damaged or older than one seen before is no news. The current group writes it again.
@@ -180,7 +170,7 @@ export class HeadLease {
   }
 
   async #write(seen: Sighting, head: Head, signal: AbortSignal): Promise<boolean> {
-    const began = this.#moment();
+    const began = momentOf(this.#clock);
     if (!(await this.#object.write(seen, head, signal))) return false;
     this.head = head;
     this.role = 'current';

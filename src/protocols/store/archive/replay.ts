@@ -4,6 +4,7 @@
  * A quorum has signed the snapshot, which names the rows and values by hash. A validator has signed each entry, which
  * names the one before. And the replay must arrive at each later checkpoint that a quorum has signed.
  */
+import type { SignatureClaim } from '../../../base/identity/node-id.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { decodeBatch, decodeStable, headDigest } from '../../pbft/encoding.ts';
@@ -17,7 +18,7 @@ import {
   restoreSnapshot,
   takeSnapshot,
 } from '../../pbft/replicated.ts';
-import { checkProof, type SignatureClaim } from '../../pbft/validate.ts';
+import { checkProof } from '../../pbft/validate.ts';
 import { isSigned } from '../certificates/verify.ts';
 import { type CoordinationMachine, rowsRootOf } from '../machine/machine.ts';
 import { blocksFrom, chunksFrom, inParallel, ofPage } from './blocks.ts';

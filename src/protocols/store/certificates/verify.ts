@@ -10,11 +10,16 @@
  * Verification does not show whether these validators are still current. A caller that needs to know compares the
  * returned `epoch` with the newest that it has seen.
  */
-import { type KeyObject, verify as verifySignature } from 'node:crypto';
+import { verify as verifySignature } from 'node:crypto';
 import { Reader } from '../../../base/encoding/byte-fields.ts';
 import { decodePayload, decodeValue } from '../../../base/encoding/codec.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../base/identity/node-id.ts';
+import {
+  type NodeId,
+  publicKeyFromNodeId,
+  type SignatureClaim,
+  verifyKeyFromPublicKey,
+} from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import { readProof } from '../../pbft/encoding.ts';
 import {
@@ -28,7 +33,7 @@ import {
   weakQuorumOf,
 } from '../../pbft/group.ts';
 import { maxEpochs } from '../../pbft/messages.ts';
-import { checkProof, type SignatureClaim } from '../../pbft/validate.ts';
+import { checkProof } from '../../pbft/validate.ts';
 import { coordinationParameters, maxAnswerBytes, maxCommandBytes } from '../machine/limits.ts';
 import { type Certificate, localGroupId, statementBytes } from './certificate.ts';
 
@@ -190,13 +195,9 @@ function requireSignatures(certificate: Certificate, group: Group): void {
 }
 
 export function isSigned({ signer, bytes, signature }: SignatureClaim): boolean {
-  const key = keyOf(signer);
-  return key !== undefined && signature.length === 64 && verifySignature(null, bytes, key, signature);
-}
-
-function keyOf(id: NodeId): KeyObject | undefined {
-  const raw = publicKeyFromNodeId(id);
-  return raw === undefined ? undefined : verifyKeyFromPublicKey(raw);
+  const raw = publicKeyFromNodeId(signer);
+  if (raw === undefined || signature.length !== 64) return false;
+  return verifySignature(null, bytes, verifyKeyFromPublicKey(raw), signature);
 }
 
 function invalid(reason: CertificateProblem, why: string): QuorateError {

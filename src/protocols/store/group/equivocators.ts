@@ -4,11 +4,10 @@
  * validator. Every validator repeats a proof, which therefore outlasts the restart of its first witness.
  */
 import * as v from 'valibot';
-import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
+import { isNodeId, type NodeId, type SignatureClaim } from '../../../base/identity/node-id.ts';
 import type { Evidence } from '../../pbft/effects.ts';
 import { type Conviction, convictionBy } from '../../pbft/evidence.ts';
 import { type Group, maxValidators } from '../../pbft/group.ts';
-import type { SignatureClaim } from '../../pbft/validate.ts';
 import { entryKeys } from '../../sharing/entry-keys.ts';
 import { whole } from '../machine/shapes.ts';
 import type { Equivocator } from '../status.ts';

@@ -46,7 +46,7 @@ import type { MeshFlow, RunLock } from '../mesh-flow.ts';
 import type { Execution } from '../run/execution.ts';
 import { zoneOfRun } from '../run/tenure.ts';
 import { type Claim, resendForever } from './claims.ts';
-import { delegate } from './delegate.ts';
+import { delegate, type Patience } from './delegate.ts';
 import type { Wait, Waits } from './waits.ts';
 
 type Coordinating = Pick<MeshFlow, 'lock' | 'semaphore' | 'arrive' | 'propose' | 'auction'>;
@@ -54,11 +54,6 @@ type Coordinating = Pick<MeshFlow, 'lock' | 'semaphore' | 'arrive' | 'propose' |
 interface Place {
   readonly id: string;
   readonly isHere: boolean;
-}
-
-interface Patience {
-  readonly timeoutMs?: number | undefined;
-  readonly signal?: AbortSignal | undefined;
 }
 
 /** What differs between a vote and an auction. */

@@ -19,7 +19,7 @@ import type { Wait, WaitSpec } from './waits.ts';
 /** The time for one attempt to reach the root, and the pause before the next. Milliseconds. */
 const askMs = 2_000;
 
-type Patience = Partial<Pick<WaitSpec, 'timeoutMs' | 'signal'>>;
+export type Patience = Partial<Pick<WaitSpec, 'timeoutMs' | 'signal'>>;
 
 /** As in `Coordinator`. */
 interface Holder {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import type { SignatureClaim } from '../../../../src/base/identity/node-id.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
-import type { SignatureClaim } from '../../../../src/protocols/pbft/validate.ts';
 
 it('keeps only the newest of its own signatures, and still accepts the older ones', () => {
   const identity = createIdentity();
