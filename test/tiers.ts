@@ -49,6 +49,7 @@ export const pinned = {
     'test/simulation/{agents/{bans,retention,rollbacks},clocks/recovery,homes/forgotten,operations/restores}.test.ts',
     'test/storage/ownership.test.ts',
     'test/contract/agent/contract.test.ts',
+    'test/simulation/{agents/{brief,first}-calls,round-trips/actions}.test.ts',
     'test/simulation/{seats,operations/year,agents/hand-over}.test.ts',
   ],
 };
@@ -70,8 +71,8 @@ export interface Budget {
 /** Each kind of test has its own budget in the slow tier, so that cheap units do not displace the other kinds. */
 const budgets = {
   quick: { seconds: 60, assumed: Infinity },
-  unit: { seconds: 440, assumed: 2 },
-  simulation: { seconds: 560, assumed: 7 },
+  unit: { seconds: 425, assumed: 2 },
+  simulation: { seconds: 510, assumed: 7 },
   system: { seconds: 250, assumed: 4 },
 } satisfies Record<string, Budget>;
 
