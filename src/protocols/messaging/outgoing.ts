@@ -133,11 +133,11 @@ const common = {
 } as const;
 const ofCalls = { idempotencyKey: true, retries: true } as const;
 const ofMany = { limit: true, concurrency: true } as const;
-const castNames: OptionNames<CastOptions> = { ...common, onAnswered: true };
-export const callNames: OptionNames<CallOptions> = { ...castNames, ...ofCalls };
-const streamNames: OptionNames<StreamOptions> = { ...castNames, input: true };
-const castAllNames: OptionNames<CastAllOptions> = { ...common, ...ofMany };
-const callAllNames: OptionNames<CallAllOptions> = { ...common, ...ofCalls, ...ofMany };
+const castNames = { ...common, onAnswered: true } satisfies OptionNames<CastOptions>;
+export const callNames = { ...castNames, ...ofCalls } satisfies OptionNames<CallOptions>;
+const streamNames = { ...castNames, input: true } satisfies OptionNames<StreamOptions>;
+const castAllNames = { ...common, ...ofMany } satisfies OptionNames<CastAllOptions>;
+const callAllNames = { ...common, ...ofCalls, ...ofMany } satisfies OptionNames<CallAllOptions>;
 const optionNames = {
   call: callNames,
   cast: castNames,

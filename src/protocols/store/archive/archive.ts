@@ -42,7 +42,7 @@ export interface ArchiveStatus {
   readonly isWaiting?: boolean;
 }
 
-/** A group, by its hexadecimal id, whose state another one continues, from after this sequence. */
+/** A group whose state another one continues, from after this sequence. */
 export interface Ancestor {
   readonly group: string;
   readonly seq: number;

@@ -14,7 +14,6 @@ import {
   resilienceProblem,
   validatorsProblem,
 } from '../../pbft/group.ts';
-import type { Ancestor } from '../archive/archive.ts';
 import { coordinationParameters } from '../machine/limits.ts';
 import { decodedAs, integer, whole } from '../machine/shapes.ts';
 
@@ -24,7 +23,14 @@ export interface GroupDefinition {
   readonly parameters: GroupParameters;
   readonly id: Uint8Array;
   /** The groups whose state this one continues, latest first (`recovery.ts`). The id does not cover them. */
-  readonly recovers: readonly Ancestor[];
+  readonly recovers: readonly RecoveredGroup[];
+}
+
+export interface RecoveredGroup {
+  /** Hexadecimal. */
+  readonly group: string;
+  /** The last sequence of that group that was carried over. */
+  readonly seq: number;
 }
 
 export const maxRecoveries = 32;
