@@ -2,6 +2,9 @@
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { Channel } from '../network.ts';
 
+/** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */
+export const highWaterBytes = 1_048_576;
+
 /** Resolves with true when the channel has drained, and with false if it ends first. */
 export function whenDrained(channel: Pick<Channel, 'drained'>): Promise<boolean> {
   return channel.drained().then(

@@ -11,7 +11,7 @@ import type { Stream, StreamCloseEvent } from '@libp2p/interface';
 import { asError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
-import { DrainWaiters } from '../channels/drain-waiters.ts';
+import { DrainWaiters, highWaterBytes } from '../channels/drain-waiters.ts';
 import type { Channel, ChannelReceiver } from '../network.ts';
 import { channelEnded, frameTooLong } from '../network-errors.ts';
 import { atEndOfTick } from './end-of-tick.ts';
@@ -21,8 +21,6 @@ import { FrameParser, smallFrameBytes } from './frames.ts';
 import { readBytes, setReading } from './message-streams.ts';
 import { MuxedStream } from './muxed-stream.ts';
 
-/** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */
-const highWaterBytes = 1_048_576;
 /**
  * The channel is aborted above this many queued bytes besides one largest frame, which happens only if the caller
  * ignores `send`'s result.

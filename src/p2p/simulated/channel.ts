@@ -2,13 +2,11 @@
 
 import { asError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { DrainWaiters } from '../channels/drain-waiters.ts';
+import { DrainWaiters, highWaterBytes } from '../channels/drain-waiters.ts';
 import type { Channel, ChannelReceiver } from '../network.ts';
 import { channelEnded, frameTooLong } from '../network-errors.ts';
 import type { Endpoint } from './connection.ts';
 
-/** `send` returns false above this many bytes in flight, as on the real channel. */
-const highWaterBytes = 1_048_576;
 /** Credit is returned in batches of this size, as a stream multiplexer does. */
 const creditBytes = highWaterBytes / 4;
 

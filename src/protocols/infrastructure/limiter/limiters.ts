@@ -16,11 +16,10 @@ import { calendarOf } from './calendar.ts';
 import { configKey, configPrefix, limitKey, parseConfig, type SharedConfig } from './limit-entries.ts';
 import type { RateLimiter, RateLimiterOptions, RateLimiterStatus, Reservation, SharedLimit } from './limiter.ts';
 import { limiterConfig } from './limiter-options.ts';
-import { MeshLimiter } from './mesh-limiter.ts';
+import { answerWithinMs, MeshLimiter } from './mesh-limiter.ts';
 
 /** The maximum number of limits that `shared` returns. */
 const maxShared = 100;
-const answerWithinMs = 1_000;
 /** The longest time that a protected call waits for tokens. */
 const maxWaitMs = 5_000;
 

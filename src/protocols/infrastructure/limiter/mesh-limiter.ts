@@ -31,7 +31,7 @@ const takeNames = { tokens: true, key: true } as const;
 const acquireNames = { ...takeNames, timeoutMs: true, wait: true, signal: true } as const;
 const defaultTimeoutMs = 5_000;
 /** How long a request with `wait: false` waits for the validators to report the total, in milliseconds. */
-const answerWithinMs = 1_000;
+export const answerWithinMs = 1_000;
 const maxKeyLength = 256;
 
 export class MeshLimiter implements RateLimiter {

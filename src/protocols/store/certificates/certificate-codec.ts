@@ -6,16 +6,14 @@ import * as v from 'valibot';
 import { Reader, Writer } from '../../../base/encoding/byte-fields.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { maxValidators } from '../../pbft/group.ts';
-import { maxEpochs } from '../../pbft/messages.ts';
+import { idLength, maxValidators } from '../../pbft/group.ts';
+import { maxEpochs, signatureLength } from '../../pbft/messages.ts';
 import { maxAnswerBytes, maxCommandBytes } from '../machine/limits.ts';
 import { whole } from '../machine/shapes.ts';
 import type { Certificate } from './certificate.ts';
 
 const format = 'quorate/certificate/1';
 const groupLength = 32;
-const signatureLength = 64;
-const idLength = 64;
 /** The size of a checkpoint proof with the most validators and signatures possible. */
 export const maxProofBytes = 16_384;
 export const maxCertificateBytes = maxCommandBytes + maxAnswerBytes + maxEpochs * maxProofBytes + 16_384;

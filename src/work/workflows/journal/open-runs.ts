@@ -8,7 +8,8 @@ import { type Run, readRun } from './rows/run.ts';
 import { halted, open } from './rows/tables.ts';
 
 const maxPageBytes = 64 * 1024;
-const maxPageRows = 1_000;
+/** A page of runs also ends after this many rows, even if it is still empty. */
+export const maxPageRows = 1_000;
 
 /** Returns one page, newest first. Runs that are being undone need no code that fits, and are left out. */
 export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'journal.open' }): Value {

@@ -15,7 +15,7 @@ import {
   maxWaitsShown,
   type WholeEntry,
 } from './commands.ts';
-import { pageOfOpenRuns } from './open-runs.ts';
+import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
 import { firstOpenOf, isDropped } from './owners.ts';
 import { refused } from './refusals.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
@@ -44,8 +44,6 @@ const maxPageEntries = 256;
 const maxPageRuns = 100;
 const maxDepth = 64;
 const maxPageNames = 200;
-/** A page of runs also ends after this many rows, even if it is still empty. */
-const maxPageRows = 1_000;
 /** The most bytes of questions in one head. */
 const maxQuestionBytes = 40 * 1024;
 
