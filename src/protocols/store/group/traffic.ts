@@ -170,7 +170,7 @@ export class GroupTraffic {
     this.#isResting = false;
   }
 
-  readonly send = (to: NodeId, packet: Packet): void => {
+  send(to: NodeId, packet: Packet): void {
     if (this.#isResting) return;
     if (!isEncoded(packet)) {
       queueMicrotask(() => {
@@ -180,7 +180,7 @@ export class GroupTraffic {
     }
     if (answers.has(packet[0] ?? 0)) this.#chargeAnswer(to, packet);
     this.#messages.send(to, packet);
-  };
+  }
 
   /** Sends a frame. Drops one that is too large, such as a very long succession. */
   readonly sendFrame = (to: NodeId, frame: GroupFrame): void => {
