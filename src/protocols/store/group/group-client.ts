@@ -54,7 +54,7 @@ export class GroupClient {
       context,
       defer,
       group: founders,
-      send: (to, packet) => traffic.send(to, packet),
+      send: traffic.send.bind(traffic),
       onRefused: traffic.refuse,
       onGroup: (group, proof) => this.#onGroup(group, proof, parts.onGroup),
     });
