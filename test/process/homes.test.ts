@@ -54,20 +54,19 @@ it('keeps the data of each home on one machine, whichever processes are killed a
   expect(await add(plain, '', 'eu', 'us')).toEqual([2, 2, 3]);
 });
 
-it('lets a directory add a home and change it, and mixes up no data', async () => {
+it('lets a directory add a home but not change it, and mixes up no data', async () => {
   const dataDir = join(folder, 'data');
   const add = async (home?: string): Promise<number[]> => {
     await using mesh = await node({ dataDir, ...(home && { home }), coordination: { validators: ['self'] } });
     const counters = [mesh.coordination.counter('all'), mesh.coordination.counter('own', { scope: 'zone' })];
     return await Promise.all(counters.map((counter) => counter.add(1, patiently)));
   };
-  expect([await add(), await add('eu'), await add('EU.'), await add('eu')]).toEqual([
-    [1, 1],
-    [2, 1],
-    [3, 1],
-    [4, 2],
-  ]);
-  for (const name of ['home-eu', 'home-%45%55%2e']) expect(existsSync(join(dataDir, name, 'validators'))).toBe(true);
+  expect(await add()).toEqual([1, 1]);
+  expect(await add('EU.')).toEqual([2, 1]);
+  await expect(add('eu')).rejects.toMatchObject({ code: 'DATA_DIR_UNUSABLE', data: { home: 'EU.' } });
+  expect(await add('EU.')).toEqual([3, 2]);
+  expect(existsSync(join(dataDir, 'home-%45%55%2e', 'validators'))).toBe(true);
+  expect(existsSync(join(dataDir, 'home-eu'))).toBe(false);
 });
 
 it('moves large values between a home and an outsider that both accept no connections', async () => {
