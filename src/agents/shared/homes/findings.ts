@@ -36,7 +36,7 @@ function* ofDefinitions(homes: KnownHomes): Generator<Finding> {
     const conflict = homes.conflictOf(kind);
     if (conflict !== undefined) yield failed(`this node runs no agents of the kind '${kind}'`, conflict);
     else if (defined === undefined && rule !== undefined) {
-      const advice = `Its agents stay in their homes. Add ${homeOption(rule)} to the definition. If no home has any, 'quorate homes unset ${kind}' removes the rule.`;
+      const advice = `Its agents stay in their homes. Add ${homeOption(rule)} to the definition. If no home has such agents, 'quorate homes unset ${kind}' removes the rule.`;
       yield warn(check, `the kind '${kind}' has ${homeOption(rule)}, and this node's code says none`, advice);
     }
   }

@@ -140,7 +140,7 @@ export class Facts {
     }
   }
 
-  /** Takes the facts of an entry, if it has any. Returns whether any is new. */
+  /** Records an entry's facts. Returns whether at least one is new. */
   take(key: string, value: Value, isOwn: boolean): boolean {
     if (!isFactsKey(key) || !Array.isArray(value) || this.#read.has(value)) return false;
     this.#read.add(value);

@@ -491,7 +491,7 @@ export class Execution implements RunControl, Tenure {
     return this.#journal.written();
   }
 
-  /** Makes a command of the journal that is no entry, in its turn. Until it has ended, the run counts as working. */
+  /** Sends a journal command other than an entry, in its turn. Until it has ended, the run counts as working. */
   async send(command: () => Promise<void>): Promise<void> {
     const sending = async (): Promise<void> => {
       if ((await this.pass('step')) === false || (await this.pass('firm')) === false) return;

@@ -303,7 +303,7 @@ const costOf = ({ value }: Written): number => 1_024 + (value?.length ?? 0);
  * because this node may lose the run and get it back.
  */
 export class UnwrittenOutcomes {
-  /** The outcomes of each run that has any, the oldest run first. */
+  /** The outcomes by run, the oldest run first. Runs without outcomes are left out. */
   readonly #runs = new Map<string, Map<string, Written>>();
   #bytes = 0;
 
