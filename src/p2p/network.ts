@@ -179,3 +179,9 @@ export interface Network {
 
   on<K extends keyof NetworkEvents>(type: K, listener: (event: NetworkEvents[K]) => void): () => void;
 }
+
+/** The approximate memory overhead of one buffered frame. Without it, empty frames would never pause the channel. */
+export const keptFrameBytes = 128;
+
+/** The frame limit for a channel whose protocol has no local handler. */
+export const defaultMaxFrameBytes = 4_194_304;

@@ -4,7 +4,7 @@ import { useRef } from 'preact/hooks';
 import { duration } from '../base/reporting/duration.ts';
 import type { DecisionRow } from '../control/overview/overview.ts';
 import { absenceInWords } from '../control/overview/words.ts';
-import { Ago, Dot, Facts, Few, linkTo, Section, Title, useMesh } from './pieces.tsx';
+import { Ago, Dot, Facts, Few, linkTo, Section, Title, timeOf, useMesh } from './pieces.tsx';
 
 const maxShown = 100;
 
@@ -44,8 +44,6 @@ export function Decisions() {
     </Section>
   );
 }
-
-const timeOf = (at: number): string => new Date(at).toLocaleString(undefined, { timeZoneName: 'short' });
 
 function DecisionSheet({ sort, id }: Pick<DecisionRow, 'sort' | 'id'>) {
   const listed = useMesh().mesh.decisions.rows.find((row) => row.sort === sort && row.id === id);

@@ -174,3 +174,5 @@ export function Command({ text }: { readonly text: string }) {
     </span>
   );
 }
+
+export const timeOf = (at: number): string => new Date(at).toLocaleString(undefined, { timeZoneName: 'short' });

@@ -1,8 +1,9 @@
 /** The schedules, and the details of one. */
+
 import type { ScheduleRow, TickRow } from '../control/overview/overview.ts';
 import { type Tone, ticksInWords, toneOf, toneOfSchedule } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
-import { count, Dot, Facts, Few, linkTo, Section, Title, useMesh } from './pieces.tsx';
+import { count, Dot, Facts, Few, linkTo, Section, Title, timeOf, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 
 const order: readonly Tone[] = ['bad', 'doubtful', 'good', 'quiet'];
@@ -45,8 +46,6 @@ interface Details {
   readonly counts: Readonly<Record<string, number>>;
   readonly queued: number;
 }
-
-const timeOf = (at: number): string => new Date(at).toLocaleString(undefined, { timeZoneName: 'short' });
 
 export function ScheduleSheet({ id }: { readonly id: string }) {
   const found = useMesh().mesh.schedules.find(({ name }) => name === id);

@@ -7,6 +7,7 @@ import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { withoutStop } from '../../base/reporting/printable.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
@@ -417,8 +418,6 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
 }
 
 const isMissed = (error: unknown): error is QuorateError => isQuorateError(error, 'REJECTED') && isUndelivered(error);
-
-const withoutStop = (text: string): string => text.replace(/\.$/, '');
 
 function notRunning(id: AgentId, { kind, ending, error, failure, hasWorked }: Spec): QuorateError {
   const done = hasWorked ? 'it has done its work' : 'its factory called done(), so it ended before it could be called';

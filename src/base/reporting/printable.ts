@@ -15,3 +15,5 @@ export function printableLines(text: string): string {
 }
 
 const escaped = (character: string): string => `\\u{${(character.codePointAt(0) as number).toString(16)}}`;
+
+export const withoutStop = (text: string): string => text.replace(/\.$/, '');

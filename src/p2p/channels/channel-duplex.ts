@@ -5,13 +5,12 @@
  * A channel cannot be half-closed, so it stays open after the last frame is written. The protocol on top decides
  * when both sides are done, and its driver closes the channel.
  */
+
 import { pipe } from 'it-pipe';
-import type { Channel } from '../network.ts';
+import { type Channel, keptFrameBytes } from '../network.ts';
 
 /** The channel is paused when more than this is buffered for the reader. An estimate: a few round trips of data. */
 const readAheadBytes = 262_144;
-/** The approximate memory overhead of one buffered frame. Without it, empty frames would never pause the channel. */
-const keptFrameBytes = 128;
 
 export interface FrameDuplex {
   /** The peer's frames. Can be iterated once. Throws if the channel ends with an error. */

@@ -12,7 +12,7 @@ import { asError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { DrainWaiters, highWaterBytes } from '../channels/drain-waiters.ts';
-import type { Channel, ChannelReceiver } from '../network.ts';
+import { type Channel, type ChannelReceiver, keptFrameBytes } from '../network.ts';
 import { channelEnded, frameTooLong } from '../network-errors.ts';
 import { atEndOfTick } from './end-of-tick.ts';
 import type { FrameMemory } from './frame-memory.ts';
@@ -28,8 +28,6 @@ import { MuxedStream } from './muxed-stream.ts';
 const maxQueuedBytes = 67_108_864;
 /** Bytes buffered for a receiver that is paused or not listening yet. Above this, the stream itself is paused. */
 const maxInboxBytes = 262_144;
-/** The approximate memory overhead of one buffered frame. */
-const keptFrameBytes = 128;
 /** A closing channel is aborted if it sends nothing for this long. Longer than any pause of a busy process. */
 const stuckMs = 30_000;
 /** How long the peer may take to close its side after all bytes have been sent. */

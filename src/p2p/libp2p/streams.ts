@@ -5,7 +5,7 @@ import { addCount } from '../../base/collections/maps.ts';
 import { asError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import type { Channel, ChannelLimits } from '../network.ts';
+import { type Channel, type ChannelLimits, defaultMaxFrameBytes } from '../network.ts';
 import { unreachable, unsupported } from '../network-errors.ts';
 import { type ChannelHooks, Libp2pChannel } from './channel.ts';
 import { isUnsupported } from './protocol-choice.ts';
@@ -25,9 +25,6 @@ interface Handler {
   /** Open inbound channels by peer. */
   readonly open: Map<NodeId, number>;
 }
-
-/** The frame limit for a channel whose protocol has no local handler. */
-const defaultMaxFrameBytes = 4_194_304;
 
 const ending = (): Error => new Error('The connection is ending.');
 

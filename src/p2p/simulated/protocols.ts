@@ -1,7 +1,8 @@
 /** The protocols that a simulated node speaks, and the channels opened for them. */
+
 import { asError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { Channel, ChannelLimits } from '../network.ts';
+import { type Channel, type ChannelLimits, defaultMaxFrameBytes } from '../network.ts';
 import { notConnected, unreachable, unsupported } from '../network-errors.ts';
 import { SimulatedChannel } from './channel.ts';
 import type { Endpoint } from './connection.ts';
@@ -10,9 +11,6 @@ interface Handler {
   readonly limits: ChannelLimits;
   readonly onChannel: (channel: Channel) => void;
 }
-
-/** The frame limit for a channel whose protocol has no local handler. The same as in the real network. */
-const defaultMaxFrameBytes = 4_194_304;
 
 export class Protocols {
   readonly #handlers = new Map<string, Handler>();

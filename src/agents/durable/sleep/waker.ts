@@ -8,7 +8,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import { patienceMsOf } from '../../../base/load/admission.ts';
 import { overloaded } from '../../../base/load/overloaded.ts';
 import { duration } from '../../../base/reporting/duration.ts';
-import { printable } from '../../../base/reporting/printable.ts';
+import { printable, withoutStop } from '../../../base/reporting/printable.ts';
 import { backoffDelay } from '../../../base/runtime/backoff.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted } from '../../../base/runtime/waiting.ts';
@@ -403,8 +403,6 @@ export class MeshWaker implements Waker {
       : `an agent wakes only with a quorum of validators${ofHome}, and too few are reachable. See 'quorate doctor'`;
   }
 }
-
-const withoutStop = (text: string): string => text.replace(/\.$/, '');
 
 const conflict = (id: AgentId, why: string): QuorateError =>
   new QuorateError('CONFLICT', `Agent '${id}' cannot wake: ${withoutStop(printable(why))}.`, {

@@ -11,6 +11,9 @@ import { DemandMeter } from './demand-meter.ts';
 import type { RateDecision } from './limiter.ts';
 import type { LimiterConfig } from './limiter-options.ts';
 
+/** Healthy validators respond within this time. */
+export const healthyReplyMs = 250;
+
 export interface LaneParts {
   readonly tools: LimitersTools;
   readonly config: LimiterConfig;

@@ -12,7 +12,7 @@
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Quotas } from '../../coordination/primitives/quotas/quotas.ts';
-import { Lane, type WaitOptions } from './lane.ts';
+import { healthyReplyMs, Lane, type WaitOptions } from './lane.ts';
 import { limitKey } from './limit-entries.ts';
 import { quotaSizing } from './quota-sizing.ts';
 
@@ -30,8 +30,6 @@ const shortestAnswerMs = 10;
  * It is below the default timeout of `acquire`, so that callers learn the cause.
  */
 const answerWithinMs = 2_000;
-/** Healthy validators respond within this time. */
-const healthyReplyMs = 250;
 /** A large request that competes with other nodes waits up to this many times as long as it would alone. */
 const maxStretch = 8;
 /** The wait shrinks slowly. Otherwise the node that has just passed would always come first. */

@@ -17,7 +17,7 @@ import {
   type Period,
   reservedMs,
 } from '../../coordination/primitives/quotas/totals-reducer.ts';
-import { Lane, type LaneParts } from './lane.ts';
+import { healthyReplyMs, Lane, type LaneParts } from './lane.ts';
 import { limitKey } from './limit-entries.ts';
 
 /** The fraction of the total that all nodes together may use in advance, without `strict`. */
@@ -28,8 +28,6 @@ const reportEveryMs = 250;
 const askAgainMs = 500;
 /** How long tokens stay reserved for a rejected non-waiting request, which should retry after `askAgainMs`. */
 const keptMs = 4 * askAgainMs;
-/** Healthy validators respond within this time. */
-const healthyReplyMs = 250;
 /** The allowance for rounding errors, in tokens. */
 const tolerance = 1e-6;
 

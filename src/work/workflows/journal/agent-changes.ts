@@ -14,11 +14,6 @@ export const spentPrefix = 'spent ';
 /** How long after its end the call of a deleted agent cannot be repeated. Milliseconds. */
 const spentMs = 3_600_000;
 
-function firstRunOf({ rows, runs }: Change, agent: string): Run | undefined {
-  const first = firstOpenOf(rows, agent);
-  return first === undefined ? undefined : runs.get(first);
-}
-
 export function followRecord(change: Change, agent: string, how: Loss): void {
   for (const run of turnsOf(change, agent))
     if (run.owner !== undefined && hasLostRecord(change.rows, run)) lose(change, run, how);
@@ -30,9 +25,9 @@ export function dropRuns(change: Change, agent: string): void {
   const { rows, runs } = change;
   const last = rows.first(runsOfAgent, [agent], { reverse: true })?.[0][1];
   if (last === undefined) return;
-  const first = firstRunOf(change, agent);
+  const first = firstOpenOf(rows, agent);
   rows.put(dropped, [agent], last, payerWith(runs.get(last) as Run));
-  if (first !== undefined) dropRun(change, first);
+  if (first !== undefined) dropRun(change, runs.get(first) as Run);
   dropSomeRuns(change, agent);
 }
 
