@@ -3,6 +3,7 @@ import { createMesh, defineAgent } from '../../src/index.ts';
 
 export const counter = defineAgent({
   name: 'counter',
+  eager: true,
   state: { count: 0 },
   actions: {
     async add({ state, flow }) {

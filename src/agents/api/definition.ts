@@ -178,6 +178,12 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
    * Default: none, so that no user sees the calls of another.
    */
   readonly sharedCalls?: readonly NoInfer<Action>[];
+  /**
+   * Saves a commit for an action without steps, and for a call that wakes its agent. Default false.
+   * An action may then begin before its call is stored, so its code outside of steps may run for a call that is refused.
+   * A caller who gives up while the agent wakes may get `UNKNOWN_OUTCOME` instead of `NOT_DELIVERED`.
+   */
+  readonly eager?: boolean;
   /** As for {@link AgentKindOptions.order}, but the default is `turns`. */
   readonly order?: 'turns' | 'arrival';
   /** By method: its description, and a Standard Schema that checks each message before it is stored. Tools show both. */

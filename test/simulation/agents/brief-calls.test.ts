@@ -23,6 +23,7 @@ async function scene(twists: Record<string, Twist> = {}, options: Partial<Simula
   const kindOn = (node: Mesh) =>
     defineAgent({
       name: 'book',
+      eager: true,
       state: { names: [] as string[] },
       clients: ['sign'],
       actions: {
@@ -125,7 +126,9 @@ describe('commits', () => {
 
   it('rounds without a pause do not stop the virtual time of a single node', async () => {
     await using sim = await simulateMesh({ nodes: 1 });
-    const bell = sim.nodes[0].agents.host(defineAgent({ name: 'bell', actions: { ring: () => 1 } })).get('a');
+    const bell = sim.nodes[0].agents
+      .host(defineAgent({ name: 'bell', eager: true, actions: { ring: () => 1 } }))
+      .get('a');
     await bell.ring();
     await sim.advance(137);
     const began = sim.now;

@@ -15,6 +15,7 @@ async function scene(options: object = {}) {
   const definitionWith = (more: object) =>
     defineAgent({
       name: 'log',
+      eager: true,
       state: { lines: [] as string[] },
       actions: {
         async add({ state, flow }, line: string) {
@@ -163,7 +164,13 @@ it.each([0.5, 1.5, 3.5])('keeps calls in order and once if the host is lost afte
 it.each(['zone', 'spread'] as const)('stores the call of an agent whose home is by %s', async (home) => {
   await using mesh = await simulateMesh({ nodes: [{}, { home: 'eu' }], validators: 1, latency: 1 });
   const [office, shop] = mesh.nodes;
-  const till = defineAgent({ name: 'till', home, state: { sold: 0 }, actions: { sell: ({ state }) => ++state.sold } });
+  const till = defineAgent({
+    name: 'till',
+    eager: true,
+    home,
+    state: { sold: 0 },
+    actions: { sell: ({ state }) => ++state.sold },
+  });
   shop.agents.host(till);
   await mesh.advance(15_000);
   await office.agents.get(till, 'eu/first').sell();

@@ -10,6 +10,7 @@ import { count } from './count.ts';
 
 const counter = defineAgent({
   name: 'counter',
+  eager: true,
   state: { count: 0 },
   actions: {
     plain: ({ state }) => (state.count += 1),
@@ -89,4 +90,13 @@ it('a call takes these commits, rows and packets', async () => {
     plain user asleep           2        0       72       30       10     2185        4     1153
     "
   `);
+});
+
+it('without eager, a call is stored after its wake, and before its code runs', async () => {
+  await using mesh = await simulateMesh({ nodes: 2, validators: 1, latency: 1, seed: 1 });
+  const bells = mesh.nodes[1].agents.host(defineAgent({ name: 'bell', actions: { ring: () => 1 } }));
+  await mesh.advance(5_000);
+  await bells.get('first').ring();
+  for (const commits of [3, 2, 2])
+    expect(await count(() => bells.get('a').ring())).toMatchObject({ commits, commands: { 'journal.start': 1 } });
 });

@@ -72,6 +72,7 @@ it.each([
   await using all = await scene();
   const counter = defineAgent({
     name: 'counter',
+    eager: true,
     state: { count: 0 },
     actions: {
       read: ({ flow }) => steps(flow, length),

@@ -49,6 +49,7 @@ export type Ending = RunEnd | (() => Promise<RunEnd | undefined>) | undefined;
 /** What `durable` and `defineAgent` say of a method. */
 interface Traits {
   readonly optimistic?: boolean;
+  readonly eager?: boolean;
   readonly mayLookAhead?: () => boolean;
 }
 
@@ -244,7 +245,7 @@ export class AgentRunner {
     // An audit replays the journal of each call before its end is sent.
     if (this.#begins !== 'all' || this.#end !== undefined || worker.isAudited) return false;
     const traits = findMethod(handler, this.#methodOf(workflow)) as Traits | undefined;
-    return traits?.mayLookAhead?.() === true && !record.signal.aborted;
+    return traits?.eager === true && traits.mayLookAhead?.() === true && !record.signal.aborted;
   }
 
   /** See `OwnedRunsParts.tentativeOf`. */

@@ -26,6 +26,7 @@ const schema = v.strictObject({
   clients: namesOfMethods,
   serverOnly: namesOfMethods,
   sharedCalls: namesOfMethods,
+  eager: v.optional(v.boolean('must be true or false'), false),
   retryQueries: v.optional(
     v.union([v.boolean(), v.array(v.string())], 'must be true, false or a list of queries'),
     false,

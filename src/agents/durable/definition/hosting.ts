@@ -38,6 +38,7 @@ export interface Defined {
   readonly serverOnly: readonly string[];
   readonly sharedCalls: readonly string[];
   readonly retryQueries?: boolean | readonly string[];
+  readonly eager?: boolean;
   readonly isStrict: boolean;
 }
 
@@ -71,6 +72,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
     clients,
     serverOnly,
     sharedCalls,
+    eager,
     isStrict,
     ...options
   } = defined;
@@ -90,7 +92,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
       sharedCalls,
       isStrict,
       actions: Object.keys(actions),
-      firstCalls: local ? [] : Object.keys(actions).filter((action) => !described?.[action]?.input),
+      firstCalls: local || !eager ? [] : Object.keys(actions).filter((action) => !described?.[action]?.input),
       retryQueries: retryQueries === true ? Object.keys(queries) : retryQueries || [],
     },
   } as AgentKindOptions;
@@ -131,7 +133,7 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
       return context.streams.get(name, retention);
     },
   };
-  const lookahead = defined.isStrict && { mayLookAhead: () => !usesStreams };
+  const lookahead = defined.isStrict && { mayLookAhead: () => !usesStreams, eager: defined.eager };
   const common = { id, kind, key: id.slice(kind.length + 1), input, state, lists, streams, keepAwake, agents };
   const local = (await defined.local?.({ ...common, alarms, signal })) as Partial<AsyncDisposable & Disposable> | null;
   const invited = (code: Code | undefined): Invited | undefined =>

@@ -17,12 +17,37 @@ export const ledgersOn = (mesh: Mesh, kind: string, options: Pick<AgentKindOptio
         lists.get('calls').push(await flow.step('check', () => call));
         if (call % 8 === 0) await flow.sleep(1_500);
       }),
-      read: durable(async () => ({ count: state.count, calls: await lists.get<number>('calls').slice() })),
+      read: durable(async (_flow, _none: undefined) => ({
+        count: state.count,
+        calls: await lists.get<number>('calls').slice(),
+      })),
     }),
     { idleMs: 300, initialState: { count: 0 }, ...options },
   );
 export type Ledgers = ReturnType<typeof ledgersOn>;
 type Ledger = ReturnType<Ledgers['get']>;
+
+/** These actions take no step, so they run before they are stored. Returns undefined if the release lacks `eager`. */
+function eagerLedger() {
+  try {
+    return quorate.defineAgent?.({
+      name: 'tally',
+      eager: true,
+      idleMs: 1_000,
+      state: { count: 0 },
+      actions: {
+        book({ state, lists }, call: number) {
+          state.count += 1;
+          lists.get('calls').push(call);
+        },
+        read: async ({ state, lists }) => ({ count: state.count, calls: await lists.get<number>('calls').slice() }),
+      },
+    });
+  } catch (error) {
+    if (quorate.isQuorateError(error, 'INVALID_ARGUMENT') && error.message.includes('eager')) return undefined;
+    throw error;
+  }
+}
 
 /** Sends numbered calls, and checks at the end what each agent has made of them. */
 export function bookKeeper(record: Record, check: string, mayRollBack = (_id: string, _at: number) => true) {
@@ -31,9 +56,9 @@ export function bookKeeper(record: Record, check: string, mayRollBack = (_id: st
   let count = 0;
   return {
     agents: (): Set<string> => new Set(accepted.values().map(({ id }) => id)),
-    async send(ledger: Ledger, signal: AbortSignal): Promise<string> {
+    async send(ledger: Ledger, signal: AbortSignal, isAwaited = false): Promise<string> {
       const [{ id }, call, sentAt] = [ledger, ++count, record.now];
-      await ledger.book.start(call, { timeoutMs: 25_000, signal });
+      await (isAwaited ? ledger.book : ledger.book.start)(call, { timeoutMs: 25_000, signal });
       accepted.set(call, { id, sentAt, at: record.now });
       record.count('durable calls accepted');
       return `${id} accepted call ${call}`;
@@ -60,18 +85,24 @@ export function bookKeeper(record: Record, check: string, mayRollBack = (_id: st
 export function durableCalls(record: Record): Workload {
   const kinds = new WeakMap<Mesh, Ledgers>();
   const books = bookKeeper(record, 'durable');
+  const tally = eagerLedger();
   return {
     isMissing: durable === undefined,
     run({ mesh, signal, rng, repeat }) {
       const ledgers = ledgersOn(mesh, 'ledger');
       kinds.set(mesh, ledgers);
       repeat(2_000, () => books.send(ledgers.get(keys[rng.below(keys.length)] as string), signal));
+      if (tally === undefined) return;
+      const agent = mesh.agents.host(tally).get('a');
+      repeat(4_000, async () => (await Promise.all([1, 2, 3].map(() => books.send(agent, signal, true)))).join(', '));
     },
     async verify({ mesh }) {
       for (const key of keys) await books.verify((kinds.get(mesh) as Ledgers).get(key));
+      if (tally !== undefined) await books.verify(mesh.agents.get(tally, 'a'));
     },
     async clear({ mesh }) {
       await mesh.agents.deleteAll('ledger');
+      await mesh.agents.deleteAll('tally');
     },
   };
 }

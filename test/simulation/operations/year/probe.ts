@@ -23,6 +23,7 @@ const lookMs = 250;
 const assistantWith = (options: object) =>
   defineAgent({
     name: 'assistant',
+    eager: true,
     ...options,
     state: { notes: 0 },
     queries: { read: ({ state }) => state.notes },
