@@ -118,8 +118,10 @@ export const lock = named(
     sort: v.picklist(['lock', 'semaphore', 'election']),
     permits: whole,
     free: whole,
-    holders: list(v.object({ node: text, token: whole, count: whole, leaseEndsAt: time })),
-    waiters: list(v.object({ node: text, count: whole, waitsUntil: time })),
+    holders: list(
+      v.object({ node: text, run: maybeText, agent: maybeText, token: whole, count: whole, leaseEndsAt: time }),
+    ),
+    waiters: list(v.object({ node: text, run: maybeText, agent: maybeText, count: whole, waitsUntil: time })),
     waiting: whole,
   }),
 );

@@ -37,7 +37,10 @@ export function Held() {
         {(some) => (
           <ul class="rows">
             {some.map((hold) => (
-              <Holding key={`${hold.sort} ${hold.name} ${hold.node} ${hold.agent}`} {...hold} />
+              <Holding
+                key={`${hold.sort} ${hold.name} ${hold.run ?? hold.node} ${hold.agent} ${hold.isHeld}`}
+                {...hold}
+              />
             ))}
           </ul>
         )}
@@ -46,7 +49,7 @@ export function Held() {
   );
 }
 
-function Holding({ sort, name, node, agent, purpose, isHeld, since, act }: Hold) {
+function Holding({ sort, name, node, run, agent, purpose, isHeld, since, act }: Hold) {
   return (
     <li>
       <Dot tone={isHeld ? 'good' : 'doubtful'} />
@@ -54,8 +57,8 @@ function Holding({ sort, name, node, agent, purpose, isHeld, since, act }: Hold)
         <b>{name}</b> <small>{sort}</small>
         <p>
           {isHeld ? '' : 'wanted by '}
-          {agent !== undefined && <>{agent} on </>}
-          <NodeName id={node} />
+          {run === undefined && agent !== undefined && <>{agent} on </>}
+          {run === undefined ? <NodeName id={node} /> : <a href={linkTo('run', run)}>{agent ?? run}</a>}
           {purpose !== undefined && <>: {purpose}</>}
         </p>
       </div>

@@ -128,11 +128,11 @@ function everything(mesh: Overview): Found[] {
         href: linkTo('kind', row.kind),
       }),
     ),
-    ...mesh.holds.map(({ sort, name, node, agent, purpose, isHeld }) => {
+    ...mesh.holds.map(({ sort, name, node, run, agent, purpose, isHeld }) => {
       return {
         sort,
         name,
-        about: [agent, nameOf(node), purpose].filter(Boolean).join(', '),
+        about: [agent, run ?? nameOf(node), purpose].filter(Boolean).join(', '),
         tone: isHeld ? 'good' : 'doubtful',
       } as const;
     }),

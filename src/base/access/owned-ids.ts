@@ -61,6 +61,10 @@ export function agentOfRun(id: string): string | undefined {
   return id.indexOf('/') < slash && /^[^:]+:[^:]+$/.test(id.slice(slash + 1)) ? id.slice(0, slash) : undefined;
 }
 
+/** Like `agentOfRun`, but also for the descendants of a durable call, unless their parents have chosen their ids. */
+export const agentBehind = (id: string): string | undefined =>
+  agentOfRun(id) ?? (id.includes('/') ? agentBehind(id.slice(0, id.lastIndexOf('/'))) : undefined);
+
 /** Returns the prefix of a subject's task keys and run ids. No prefix begins with another. */
 export const prefixOfSubject = (subject: string): string => `~${short(subject)}:`;
 

@@ -1,9 +1,11 @@
 /** Renders the screen of `quorate top`, which has the same content as the dashboard page. Pure. */
+
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
 import {
   censusOf,
+  holderInWords,
   homeInWords,
   kindInWords,
   notableFirst,
@@ -104,8 +106,9 @@ function main(mesh: Overview, width: number, now: number): string[] {
         width,
       );
     }),
-    ...few('Who holds what', holds, ({ name, agent, node, purpose, isHeld }) => {
-      const about = `${isHeld ? '' : 'wanted by '}${agent === undefined ? '' : `${agent} on `}${nameOf(node)}${purpose ? `: ${purpose}` : ''}`;
+    ...few('Who holds what', holds, (hold) => {
+      const { name, purpose, isHeld } = hold;
+      const about = `${isHeld ? '' : 'wanted by '}${holderInWords(hold, nameOf)}${purpose ? `: ${purpose}` : ''}`;
       return row({ tone: isHeld ? 'good' : 'doubtful', name, about }, width);
     }),
     ...few('Work', [...queues.map(queueRow), ...notableFirst(runs).map((run) => runRow(run, nameOf, now))], (line) =>

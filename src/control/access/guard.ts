@@ -87,6 +87,7 @@ async function* streamedAfter(check: Check, start: () => Answers): AsyncGenerato
 
 /** `a.b` names the field `b` of the field `a`. */
 function without(answer: object, fields: readonly string[]): object {
+  if (Array.isArray(answer)) return answer.map((item) => without(item, fields));
   const kept = Object.entries(answer).filter(([field]) => !fields.includes(field));
   return Object.fromEntries(
     kept.map(([field, value]) => {

@@ -45,11 +45,17 @@ export function hold(
 }
 
 const maxNamed = 3;
+/** The grant to read a lock says nothing about agents. */
+const hidden = ['holders.agent', 'waiters.agent'];
+
+type Taker = Pick<NonNullable<Inspection>['holders'][number], 'node' | 'run' | 'agent'>;
+
+const takerName = ({ node, run, agent }: Taker, { nameOf }: Reader): string => agent ?? run ?? nameOf(node);
 
 const questions: readonly Operation[] = [
   operation({
     name: 'lock show',
-    access: needs('read', 'locks', 'name'),
+    access: { ...needs('read', 'locks', 'name'), hidden },
     reply: replies.orNothing(replies.lock),
     isReading: true,
     summary: 'show the holder, its token and the waiting nodes; exit code 4 if the lock is free',
@@ -60,7 +66,7 @@ const questions: readonly Operation[] = [
   }),
   operation({
     name: 'lock list',
-    access: needs('read', 'locks'),
+    access: { ...needs('read', 'locks'), hidden },
     reply: replies.list(replies.lock),
     isReading: true,
     summary: 'list the holders and waiters of locks, semaphores and elections',
@@ -69,10 +75,10 @@ const questions: readonly Operation[] = [
       timeoutMs: timeout(),
     },
     run: (mesh, options, { signal }) => mesh.coordination.held({ ...options, signal }),
-    text(found, { nameOf }) {
+    text(found, reader) {
       if (found.length === 0) return `${paint.dim('No locks are held.')}\n`;
-      const named = (some: readonly { readonly node: string }[]): string => {
-        const names = some.map(({ node }) => nameOf(node));
+      const named = (some: readonly Taker[]): string => {
+        const names = some.map((one) => takerName(one, reader));
         return few(names, maxNamed);
       };
       const rows = found.map(({ name: of, sort, holders, waiters, waiting }) => [
@@ -105,15 +111,22 @@ export const locks: readonly Operation[] = [
   ...questions.map(scoped),
 ];
 
-function describe(wanted: string, found: Inspection, { nameOf }: Reader): string {
+function describe(wanted: string, found: Inspection, reader: Reader): string {
   if (found === undefined) return `${paint.dim(`Nobody holds '${wanted}', and nobody waits for it.`)}\n`;
   const { sort, holders, waiters, waiting, permits } = found;
+  const leaseOf = ({ run }: Taker, end: number): string => (run === undefined ? until(end) : `no lease: run ${run}`);
   const rows = [
-    ...holders.map((holder) => [nameOf(holder.node), 'holds it', String(holder.token), until(holder.leaseEndsAt)]),
-    ...waiters.map((waiter) => [nameOf(waiter.node), 'waits', '', until(waiter.waitsUntil)]),
+    ...holders.map((holder) => [
+      takerName(holder, reader),
+      'holds it',
+      String(holder.token),
+      leaseOf(holder, holder.leaseEndsAt),
+    ]),
+    ...waiters.map((waiter) => [takerName(waiter, reader), 'waits', '', leaseOf(waiter, waiter.waitsUntil)]),
   ];
   const of = sort === 'lock' ? '' : ` (${sort}, ${plural(permits, 'permit')})`;
   const more = waiting > waiters.length ? `, ${waiting} wait in all` : '';
   const note = `'${wanted}'${of}${more}. A lease is renewed for as long as its holder lives.`;
-  return `${table(['NODE', 'STATE', 'TOKEN', 'LEASE ENDS IN'], rows)}${paint.dim(note)}\n`;
+  const who = [...holders, ...waiters].some(({ run }) => run !== undefined) ? 'WHO' : 'NODE';
+  return `${table([who, 'STATE', 'TOKEN', 'LEASE ENDS IN'], rows)}${paint.dim(note)}\n`;
 }

@@ -99,8 +99,24 @@ type Lock = Awaited<ReturnType<Coordination['held']>>[number];
 
 function holdsOfLock({ name, sort, holders, waiters }: Lock): Hold[] {
   return [
-    ...holders.map(({ node, leaseEndsAt }) => ({ sort, name, node, isHeld: true, until: leaseEndsAt })),
-    ...waiters.map(({ node, waitsUntil }) => ({ sort, name, node, isHeld: false, until: waitsUntil })),
+    ...holders.map(({ node, run, agent, leaseEndsAt }) => ({
+      sort,
+      name,
+      node,
+      run,
+      agent,
+      isHeld: true,
+      until: leaseEndsAt,
+    })),
+    ...waiters.map(({ node, run, agent, waitsUntil }) => ({
+      sort,
+      name,
+      node,
+      run,
+      agent,
+      isHeld: false,
+      until: waitsUntil,
+    })),
   ];
 }
 

@@ -205,15 +205,15 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
 function* ofWaiting({ holds, members }: Parts, now: number): Generator<Concern> {
   const nameOf = (node: string): string => members.find(({ id }) => id === node)?.name ?? node.slice(-8);
   const waiting = holds.filter(({ isHeld, since }) => !isHeld && (since === undefined || now - since > stuckAfterMs));
-  for (const { name, node, agent, purpose, since } of waiting.slice(0, maxEach)) {
+  for (const { name, node, run, agent, purpose, since } of waiting.slice(0, maxEach)) {
     const holder = holds.find((other) => other.isHeld && other.name === name);
     const by =
       holder === undefined
         ? 'Another owner holds all or part of it.'
-        : `${holder.agent ?? nameOf(holder.node)} has it${holder.purpose ? `: ${holder.purpose}` : ''}.`;
+        : `${holder.agent ?? holder.run ?? nameOf(holder.node)} has it${holder.purpose ? `: ${holder.purpose}` : ''}.`;
     yield {
       sort: 'stuck',
-      what: `${agent ?? nameOf(node)} waits for ${name}`,
+      what: `${agent ?? run ?? nameOf(node)} waits for ${name}`,
       why: by,
       advice: purpose && `Its purpose: ${purpose}.`,
       since,

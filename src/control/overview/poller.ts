@@ -212,7 +212,7 @@ class OverviewPoller {
   #dated(holds: readonly Hold[]): Hold[] {
     const seen = new Map<string, number>();
     const dated = holds.map((hold) => {
-      const key = JSON.stringify([hold.sort, hold.name, hold.node, hold.isHeld]);
+      const key = JSON.stringify([hold.sort, hold.name, hold.run ?? hold.node, hold.isHeld]);
       const since = hold.since ?? this.#seen.get(key) ?? Date.now();
       seen.set(key, since);
       return { ...hold, since };

@@ -1,6 +1,7 @@
 /** Phrases and colours that the command line and the dashboard share. Pure. */
+
 import { duration } from '../../base/reporting/duration.ts';
-import type { AgentRow, GroupLimits, HomeRow, KindRow, Overview, RunRow, ScheduleRow } from './overview.ts';
+import type { AgentRow, GroupLimits, Hold, HomeRow, KindRow, Overview, RunRow, ScheduleRow } from './overview.ts';
 
 /** Formats the limits of a group: `2 at once, 1 in 60 s`. Returns '' if there are none. */
 export function limitsInWords({ concurrency, requestsPerSecond: rate, burst }: GroupLimits = {}): string {
@@ -88,3 +89,9 @@ const tones: Readonly<Record<string, Tone>> = {
   ),
 };
 export const toneOf = (state: string): Tone => tones[state] ?? 'doubtful';
+
+/** Names a holder or a waiter. What a run holds belongs to no node. */
+export function holderInWords({ node, run, agent }: Hold, nameOf: (node: string) => string): string {
+  if (run !== undefined) return agent ?? run;
+  return agent === undefined ? nameOf(node) : `${agent} on ${nameOf(node)}`;
+}

@@ -90,6 +90,8 @@ export const featureFormats = {
   keysLast: 9,
   /** A worker takes only so many runs, and can park the run of a workflow. */
   backlogs: 9,
+  /** The validators say on whom each run waits, and for which agent a stand-in takes a lock. */
+  deadlocks: 9,
   /** A map that stays empty leaves no row. */
   dropsEmptyMaps: 9,
   /** The end of a durable call brings the next one, and a call without a step can be stored with its end. */

@@ -5,6 +5,7 @@
 
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
+import { agentBehind } from '../../../base/access/owned-ids.ts';
 import { ignorePromise } from '../../../base/catching.ts';
 import { checkCall, checked, invalid, oneOf, refuseUnknown } from '../../../base/checks/arguments.ts';
 import { noNode } from '../../../base/identity/node-id.ts';
@@ -84,6 +85,8 @@ const withCertificate = <Outcome extends object>(outcome: Outcome, certificate: 
 
 export class Coordinator implements Coordinating {
   readonly tenure: Execution;
+  /** Set in a stand-in: the agent for which it takes a lock. */
+  standsInFor: AgentId | undefined;
   readonly #waits: Waits;
   readonly #agent: AgentId | undefined;
 
@@ -163,11 +166,17 @@ export class Coordinator implements Coordinating {
     const releasing = `release ${name}`;
     const { sort, ...counts } = what;
     const claim: Claim = {
-      command: () => ({ kind: 'grant.hold', id, ...what, waits }),
+      command: () => {
+        const agent = this.standsInFor;
+        const isNamed = agent !== undefined && this.store.client.isKnownToSupport('deadlocks');
+        return { kind: 'grant.hold', id, ...what, waits, ...(isNamed && { agent }) };
+      },
       errorOf: (refusal) => lockError(name, refusal, this.store.nameOf),
     };
     const options = { wait: waits, ...(sort === 'semaphore' && counts) };
-    const delegated = isHere ? undefined : delegate(this, label, { what: sort, name, options }, patient);
+    const agent = this.#agent ?? agentBehind(this.tenure.id);
+    const request = { what: sort, name, options, ...(agent && { agent }) };
+    const delegated = isHere ? undefined : delegate(this, label, request, patient);
     const wait = delegated?.wait ?? this.hold(label, claim, patient);
     const token = await (delegated?.answer ?? wait.outcome);
     // A stand-in that has no token has a refusal.

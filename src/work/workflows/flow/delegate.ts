@@ -41,7 +41,7 @@ interface Delegated {
 export function delegate(
   coordinator: Holder,
   label: string,
-  request: Pick<StandInRequest, 'what' | 'name' | 'options'>,
+  request: Pick<StandInRequest, 'what' | 'name' | 'options' | 'agent'>,
   patience: Patience,
   check?: Claim['check'],
 ): Delegated {

@@ -16,6 +16,8 @@ export interface StandInRequest {
   readonly options: object;
   /** The zone in which the run arrives. */
   readonly zone: string;
+  /** The agent that is shown as the holder of a lock. */
+  readonly agent?: string;
 }
 
 /** The result of a stand-in. `value` is a `BarrierPassage`, or the certificate of a vote or auction. */

@@ -29,6 +29,7 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
   const code = async (flow: MeshFlow, request: StandInRequest): Promise<StandInOutcome | undefined> => {
     const { coordinator } = partsOfFlow(flow);
     const { client } = homes.at(request.home).store;
+    coordinator.standsInFor = request.agent;
     const over = new AbortController();
     const freed = flow.event('freed').then(() => over.abort()) as Promise<undefined>;
     const answer = (token?: number): Promise<void> =>

@@ -56,6 +56,8 @@ export const lockCommands = v.variant('kind', [
     permits: whole(1, maxPermits),
     count: whole(1, maxPermits),
     waits: v.boolean(),
+    /** The agent of another home for which the run stands in. */
+    agent: since(9, v.optional(name)),
   }),
   v.strictObject({ kind: since(8, v.literal('grant.free')), id: name }),
   /** From the stand-ins' reducer (`grace.ts`). The tokens below `term` are those of the backup. */
@@ -65,13 +67,15 @@ export const lockCommands = v.variant('kind', [
 
 /** Asks for the ids of the runs that hold or wait. */
 const runs = v.optional(v.literal(true));
+/** Asks for the agents for which those runs stand in. */
+const agents = since(9, v.optional(v.literal(true)));
 
 export const lockQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('grant.standing'), node: v.pipe(v.string(), v.maxLength(64)), id }),
-  v.strictObject({ kind: v.literal('grant.inspect'), name, runs: since(8, runs) }),
+  v.strictObject({ kind: v.literal('grant.inspect'), name, runs: since(8, runs), agents }),
   v.strictObject({ kind: v.literal('grant.leader'), name }),
   /** Like `inspect`, but for all names above `after`, in order, and with fewer nodes for each. */
-  v.strictObject({ kind: v.literal('grant.list'), after: v.optional(name), runs: since(8, runs) }),
+  v.strictObject({ kind: v.literal('grant.list'), after: v.optional(name), runs: since(8, runs), agents }),
   /** Lists held and waiting claims by key. With `overlapping`, only those that overlap that pattern. */
   v.strictObject({ kind: v.literal('grant.claims'), overlapping: v.optional(name), after: v.optional(v.string()) }),
 ]);
@@ -123,14 +127,14 @@ export type LockEvent = v.InferOutput<typeof lockEvent>;
 
 export const topicOf = (name: string): string => `grant/${name}`;
 
-const run = v.exactOptional(v.string());
+const ofRun = { run: v.exactOptional(v.string()), agent: v.exactOptional(v.string()) };
 export const inspection = v.strictObject({
   name: v.string(),
   sort: v.picklist(inspectedSorts),
   permits: v.number(),
   free: v.number(),
-  holders: v.array(v.strictObject({ node, token: v.number(), count: v.number(), leaseEndsAt: v.number(), run })),
-  waiters: v.array(v.strictObject({ node, count: v.number(), waitsUntil: v.number(), run })),
+  holders: v.array(v.strictObject({ node, token: v.number(), count: v.number(), leaseEndsAt: v.number(), ...ofRun })),
+  waiters: v.array(v.strictObject({ node, count: v.number(), waitsUntil: v.number(), ...ofRun })),
   waiting: v.number(),
 });
 

@@ -158,6 +158,8 @@ export interface GrantHolder {
   readonly node: NodeId;
   /** The run that holds it through its flow. It has no lease then, and `node` is no member. */
   readonly run?: string;
+  /** The agent for which that run holds it, in any home. A client with a grant does not get it. */
+  readonly agent?: string;
   readonly token: number;
   readonly count: number;
   /** When the lease ends unless it is renewed, in agreed time (milliseconds since 1970). */
@@ -168,6 +170,8 @@ export interface GrantWaiter {
   readonly node: NodeId;
   /** As for a holder. */
   readonly run?: string;
+  /** As for a holder. */
+  readonly agent?: string;
   readonly count: number;
   /** When the wait ends unless the waiter repeats its request, in agreed time (milliseconds since 1970). */
   readonly waitsUntil: number;

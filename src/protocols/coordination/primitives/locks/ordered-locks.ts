@@ -1,5 +1,7 @@
 /** Locks, semaphores and elections over the ordered state. The same code runs with and without validators. */
+
 import * as v from 'valibot';
+import { agentBehind } from '../../../../base/access/owned-ids.ts';
 import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { decodeValue } from '../../../../base/encoding/codec.ts';
 import { stopped } from '../../../../base/errors.ts';
@@ -24,6 +26,7 @@ import { lockError } from './lock-errors.ts';
 import type {
   CampaignOptions,
   Election,
+  GrantHolder,
   GrantInspection,
   GrantOptions,
   Grants,
@@ -69,22 +72,26 @@ export class OrderedLocks implements Grants {
   async inspect(name: string, options: ReadOptions = {}): Promise<GrantInspection | undefined> {
     checkCall('inspect', readArguments, options);
     checkNames({ name });
-    const answer = await this.#store.client.query({ kind: 'grant.inspect', name, runs: true }, options);
+    const answer = await this.#store.client.query({ kind: 'grant.inspect', name, ...this.#shown }, options);
     if (!answer.ok) throw lockError(name, answer, this.#store.nameOf);
     if (answer.value === undefined) return undefined;
-    return parseReply(inspection, answer.value);
+    return withAgents(parseReply(inspection, answer.value));
   }
 
   async held(options: HeldOptions = {}, prefix = ''): Promise<readonly GrantInspection[]> {
     checkCall('held', heldArguments, options);
     const { limit = 100, ...reading } = options;
     const found: GrantInspection[] = [];
-    const pages = this.#store.client.pagesWithin(prefix, { kind: 'grant.list', runs: true }, locksPage, reading);
+    const pages = this.#store.client.pagesWithin(prefix, { kind: 'grant.list', ...this.#shown }, locksPage, reading);
     for await (const { grants: locks } of pages) {
       found.push(...locks.filter(({ name }) => name.startsWith(prefix)));
       if (found.length >= limit) break;
     }
-    return found.slice(0, limit);
+    return found.slice(0, limit).map(withAgents);
+  }
+
+  get #shown(): { readonly runs: true; readonly agents?: true } {
+    return this.#store.client.isKnownToSupport('deadlocks') ? { runs: true, agents: true } : { runs: true };
   }
 
   /** Rejects all waits with `STOPPED`, and releases locks and queue places, so others need not wait for expiry. */
@@ -144,6 +151,15 @@ export class OrderedLocks implements Grants {
     }
     return lock;
   }
+}
+
+/** The validators name only the agents behind stand-ins, because the id of any other run has its agent. */
+function withAgents(found: GrantInspection): GrantInspection {
+  const named = <One extends Pick<GrantHolder, 'run' | 'agent'>>(one: One): One => {
+    const agent = one.agent ?? (one.run && agentBehind(one.run));
+    return agent === undefined ? one : { ...one, agent };
+  };
+  return { ...found, holders: found.holders.map(named), waiters: found.waiters.map(named) };
 }
 
 export const leaseOption = v.optional(wholeFrom(minLeaseMs, maxLeaseMs));

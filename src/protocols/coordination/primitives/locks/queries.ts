@@ -1,7 +1,7 @@
 /** Reads the state of locks: for queries, and for the rules. */
 import { parsePatterns } from '../../../../base/checks/path-patterns.ts';
 import { byText } from '../../../../base/collections/sorted.ts';
-import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../../store/declare.ts';
 import {
@@ -17,10 +17,12 @@ import {
 import { PathConflicts } from './path-conflicts.ts';
 import { claimsName } from './path-set.ts';
 import { refused } from './refusals.ts';
-import { keyOf, type LockEntry, type LockReader, type Resource } from './store.ts';
+import { keyOf, type LockEntry, type LockReader, type Resource, takerOf } from './store.ts';
 
 /** The most bytes of claims in a page, well below the answer limit. The first claim is always included. */
 const maxPageBytes = 64 * 1024;
+
+type Shown = Pick<LockQuery & { kind: 'grant.list' }, 'runs' | 'agents'>;
 
 export type EndingOf = (node: NodeId, id: string) => Ending | undefined;
 
@@ -41,11 +43,11 @@ export class LockQueries {
       case 'grant.standing':
         return done(this.status(query.node as NodeId, query.id));
       case 'grant.inspect':
-        return done(this.#inspect(query.name, maxListed, query.runs));
+        return done(this.#inspect(query.name, maxListed, query));
       case 'grant.leader':
         return done(this.#leader(query.name));
       case 'grant.list':
-        return done(this.#list(query.after, query.runs));
+        return done(this.#list(query.after, query));
       case 'grant.claims':
         return this.#claims(query);
     }
@@ -79,12 +81,14 @@ export class LockQueries {
   }
 
   /** Describes a resource with up to `most` holders and `most` waiters. Returns undefined for claims. */
-  #inspect(name: string, most: number, showsRuns = false): Value {
+  #inspect(name: string, most: number, shown: Shown): Value {
     const resource = this.#store.resource(name);
     if (resource === undefined || resource.sort === 'claim') return undefined;
     const { sort, permits, used, waiting } = resource;
-    const runOf = ({ node, value }: LockEntry) =>
-      showsRuns && node === noNode && { run: new TextDecoder().decode(value) };
+    const runOf = (lock: LockEntry) => {
+      const taker = shown.runs && takerOf(lock);
+      return shown.agents ? taker : taker && { run: taker.run };
+    };
     const holders = Array.from(this.#store.holders(name).take(most), (lock) => {
       const { node, token, count } = lock;
       return { node, token, count, leaseEndsAt: this.#store.dateOf(this.#store.leaseEndOf(lock)), ...runOf(lock) };
@@ -95,11 +99,11 @@ export class LockQueries {
     return { name, sort, permits, free: Math.max(0, permits - used), holders, waiters, waiting };
   }
 
-  #list(after: string | undefined, showsRuns = false): Value {
+  #list(after: string | undefined, shown: Shown): Value {
     // The id of a run is several times as long as that of a node.
-    const size = showsRuns ? namesInPage / 5 : namesInPage;
+    const size = shown.runs ? namesInPage / 5 : namesInPage;
     const page = [...this.#store.names(after).take(size)];
-    const locks = page.flatMap((name) => this.#inspect(name, maxListedOfEach, showsRuns) ?? []);
+    const locks = page.flatMap((name) => this.#inspect(name, maxListedOfEach, shown) ?? []);
     return { grants: locks, ...(page.length < size ? {} : { next: page.at(-1) }) };
   }
 

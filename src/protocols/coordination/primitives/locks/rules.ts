@@ -32,7 +32,15 @@ import { displaced, isWithheld, type Stage } from './grace.ts';
 import { claimsName, joinedValue, maxClaimBytes, pathSetOf } from './path-set.ts';
 import { type EndingOf, holderOf, LockQueries } from './queries.ts';
 import { type Reason, refused, tooMany } from './refusals.ts';
-import { type LockEntry, type LockStore, type NodeUsage, newResource, type Resource } from './store.ts';
+import {
+  encodeTaker,
+  type LockEntry,
+  type LockStore,
+  type NodeUsage,
+  newResource,
+  type Resource,
+  takerOf,
+} from './store.ts';
 
 /**
  * Claims on paths that one node has. More are refused with `LIMIT_EXCEEDED`.
@@ -210,9 +218,18 @@ export class LockRules {
       else if (this.#isWithheld(resource)) this.#promote(lock, resource);
       // With this command, the journal can take the lock again.
       const { name, sort, permits } = resource;
-      return done({ kind: 'grant.hold', id: name, sort, permits, count: lock.count, waits: true });
+      const agent = takerOf(lock)?.agent;
+      return done({
+        kind: 'grant.hold',
+        id: name,
+        sort,
+        permits,
+        count: lock.count,
+        waits: true,
+        ...(agent && { agent }),
+      });
     }
-    const { id: name, sort, permits, count, waits } = command;
+    const { id: name, sort, permits, count, waits, agent } = command;
     const leaseMs = never - Math.floor(time);
     const request = {
       kind: 'grant.acquire',
@@ -226,7 +243,7 @@ export class LockRules {
     } as const;
     const reason = invalidIn(request);
     if (reason !== undefined) return refused('INVALID_ARGUMENT', { reason });
-    const result = this.#enqueue({ ...request, value: new TextEncoder().encode(claimant.run) }, noNode, 0);
+    const result = this.#enqueue({ ...request, value: encodeTaker({ run: claimant.run, agent }) }, noNode, 0);
     const token = this.#store.lock(noNode, id)?.token ?? 0;
     if (token > 0) answer(claimant.call, token);
     return result;

@@ -1,6 +1,6 @@
 /** The rows of the lock reducer: locks, the queue of each resource, an index of paths, and their sums. */
 
-import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import {
   dateAt,
   never,
@@ -95,6 +95,30 @@ const lockBytes = 128;
 export const keyOf = ({ node, id }: Pick<LockEntry, 'node' | 'id'>): string => `${node}/${id}`;
 export const payerOf = (node: NodeId): Payer => ({ node, name: 'locks' });
 
+/** Who has asked for a lock through a flow. A run that stands in for another home also names the agent there. */
+export interface Taker {
+  readonly run: string;
+  readonly agent?: string | undefined;
+}
+
+/** Parts the run from the agent in the value of a lock. No UTF-8 text contains this byte. */
+const separator = 0xff;
+
+export function encodeTaker({ run, agent }: Taker): Uint8Array {
+  const encoder = new TextEncoder();
+  const first = encoder.encode(run);
+  return agent === undefined ? first : Uint8Array.of(...first, separator, ...encoder.encode(agent));
+}
+
+/** Returns undefined for the lock of a process. */
+export function takerOf({ node, value }: LockEntry): Taker | undefined {
+  if (node !== noNode || value === undefined) return undefined;
+  const decoder = new TextDecoder();
+  const end = value.indexOf(separator);
+  if (end < 0) return { run: decoder.decode(value) };
+  return { run: decoder.decode(value.subarray(0, end)), agent: decoder.decode(value.subarray(end + 1)) };
+}
+
 export const newResource = ({ name, sort, permits }: Pick<Resource, 'name' | 'sort' | 'permits'>): Resource => {
   return { name, sort, permits, used: 0, waiting: 0, lastPosition: 0, patternSize: 0 };
 };
@@ -181,8 +205,9 @@ export class LockReader {
   }
 
   /** Yields them in the order in which they were granted. */
-  holders(name: string): IteratorObject<LockEntry> {
-    return this.#rows.range(holders, [name]).map(([, key]) => this.#indexed(...key));
+  holders(name: string, afterPosition?: number): IteratorObject<LockEntry> {
+    const range = afterPosition === undefined ? {} : { after: [name, afterPosition] as [string, number] };
+    return this.#rows.range(holders, [name], range).map(([, key]) => this.#indexed(...key));
   }
 
   /** Yields them in the order in which they came. */
