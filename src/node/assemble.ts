@@ -375,6 +375,7 @@ export async function assemble<Custom>(
       ...hostsFindings(policies, entries),
       ...homesFindings(homes),
       ...standIns.findings(),
+      ...workflows.patientSteps.findings(),
     ],
     agentsHeld: () => platform.resumption?.warning,
     workflows,

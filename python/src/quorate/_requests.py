@@ -5,7 +5,8 @@ import itertools
 import json
 import re
 from collections import deque
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
+from contextvars import ContextVar
 from math import inf
 from time import monotonic, time
 from typing import Any, Literal
@@ -34,6 +35,9 @@ from .errors import (
 _READS = re.compile(r"/(get|suggest|search|list|info|status|result|attach|show|steps|input|questions)$")
 _STARTS = ("workflows/start", "tasks/add", "agents/call")
 _ids = itertools.count(1)
+
+step_name: ContextVar[Callable[["Requests"], str | None]] = ContextVar("quorate.step_name")
+"""Returns the name of the calling step, if it is still open and the node of these requests knows it."""
 
 
 class _Lane(asyncio.Lock):
@@ -67,6 +71,8 @@ class Requests:
         """
         is_write = repeat == "never" or (repeat == "keyed" and not _READS.search(route))
         exchange = _Exchange(self, route, is_write=is_write, is_patient=route.endswith("/result"), timeout=timeout)
+        if _names_run(route, fields, key) and (name_for := step_name.get(None)) and (step := name_for(self)):
+            fields = {**fields, "inStep": step}
         if key is None and is_write and repeat == "keyed":
             key = f"auto.{self.connection.key_prefix}{exchange.id:010x}"  # A node knows a generated key by this form.
         # A call has its key in its fields, where only a durable method heeds it. So other calls store nothing.
@@ -120,6 +126,13 @@ class Requests:
                 raise
         finally:
             exchange.end()
+
+
+def _names_run(route: str, fields: Fields, key: str | None) -> bool:
+    """Whether a step that is repeated finds the same run with this request."""
+    if route == "agents/call":
+        return key is not None
+    return route in ("workflows/start", "workflows/result") and "id" in fields
 
 
 def _unknown(route: str, why: str, reason: str | None = "offline") -> QuorateError:

@@ -5,7 +5,14 @@
  */
 
 import * as v from 'valibot';
-import { generatedKey, generatedOffer, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
+import {
+  calledMethod,
+  generatedKey,
+  generatedOffer,
+  isGeneratedKey,
+  runIdOf,
+  startSuffix,
+} from '../../base/access/owned-ids.ts';
 import { neverUnhandled, whenSettled } from '../../base/catching.ts';
 import { checkCall, checked, text } from '../../base/checks/arguments.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
@@ -30,8 +37,9 @@ import type { WorkflowRun } from '../../work/workflows/workflows.ts';
 import type { KeyedMessaging } from '../api/agents.ts';
 import type { DurableCalls, StartCallOptions } from '../api/durable.ts';
 import type { StartedAgent } from '../api/starting.ts';
+import { type KeyedCall, obstacleIn } from './calls/obstacles.ts';
 import { HeldUp } from './sleep/held-up.ts';
-import { type KindFacts, mayBeDurableMethod, type SleepingKinds } from './sleep/kinds.ts';
+import { type DefinedFacts, mayBeDurableMethod, type SleepingKinds } from './sleep/kinds.ts';
 
 export interface RefParts {
   readonly messaging: LocalMessaging;
@@ -52,6 +60,7 @@ interface Callee {
   readonly parts: RefParts;
   readonly kind: string;
   readonly id: AgentId;
+  readonly defined: DefinedFacts | undefined;
   readonly checkSend: SendCheck;
   /** Lets the message wait for a kind without a live host. Call it before each message. */
   readonly expect: () => void;
@@ -59,14 +68,14 @@ interface Callee {
 }
 
 /** `defined` is set if the kind comes from `defineAgent`, which its hosts may not have told this node yet. */
-export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId, defined?: KindFacts): StartedAgent<Api> =>
+export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId, defined?: DefinedFacts): StartedAgent<Api> =>
   withId(createRef<Api>(keyedTarget(parts, kind, id, defined), id), id);
 
 export function keyedTarget(
   parts: RefParts,
   kind: string,
   id: AgentId,
-  defined?: KindFacts,
+  defined?: DefinedFacts,
 ): RefTarget & KeyedMessaging {
   const { messaging, kinds } = parts;
   const expect = (): void => kinds.expect(kind, defined);
@@ -90,6 +99,7 @@ export function keyedTarget(
     parts,
     kind,
     id,
+    defined,
     send: (message, options) => send(message, options, (...sent) => messaging.call(id, ...sent)),
   };
   const target: RefTarget & KeyedMessaging = {
@@ -101,7 +111,7 @@ export function keyedTarget(
     call: <Reply>(_: unknown, message: unknown, options: CallOptions = {}) =>
       // A kind without a known host may turn out to be durable while the call waits for one.
       (kinds.mayBeDurable(kind) || kinds.hosts.of(kind).length === 0
-        ? callMaybeDurable(callee, message, options)
+        ? callPatiently(callee, message, options)
         : callee.send(message, options)) as Promise<Reply>,
     cast: neverUnhandled((_, message, options) => send(message, options, (...sent) => messaging.cast(id, ...sent))),
     stream: <Item>(_: unknown, message: unknown, options?: StreamOptions) => {
@@ -159,7 +169,7 @@ function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unk
     const onAnswered = ({ agent }: AnsweredBy): void => {
       taker = agent;
     };
-    await callMaybeDurable(callee, message, { ...options, idempotencyKey, onAnswered, method: method + startSuffix });
+    await callPatiently(callee, message, { ...options, idempotencyKey, onAnswered, method: method + startSuffix });
     return runAt(taker, idempotencyKey);
   };
   return {
@@ -170,6 +180,32 @@ function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unk
       return start(message, options);
     },
   };
+}
+
+/** In a step, a call with a key also waits while another home refuses it for now. */
+function callPatiently(callee: Callee, message: unknown, options: CallOptions): Promise<unknown> {
+  const { idempotencyKey: key } = options;
+  const isOfStep = typeof key === 'string' && !isGeneratedKey(key) && inRun.getStore()?.step !== undefined;
+  return isOfStep ? callInStep(callee, message, copyOptions(options), key) : callMaybeDurable(callee, message, options);
+}
+
+async function callInStep(callee: Callee, message: unknown, options: CallOptions, key: string): Promise<unknown> {
+  const { method: sent = '' } = options;
+  const { parts, kind, id: agent, defined } = callee;
+  const method = calledMethod({ agent, method: sent });
+  const action = defined?.actions?.includes(method) ? { input: defined.methods?.[method]?.input } : undefined;
+  const call: KeyedCall = {
+    run: parts.workflows.get(runIdOf(agent, method, key)),
+    message: copyPayload(message),
+    isDurable: method !== sent || action !== undefined || parts.kinds.factsOf(kind)?.actions?.includes(method) === true,
+    action,
+  };
+  return parts.workflows.patientSteps.send({
+    id: call.run.id,
+    options,
+    send: () => callMaybeDurable(callee, call.message, options),
+    obstacleIn: (error, earlier) => obstacleIn(call, error, earlier),
+  });
 }
 
 /** Calls a method that may be durable. Only a durable one can be started, so a start shows that it may be sent again. */

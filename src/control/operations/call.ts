@@ -13,6 +13,7 @@ import { argument, criteria, flag, json, milliseconds, oneOf, option, requiredOp
 import { toJson } from '../json.ts';
 import { type Input, needs, type Operation, type OperationContext, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
+import { stepField, withinStep } from '../serving/open-steps.ts';
 import { paint } from '../text.ts';
 
 type CallOptions = NonNullable<Parameters<Mesh['call']>[2]>;
@@ -146,12 +147,13 @@ export const calls: readonly Operation[] = [
         'marks a retry, which is accepted only if the method is durable or in retryQueries',
         flag,
       ),
+      inStep: stepField,
     },
     check(asked) {
       checkTarget(asked);
       if (asked.again && asked.key === undefined) throw refused('--again needs the --key of the first attempt.');
     },
-    async run(mesh, { key, again, ...asked }, context) {
+    async run(mesh, { key, again, inStep, ...asked }, context) {
       const [target, message, plain] = callOf(asked, context);
       const isKeyed = key !== undefined && asked.agent?.includes('/') !== false;
       const options = isKeyed ? { ...plain, idempotencyKey: callKeyOf(plain.subject, key) } : plain;
@@ -159,11 +161,10 @@ export const calls: readonly Operation[] = [
       // Only now may this node know which methods the kind opens.
       if (again && context.client) demand(context.client, calling.needs(asked)[0]);
       const ofKind = messagingOf(mesh, asked);
-      return {
-        result: await (again
-          ? callAgain(ofKind, target, message, options)
-          : (ofKind ?? mesh).call(target, message, options)),
-      };
+      const send = (): Promise<Value> =>
+        again ? callAgain(ofKind, target, message, options) : (ofKind ?? mesh).call(target, message, options);
+      const sending = inStep === undefined ? send() : withinStep({ inStep, timeoutMs: asked.timeoutMs }, context, send);
+      return { result: await sending };
     },
   }),
   operation({

@@ -14,6 +14,7 @@ import { plainValue, preview } from '../json.ts';
 import { needs, type Operation, operation, type Reader } from '../operation.ts';
 import { delayOf, failureOf, queuedBehind, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
 import * as replies from '../replies.ts';
+import { stepField, withinStep } from '../serving/open-steps.ts';
 import { ago, paint, paintState, plural, table } from '../text.ts';
 import { lacking, omitted, without } from './listing.ts';
 import { runPage } from './run-page.ts';
@@ -178,10 +179,11 @@ input', 'workflows result' or 'workflows steps --step'.`,
     reply: replies.result,
     isReading: true,
     summary: 'wait for a run to end, and print its whole result',
-    input: { id, timeoutMs: timeout('none') },
-    run: async ({ workflows: all }, { id: wanted, ...options }, { signal }) => ({
-      result: await all.get(wanted).result({ ...options, signal }),
-    }),
+    input: { id, timeoutMs: timeout('none'), inStep: stepField },
+    async run(mesh, asked, context) {
+      const options = { timeoutMs: asked.timeoutMs, signal: context.signal };
+      return { result: await withinStep(asked, context, () => mesh.workflows.get(asked.id).result(options)) };
+    },
     text: ({ result }) => `${plainValue(result)}\n`,
   }),
   operation({
@@ -196,9 +198,12 @@ input', 'workflows result' or 'workflows steps --step'.`,
       input: argument('[input]', 'JSON, or plain text', json),
       id: option('--id <id>', 'the id of the run; the same id and input refer to the same run', text),
       timeoutMs,
+      inStep: stepField,
     },
-    async run(mesh, { workflow, input, ...options }, { signal, client }) {
-      const run = await mesh.workflows.start(workflow, input, { ...options, signal, subject: client?.subject });
+    async run(mesh, { workflow, input, inStep, ...options }, context) {
+      const { signal, client } = context;
+      const start = () => mesh.workflows.start(workflow, input, { ...options, signal, subject: client?.subject });
+      const run = await withinStep({ inStep, timeoutMs: options.timeoutMs }, context, start);
       const status = await run.status({ signal });
       return { ...status, ...(status.state === 'waiting' && { defined: await mesh.workflows.defined({ signal }) }) };
     },

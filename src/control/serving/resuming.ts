@@ -11,7 +11,7 @@ import type { Worker } from './worker.ts';
 type Named = Pick<Offer, 'type' | 'name'>;
 
 /** The leases of a lost node end well within this time. What is held after it runs on another node. */
-const returnMs = 30_000;
+export const returnMs = 30_000;
 const lookAgainMs = 2_000;
 
 const keyOf = ({ type, name }: Named): string => `${type} ${name}`;

@@ -12,6 +12,7 @@ import { EagerStep } from './eager-step.ts';
 import { type Flow, MeshCalls } from './mesh-calls.ts';
 import type { FlowCall } from './messages.ts';
 import { needOf } from './offers.ts';
+import { openStep } from './open-steps.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 
 type StepContext = Parameters<Parameters<Flow['step']>[1]>[0];
@@ -62,7 +63,19 @@ class RunProxy {
     this.#meshCalls = new MeshCalls(flow, (call, wait) => this.#withdrawable(call, wait));
     const { id: run, subject, version, now, token } = flow;
     const { patches, callsAhead: ahead } = control.client;
-    const start = { type: 'run', of: target.of, ...target.start, run, subject, version, now, token, patches, ahead };
+    const start = {
+      type: 'run',
+      of: target.of,
+      ...target.start,
+      run,
+      subject,
+      version,
+      now,
+      token,
+      patches,
+      ahead,
+      inStep: true,
+    };
     this.#id = worker.begin(target.of, start, {
       ...target.scope?.(),
       onTurn: (calls) => this.#pendingTurns.shift()?.(calls),
@@ -221,6 +234,7 @@ class RunProxy {
 
   async #attempt(message: object, { key, token, attempt, signal }: StepContext, eager?: EagerStep): Promise<unknown> {
     const { of, scope } = this.#target;
+    using _open = openStep(this.#worker.client, this.#flow.id, key);
     try {
       return await (eager?.adopt(signal) ??
         this.#worker.invoke(of, { ...message, parent: this.#id, key, token, attempt }, signal, scope?.()));

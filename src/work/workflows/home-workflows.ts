@@ -1,15 +1,19 @@
 /** `mesh.workflows`: the workflows of all homes. A run lives in the home that its id names. */
 import { checkCall } from '../../base/checks/arguments.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome } from '../homes/homes.ts';
 import { homesUnder, merged } from '../homes/listing.ts';
+import { isUnstorable } from './failures.ts';
 import { standInWorkflow } from './flow/stand-in-requests.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import { listArguments, MeshWorkflows, startArguments } from './mesh-workflows.ts';
+import { noRoomFor, PatientSteps, stuckMessageIn } from './patient-steps.ts';
+import { inRun } from './run/tenure.ts';
 import type {
   ListRunsOptions,
   StartRunOptions,
@@ -22,12 +26,14 @@ import type {
 
 export class HomeWorkflows implements Workflows {
   readonly root: MeshWorkflows;
+  readonly patientSteps: PatientSteps;
   readonly #homes: Homes;
   readonly #all: PerHome<MeshWorkflows>;
 
   /** `storeOf` adds to a home's store what flows need of their node. */
   constructor(homes: Homes, storeOf: (home: Home) => Store, warn?: (message: string) => void) {
     this.#homes = homes;
+    this.patientSteps = new PatientSteps(homes);
     // A durable call starts its children in its own home, so this node offers its workflows there too.
     this.#all = new PerHome(
       (home) => new MeshWorkflows(storeOf(home), warn, home === homes.own ? { beside: this.root.worker } : {}),
@@ -55,6 +61,23 @@ export class HomeWorkflows implements Workflows {
     options?: StartRunOptions,
   ): Promise<WorkflowRun<Result>> {
     const id = options?.id;
+    if (typeof id !== 'string' || inRun.getStore()?.step === undefined) return this.#start(workflow, given, options);
+    const input = copyPayload(given);
+    const asked = { ...options };
+    await this.patientSteps.send({
+      id,
+      options: asked,
+      send: () => this.#start<Result>(workflow, input, asked),
+      obstacleIn(error) {
+        if (isUnstorable(error)) return noRoomFor(id);
+        return isQuorateError(error, 'UNKNOWN_OUTCOME') ? `The home of run '${id}' does not answer.` : undefined;
+      },
+    });
+    return this.get(id);
+  }
+
+  async #start<Result>(workflow: string, given: unknown, options?: StartRunOptions): Promise<WorkflowRun<Result>> {
+    const id = options?.id;
     const known = typeof id === 'string' ? this.#homes.known(id) : this.#homes.root;
     if (known !== undefined) return this.at(known).start<Result>(workflow, given, options);
     const { signal, timeoutMs } = checkCall('start', startArguments, options, { workflow });
@@ -63,6 +86,15 @@ export class HomeWorkflows implements Workflows {
   }
 
   get<Result = Value>(id: string): WorkflowRun<Result> {
+    const run = this.#handleOf<Result>(id);
+    const obstacleIn = (error: unknown): string | undefined => stuckMessageIn(error, id);
+    return {
+      ...run,
+      result: (options) => this.patientSteps.send({ id, options, obstacleIn, send: () => run.result(options) }),
+    };
+  }
+
+  #handleOf<Result>(id: string): WorkflowRun<Result> {
     const ofRoot = this.root.get<Result>(id);
     // Only an id below a kind can have another home.
     if (!id.includes('/')) return ofRoot;

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from .._definition import Definition
-from .._requests import Requests
+from .._requests import Requests, step_name
 from ._failures import described_for_flow
 from ._flow import Flow
 from ._instances import Instances
@@ -129,7 +129,12 @@ class Session:
         is_undo = message["type"] == "undo"
         name, code = (run.undos if is_undo else run.steps)[message["call"]]
 
+        def name_for(requests: Requests) -> str | None:
+            is_known = requests is self._requests and run.start.get("inStep") and message["id"] in self._tasks
+            return f"{run.start['run']} {work.key}" if is_known and not work.cancelled else None
+
         async def perform(_: Message) -> object:
+            step_name.set(name_for)
             result = await (code(message.get("input")) if is_undo else code())
             return None if is_undo else result
 

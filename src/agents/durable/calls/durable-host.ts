@@ -14,7 +14,7 @@ import { hasDurableMethods } from '../../../protocols/messaging/methods.ts';
 import { handlerFailed, rejected, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
 import { newId } from '../../../protocols/store/store.ts';
 import { type Homes, PerHome } from '../../../work/homes/homes.ts';
-import { decoded, resultOf } from '../../../work/workflows/failures.ts';
+import { decoded, isUnstorable, resultOf } from '../../../work/workflows/failures.ts';
 import type { HomeWorkflows } from '../../../work/workflows/home-workflows.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { Assignment } from '../../../work/workflows/worker/owned-runs.ts';
@@ -117,8 +117,12 @@ export class DurableHost implements DurableRuns {
       const id = runIdOf(agent, method, key ?? newId(this.#homes.root.store));
       return this.#storedCall(call, id, await runner.accept(id, call, this.#isNew(id, key)));
     } catch (error) {
-      // The names tell this from a handler that has run, and whose own call was refused.
+      // The names in these two errors tell them from a handler that has run, and whose own call was refused.
       if (isLimitReached(error)) throw handlerFailed(agent, method, limitReached({ ...error.data, agent, method }));
+      if (isUnstorable(error) && key !== undefined) {
+        const data = { ...error.data, id: runIdOf(agent, method, key) };
+        throw handlerFailed(agent, method, new QuorateError(error.code, error.message, data));
+      }
       const isOutcome = isQuorateError(error, 'REJECTED') || isQuorateError(error, 'UNKNOWN_OUTCOME');
       throw isOutcome ? error : failureOf(agent, method, error);
     }

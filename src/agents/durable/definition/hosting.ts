@@ -20,7 +20,7 @@ import type { AgentContext } from '../../api/factory.ts';
 import type { AgentKindOptions, HostOptions } from '../../api/options.ts';
 import { lostChange } from '../../shared/instance/lost-changes.ts';
 import { type Invited, invitedMethods } from '../calls/invited.ts';
-import type { KindFacts } from '../sleep/kinds.ts';
+import type { DefinedFacts } from '../sleep/kinds.ts';
 
 type Code = (context: object, message?: unknown) => unknown;
 
@@ -99,11 +99,12 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
 }
 
 /** Returns what a caller knows of a kind from its definition, before it has heard of a host. */
-export function factsOf(definition: AgentDefinition): KindFacts {
-  const { actions, home, timeoutMs } = definition[definitionMark] as Defined & Omit<KindFacts, 'actions'>;
+export function factsOf(definition: AgentDefinition): DefinedFacts {
+  const { actions, home, timeoutMs, methods } = definition[definitionMark] as Defined & Omit<DefinedFacts, 'actions'>;
   return {
     ...withoutUndefined({ home: home && ruleOfOption(home), timeoutMs }),
     actions: Object.keys(actions),
+    methods,
     mayBeDurable: true,
   };
 }

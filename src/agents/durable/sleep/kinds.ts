@@ -1,5 +1,6 @@
 /** What a sender knows without asking another node: which kinds sleep, and where their awake agents are. */
 
+import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { startSuffix } from '../../../base/access/owned-ids.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../base/value.ts';
@@ -21,6 +22,11 @@ const maxRemembered = 1_000;
 
 /** What a sender must know of a kind. */
 export type KindFacts = Pick<KindHost, 'timeoutMs' | 'home' | 'mayBeDurable' | 'actions' | 'retryQueries'>;
+
+/** What a sender knows from its own copy of a definition. */
+export interface DefinedFacts extends KindFacts {
+  readonly methods?: Readonly<Record<string, { readonly input?: StandardSchemaV1 }>> | undefined;
+}
 
 /** Only a definition names its durable methods beforehand. */
 export const mayBeDurableMethod = ({ actions, mayBeDurable }: KindFacts, method: string): boolean =>
