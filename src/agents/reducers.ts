@@ -4,6 +4,7 @@ import type { VerifySignature } from '../protocols/coordination/primitives/barri
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
 import type { Reducers, RowReader, Voice } from '../protocols/store/declare.ts';
+import { ChannelsReducer } from '../work/channels/reducer.ts';
 import { MeshMaps } from '../work/endings/mesh-maps.ts';
 import { EndingsReducer } from '../work/endings/reducer.ts';
 import { validHoldOf } from '../work/holds.ts';
@@ -22,7 +23,7 @@ import { hasDocument } from './shared/documents/store.ts';
 import { guard } from './shared/guard/guard.ts';
 import { HostsReducer } from './shared/guard/reducer.ts';
 import { HomesReducer } from './shared/homes/reducer.ts';
-import { hasNameWith, homeRules, listings } from './shared/homes/rows.ts';
+import { hasNameWith, homeRules, isElsewhere, listings } from './shared/homes/rows.ts';
 import { type OwnsRows, StatesReducer } from './shared/states/reducer.ts';
 import { exists, savesOf } from './shared/states/saves.ts';
 import { isFenced } from './shared/states/version-vector.ts';
@@ -62,5 +63,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new StandInsReducer(homesIn),
     new HomesReducer(),
     new InviteesReducer(),
+    new ChannelsReducer(isElsewhere),
   ];
 }

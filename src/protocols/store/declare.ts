@@ -40,6 +40,7 @@ export type {
   RowDeadline,
   RowReducer,
 } from './machine/row-reducer.ts';
+export { referencesIn } from './machine/row-store.ts';
 export {
   type Payer,
   type RangeOptions,

@@ -8,6 +8,7 @@
  * Every command has an entry in `checks`, or belongs to a reducer that needs none. A test lists those reducers.
  */
 import type { Answer, GuardContext } from '../../../protocols/store/declare.ts';
+import type { ChannelCommand } from '../../../work/channels/commands.ts';
 import { refusalOfEnded } from '../../../work/endings/refusal.ts';
 import { hostRules, hostsOfKind, kindAbove } from '../../../work/host-rules.ts';
 import { alarmOfCall } from '../../../work/schedules/alarm-calls.ts';
@@ -39,6 +40,7 @@ type TaskCommand =
 type ByHolder = 'renew' | 'finish' | 'fail' | 'giveBack' | 'ask';
 
 type Guarded =
+  | ChannelCommand
   | DocumentCommand
   | HostsCommand
   | IndexCommand
@@ -100,6 +102,8 @@ const unlessValidator = ({ client, validators }: GuardContext, refusal: Answer |
 
 /** The command touches nothing of an agent, or only what a fence keeps for its rightful holder. */
 const open = (): undefined => undefined;
+/** Only another reducer gives this command, and the guard sees none of those. */
+const internal = (): Answer => refused('NOT_PERMITTED');
 const byId: Check<{ readonly id: string }> = ({ id }, sender) => ofName(id, sender);
 const byKind: Check<{ readonly of: string }> = ({ of }, sender) => ofKind(of, sender);
 const byName: Check<{ readonly name: string }> = ({ name }, sender) => ofName(name, sender);
@@ -177,6 +181,17 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   'invitees.free': byRun,
   'invitees.answer': (command, sender) => unlessValidator(sender, byRun(command, sender)),
 
+  'channels.post': internal,
+  'channels.discard': ({ unit }, sender) => unlessValidator(sender, ofName(unit, sender)),
+  // No group knows the validators of another. The journal sees which node has delivered a message.
+  'channels.deliver': open,
+  'channels.dismiss': open,
+  // The reducer takes these only from validators.
+  'channels.route': open,
+  'channels.acknowledge': open,
+  'channels.skip': open,
+  'channels.abandon': open,
+
   'schedules.set': bySchedule,
   'schedules.pause': bySchedule,
   'schedules.resume': bySchedule,
@@ -236,6 +251,7 @@ export function guard(command: { readonly kind: string }, sender: GuardContext):
   }
   const check = checks[command.kind as Guarded['kind']] as Check<typeof command> | undefined;
   if (check === undefined || check === open) return undefined;
+  if (check === internal) return internal();
   const refusal = sender.rows.first(hostRules, []) === undefined ? undefined : check(command, sender);
   return refusal ?? ofHome(command, sender) ?? refusalOfEnded(command, sender);
 }

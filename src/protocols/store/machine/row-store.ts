@@ -407,7 +407,7 @@ class ValueCounts implements MachineValues {
 }
 
 /** Adds the references anywhere in `value` to `found`. */
-function referencesIn(value: unknown, found: ValueReference[] = []): ValueReference[] {
+export function referencesIn(value: unknown, found: ValueReference[] = []): ValueReference[] {
   if (typeof value !== 'object' || value === null) return found;
   if (value instanceof Uint8Array) {
     const reference = referenceIn(value);

@@ -15,6 +15,7 @@ const maxPageThings = 200;
 const maxPageBytes = 64 * 1024;
 
 const thing = v.strictTuple([v.string(), v.string()]);
+const sort = v.union([v.picklist(sorts), since(9, v.literal('message'))]);
 const commands = v.strictObject({
   kind: v.literal('subjects.limit'),
   of: name,
@@ -24,7 +25,7 @@ const commands = v.strictObject({
 const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('subjects.use'), of: name }),
   v.strictObject({ kind: v.literal('subjects.largest'), limit: whole(1, maxLargest) }),
-  v.strictObject({ kind: v.literal('subjects.things'), of: name, sort: v.picklist(sorts), after: v.optional(thing) }),
+  v.strictObject({ kind: v.literal('subjects.things'), of: name, sort, after: v.optional(thing) }),
   /** Answers whether another subject has a share in this thing. */
   v.strictObject({ kind: v.literal('subjects.shared'), of: name, sort: v.picklist(sharedSorts), name: v.string() }),
 ]);

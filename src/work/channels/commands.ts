@@ -1,0 +1,141 @@
+/** The commands, queries and answers of channels. docs/protocol/channels.md describes them. */
+import * as v from 'valibot';
+import type { Value } from '../../base/value.ts';
+import { name, whole } from '../../protocols/store/declare.ts';
+import { defineRefusals } from '../../protocols/store/store.ts';
+import { rootName } from '../homes/names.ts';
+
+/**
+ * The time for which a sender keeps the messages that another home has acknowledged, in case that home is restored. It
+ * ends early when three quarters of the sender's quota are used.
+ * @limit Storage
+ */
+export const keepSentMs = 7 * 86_400_000;
+/** The most messages that one command handles. Each costs about ten rows. */
+export const batchSize = 100;
+/** A batch of several messages has at most this many bytes, so that it fits into a command. */
+export const batchBytes = 48 * 1024;
+export const pageSize = 64;
+
+/** Has an event with the `ChannelKey` of a channel that has work again, and with each unit that begins to be held back. */
+export const channelsTopic = 'channels';
+
+export const { accepted, refused } = defineRefusals({});
+
+const home = v.union([v.literal(rootName), name]);
+/** Two groups have two channels each way, so that no result waits behind the calls that a full receiver refuses. */
+const lane = v.picklist(['calls', 'results']);
+export type Lane = v.InferOutput<typeof lane>;
+
+export const channelKey = v.strictTuple([home, lane]);
+export type ChannelKey = [to: string, lane: Lane];
+
+/** The origin tells a group from a former one of the same name, whose numbers mean something else. */
+const source = v.strictTuple([home, lane, name]);
+export type Source = readonly [from: string, lane: Lane, origin: string];
+
+/** A place in a channel, just behind the row with this number. The digest covers all rows up to there. */
+export const mark = v.strictObject({
+  epoch: whole(),
+  number: whole(),
+  date: whole(),
+  digest: v.pipe(v.string(), v.maxLength(32)),
+});
+export type Mark = v.InferOutput<typeof mark>;
+
+/** A message, with what channels need to know of it. Only the journal reads the message itself. */
+const envelope = v.strictObject({
+  /** The name that decides the home: an agent, or a run. */
+  receiver: v.pipe(v.string(), v.nonEmpty()),
+  subject: v.optional(name),
+  message: v.custom<Value>((input) => input !== undefined),
+});
+export type Envelope = v.InferOutput<typeof envelope>;
+
+/** The rows that lead from one mark to another. A row whose message was erased or given up has no envelope. */
+export const batch = v.strictObject({
+  after: mark,
+  end: mark,
+  envelopes: v.pipe(v.array(envelope), v.maxLength(batchSize)),
+});
+export type Batch = v.InferOutput<typeof batch>;
+
+/** A forwarder names the version that it has read, so what it learnt before another one acted has no effect. */
+const asRead = { channel: channelKey, version: whole() };
+
+export const commands = v.variant('kind', [
+  /** Only the journal gives this command. */
+  v.strictObject({
+    kind: v.literal('channels.post'),
+    ...envelope.entries,
+    lane,
+    /** Another home. Without it, the message is held back until a node has found the home, which may be this one. */
+    to: v.optional(home),
+    delayMs: v.optional(whole()),
+    /** Until `stopAwaiting` gets this key, the message comes back if its receiver is lost, even after its delivery. */
+    awaited: v.optional(v.string()),
+  }),
+  /** Passes on messages that are held back, to this group if `to` is absent. Answers whether more are left. */
+  v.strictObject({ kind: v.literal('channels.route'), unit: name, to: v.optional(home) }),
+  /** Gives up messages that are held back. Answers with their number. */
+  v.strictObject({ kind: v.literal('channels.discard'), unit: name }),
+  /** Takes a batch that begins at the cursor, and answers with the cursor. */
+  v.strictObject({ kind: v.literal('channels.deliver'), source, ...batch.entries }),
+  /** Tells the sender the receiver's cursor. This command and the next two answer like `channels.get`. */
+  v.strictObject({ kind: v.literal('channels.acknowledge'), ...asRead, origin: name, cursor: mark }),
+  /** Gives up the first message that waits. */
+  v.strictObject({ kind: v.literal('channels.skip'), ...asRead }),
+  /** Gives up a part of a channel whose receiver is gone for good, and in the end the channel. */
+  v.strictObject({ kind: v.literal('channels.abandon'), ...asRead }),
+  /** Deletes the losses of the channels to a home. Answers whether there were any. */
+  v.strictObject({ kind: v.literal('channels.dismiss'), to: home }),
+]);
+export type ChannelCommand = v.InferOutput<typeof commands>;
+export type CommandOf<Verb> = Extract<ChannelCommand, { kind: `channels.${Verb & string}` }>;
+
+const lossKind = v.picklist(['gap', 'forgotten', 'undelivered']);
+
+export const queries = v.variant('kind', [
+  v.strictObject({ kind: v.literal('channels.get'), channel: channelKey }),
+  v.strictObject({ kind: v.literal('channels.list'), after: v.optional(channelKey) }),
+  v.strictObject({ kind: v.literal('channels.read'), ...asRead, after: whole(), until: whole() }),
+  v.strictObject({ kind: v.literal('channels.cursor'), source }),
+  v.strictObject({ kind: v.literal('channels.held') }),
+  v.strictObject({ kind: v.literal('channels.units'), after: v.optional(name) }),
+  v.strictObject({ kind: v.literal('channels.losses'), after: v.optional(v.strictTuple([home, lossKind])) }),
+]);
+export type ChannelQuery = v.InferOutput<typeof queries>;
+
+export const channelState = v.object({
+  ...asRead,
+  origin: v.optional(name),
+  cursor: mark,
+  acknowledged: whole(),
+  backlog: whole(),
+  /** The date of the first row that waits. */
+  since: v.optional(whole()),
+});
+export type ChannelState = v.InferOutput<typeof channelState>;
+
+/** `bytes` includes large values. */
+export const rowsPage = v.object({ end: mark, envelopes: v.array(envelope), bytes: whole() });
+export type RowsPage = v.InferOutput<typeof rowsPage>;
+
+/** How many messages are held back, and the unit and date of the oldest. */
+export const heldState = v.object({ backlog: whole(), unit: name, since: whole() });
+
+export const loss = v.object({
+  to: home,
+  kind: lossKind,
+  count: whole(),
+  /** The messages were sent between these dates. */
+  since: whole(),
+  until: whole(),
+  /** The receiver of the first undelivered message. */
+  receiver: v.optional(v.string()),
+});
+export type Loss = v.InferOutput<typeof loss>;
+
+/** Why a message comes back to the journal. */
+export const bounceReasons = ['home-forgotten', 'home-restored', 'undeliverable', 'discarded'] as const;
+export type BounceReason = (typeof bounceReasons)[number];

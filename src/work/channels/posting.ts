@@ -1,0 +1,111 @@
+/** A message on its way into a channel. It may first wait for its date, and then for the home of its receiver. */
+import {
+  type Answer,
+  done,
+  endOfDelay,
+  type RowCommandContext,
+  type RowContext,
+  type Rows,
+  shareOf,
+  timeOfDate,
+} from '../../protocols/store/declare.ts';
+import { batchSize, type CommandOf, channelsTopic, type Envelope } from './commands.ts';
+import {
+  awaited,
+  held,
+  heldByAge,
+  heldCount,
+  isHeldBack,
+  type Letter,
+  letters,
+  ofGroup,
+  payerOf,
+  stopAwaiting,
+  unitOfReceiver,
+} from './rows.ts';
+import { append, bounce, forget } from './sending.ts';
+
+export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>): void {
+  const { rows, date, client } = context;
+  const { lane, receiver, subject, message, to, delayMs = 0, awaited: key } = command;
+  const id = context.nextToken();
+  const letter: Letter = {
+    lane,
+    receiver,
+    message,
+    node: client,
+    ...(subject !== undefined && { subject }),
+    ...(key !== undefined && { awaited: key }),
+    ...(delayMs > 0 && { delay: [date, Math.min(date + delayMs, Number.MAX_SAFE_INTEGER)] }),
+  };
+  rows.put(letters, [id], letter, { ...payerOf(letter), share: shareOf(subject, 'message', String(id)) });
+  if (key !== undefined) {
+    stopAwaiting(rows, key);
+    rows.put(awaited, [key], [id], payerOf(letter));
+  }
+  if (delayMs > 0) checkDelay(context, id);
+  else if (to === undefined || (lane === 'calls' && isHeldBack(rows, receiver))) hold(context, id, letter);
+  else append(context, to, id, letter);
+}
+
+/** Sets the timer of a delayed letter. One that is due is held back, because its receiver may have another home by now. */
+export function checkDelay(context: RowContext, id: number): void {
+  const letter = context.rows.get(letters, [id]);
+  if (letter?.delay === undefined) return;
+  const at = timeOfDate(endOfDelay(...letter.delay, context), context);
+  if (at <= context.time) hold(context, id, letter);
+  else context.schedule({ at, key: id, kind: 'timer' }, payerOf(letter));
+}
+
+function hold({ rows, date, emit, nextToken }: RowContext, id: number, letter: Letter): void {
+  const unit = unitOfReceiver(letter.receiver);
+  if (!isHeldBack(rows, unit)) emit(channelsTopic, unit);
+  const turn = nextToken();
+  rows.put(held, [unit, turn], id, payerOf(letter));
+  rows.put(heldByAge, [turn], [unit, Math.floor(date)], payerOf(letter));
+  countHeld(rows, 1);
+}
+
+function countHeld(rows: Rows, more: number): void {
+  const count = (rows.get(heldCount, []) ?? 0) + more;
+  if (count === 0) rows.delete(heldCount, []);
+  else rows.put(heldCount, [], count, ofGroup);
+}
+
+/** Removes a batch of a unit's oldest letters from those that are held back, and returns their ids. */
+function takeHeld(rows: Rows, unit: string): number[] {
+  const taken = rows.range(held, [unit]).take(batchSize).toArray();
+  for (const [[, turn]] of taken) {
+    rows.delete(held, [unit, turn]);
+    rows.delete(heldByAge, [turn]);
+  }
+  countHeld(rows, -taken.length);
+  return taken.map(([, id]) => id);
+}
+
+export function route(context: RowCommandContext, { unit, to }: CommandOf<'route'>): Answer {
+  const { rows } = context;
+  const local: Letter[] = [];
+  for (const id of takeHeld(rows, unit)) {
+    const letter = rows.get(letters, [id]);
+    if (letter === undefined) continue;
+    if (to === undefined) {
+      forget(context, id, letter);
+      local.push(letter);
+    } else append(context, to, id, letter);
+  }
+  const answer = handOver(context, local);
+  return answer.ok ? done(isHeldBack(rows, unit)) : answer;
+}
+
+export function discard(context: RowContext, unit: string): number {
+  const ids = takeHeld(context.rows, unit);
+  for (const id of ids) bounce(context, id, 'discarded');
+  return ids.length;
+}
+
+/** Gives messages to this group's journal. */
+export function handOver({ forward, client }: RowCommandContext, envelopes: readonly Envelope[]): Answer {
+  const command = { kind: 'journal.receive', messages: envelopes.map(({ message }) => message) };
+  return envelopes.length === 0 ? done() : forward(command, client);
+}

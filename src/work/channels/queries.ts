@@ -1,0 +1,74 @@
+/** Answers the queries of forwarders and of health. */
+import { encodeValue } from '../../base/encoding/codec.ts';
+import type { Value } from '../../base/value.ts';
+import { type RowReader, referencesIn } from '../../protocols/store/declare.ts';
+import {
+  batchBytes,
+  batchSize,
+  type ChannelKey,
+  type ChannelQuery,
+  type ChannelState,
+  type Envelope,
+  pageSize,
+  type RowsPage,
+} from './commands.ts';
+import { epochOf } from './history.ts';
+import { cursors, heads, held, heldByAge, heldCount, letters, losses, sent } from './rows.ts';
+import { lastPlace, placeAt } from './sending.ts';
+
+export function answerTo(query: ChannelQuery, rows: RowReader): Value {
+  switch (query.kind) {
+    case 'channels.get':
+      return stateOf(rows, query.channel);
+    case 'channels.list':
+      return Array.from(rows.range(heads, [], query).take(pageSize), ([channel]) => stateOf(rows, channel));
+    case 'channels.read':
+      return read(rows, query);
+    case 'channels.cursor':
+      return rows.get(cursors, query.source);
+    case 'channels.held': {
+      const [unit, since] = rows.first(heldByAge, [])?.[1] ?? [];
+      return unit === undefined ? undefined : { backlog: rows.get(heldCount, []), unit, since };
+    }
+    case 'channels.units':
+      return unitsAfter(rows, query.after).take(pageSize).toArray();
+    case 'channels.losses':
+      return Array.from(rows.range(losses, [], query).take(pageSize), ([, loss]) => loss);
+  }
+}
+
+export function stateOf(rows: RowReader, channel: ChannelKey): ChannelState | undefined {
+  const head = rows.get(heads, channel);
+  if (head === undefined) return undefined;
+  const { version, origin, cursor, acknowledged } = head;
+  const backlog = lastPlace(rows, channel, head).number - acknowledged;
+  const since = placeAt(rows, channel, head, acknowledged + 1)?.date;
+  return { channel, version, origin, cursor, acknowledged, backlog, since };
+}
+
+/** Returns as many rows as fit into a batch, or undefined if there are none in this version of the channel. */
+function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }): RowsPage | undefined {
+  const { channel, version, after, until } = query;
+  const head = rows.get(heads, channel);
+  if (head?.version !== version) return undefined;
+  const envelopes: Envelope[] = [];
+  let page: RowsPage | undefined;
+  const later = rows.range(sent, channel, { after: [...channel, after] }).take(batchSize);
+  for (const [[, , number], [id, date, digest]] of later) {
+    const letter = rows.get(letters, [id]);
+    const envelope = letter && { receiver: letter.receiver, subject: letter.subject, message: letter.message };
+    const bytes = (page?.bytes ?? 0) + bytesOf(envelope);
+    if (number > until || (page !== undefined && bytes > batchBytes)) break;
+    if (envelope !== undefined) envelopes.push(envelope);
+    page = { end: { epoch: epochOf(head, number), number, date, digest }, envelopes, bytes };
+  }
+  return page;
+}
+
+const bytesOf = (value: Value): number =>
+  referencesIn(value).reduce((sum, { bytes }) => sum + bytes, encodeValue(value).length);
+
+function* unitsAfter(rows: RowReader, start = ''): Generator<string, undefined> {
+  const next = (after: string): string | undefined => rows.first(held, [], { after: [after] })?.[0][0];
+  for (let unit = next(start); unit !== undefined; unit = next(unit)) yield unit;
+}

@@ -1,0 +1,138 @@
+/**
+ * A *channel* carries messages from one group to another, once and in order. The sender numbers them in rows, and the
+ * receiver has a *cursor*, which never expires. The receiver only compares and sets that cursor. All conclusions from
+ * a cursor that is not the expected one are the sender's (`history.ts`).
+ *
+ * Invariants:
+ * - A batch is taken only if it begins at the cursor, and in the transaction that moves the cursor to its end.
+ * - A message leaves its sender only after it was acknowledged, given back to the journal, withdrawn or erased.
+ * - While a message to a unit is held back, no later call to that unit passes it.
+ * - `channels.post` never calls the journal, which is in the middle of a change.
+ */
+import {
+  type Answer,
+  done,
+  type QuotaClass,
+  type RowCommandContext,
+  type RowContext,
+  type RowDeadline,
+  type RowReader,
+  type RowReducer,
+  type Rows,
+  since,
+} from '../../protocols/store/declare.ts';
+import { kindAbove } from '../host-rules.ts';
+import {
+  type ChannelCommand,
+  type ChannelQuery,
+  type CommandOf,
+  commands,
+  type Envelope,
+  queries,
+  refused,
+} from './commands.ts';
+import { beginning, isSameMark } from './history.ts';
+import { checkDelay, discard, handOver, post, route } from './posting.ts';
+import { answerTo, stateOf } from './queries.ts';
+import { cursors, heads, isHeldBack, losses, ofGroup } from './rows.ts';
+import { abandon, acknowledge, beginEpochs, open, skip, trim } from './sending.ts';
+
+/** Returns true if this group is the root, and must not create anything under the name. */
+export type IsElsewhere = (rows: RowReader, name: string) => boolean;
+
+export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery> {
+  readonly name = 'channels';
+  readonly commands = since(9, commands);
+  readonly queries = since(9, queries);
+  readonly #isElsewhere: IsElsewhere;
+
+  constructor(isElsewhere: IsElsewhere) {
+    this.#isElsewhere = isElsewhere;
+  }
+
+  quotaClassOf(command: ChannelCommand): QuotaClass {
+    if (command.kind !== 'channels.deliver') return command.kind === 'channels.route' ? 'open' : 'end';
+    const [, lane] = command.source;
+    return lane === 'calls' && command.envelopes.length > 0 ? 'new' : 'open';
+  }
+
+  apply(command: ChannelCommand, context: RowCommandContext): Answer {
+    switch (command.kind) {
+      case 'channels.post':
+        post(context, command);
+        return done();
+      case 'channels.deliver':
+        return this.#deliver(command, context);
+      case 'channels.discard':
+        return done(discard(context, command.unit));
+      case 'channels.dismiss':
+        return done(dismiss(context.rows, command.to));
+      default:
+        // These commands state what another group has said, which the reducer cannot check.
+        if (!context.validators.includes(context.client))
+          return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
+        return command.kind === 'channels.route' ? this.#route(command, context) : advance(command, context);
+    }
+  }
+
+  query(query: ChannelQuery, rows: RowReader): Answer {
+    return done(answerTo(query, rows));
+  }
+
+  expire({ key }: RowDeadline, context: RowContext): void {
+    if (typeof key === 'number') checkDelay(context, key);
+    else trim(context, key);
+  }
+
+  redate(deadline: RowDeadline, context: RowContext): void {
+    context.unschedule(deadline);
+    this.expire(deadline, context);
+  }
+
+  recovered(context: RowContext): void {
+    beginEpochs(context);
+  }
+
+  #route(command: CommandOf<'route'>, context: RowCommandContext): Answer {
+    const { unit, to } = command;
+    if (to !== undefined || !this.#isElsewhere(context.rows, unit)) return route(context, command);
+    return refused('NOT_PERMITTED', { reason: 'other-home', kind: kindAbove(unit) });
+  }
+
+  #deliver({ source, after, end, envelopes }: CommandOf<'deliver'>, context: RowCommandContext): Answer {
+    const { rows } = context;
+    const cursor = rows.get(cursors, source) ?? beginning;
+    if (!isSameMark(cursor, after)) return done(cursor);
+    rows.put(cursors, source, end, ofGroup);
+    // Channels come in pairs. So a group whose backup is older than a channel still learns what it has forgotten.
+    const [from, lane] = source;
+    open(context, [from, lane]);
+
+    const local: Envelope[] = [];
+    for (const envelope of envelopes) {
+      const { receiver } = envelope;
+      const mustWait = lane === 'calls' && (this.#isElsewhere(rows, receiver) || isHeldBack(rows, receiver));
+      if (mustWait) post(context, { ...envelope, lane });
+      else local.push(envelope);
+    }
+    const answer = handOver(context, local);
+    return answer.ok ? done(end) : answer;
+  }
+}
+
+function advance(command: CommandOf<'acknowledge' | 'skip' | 'abandon'>, context: RowContext): Answer {
+  const { channel, version } = command;
+  const head = context.rows.get(heads, channel);
+  if (head?.version === version) {
+    if (command.kind === 'channels.acknowledge') acknowledge(context, head, command);
+    else if (command.kind === 'channels.skip') skip(context, channel, head);
+    else abandon(context, channel, head);
+  }
+  return done(stateOf(context.rows, channel));
+}
+
+function dismiss(rows: Rows, to: string): boolean {
+  const found = rows.range(losses, [to]).toArray();
+  for (const [key] of found) rows.delete(losses, key);
+  return found.length > 0;
+}

@@ -1,0 +1,89 @@
+/** The tables of channels, and what other reducers may do with them. */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { type Payer, type RowReader, type Rows, table } from '../../protocols/store/declare.ts';
+import { unitOf } from '../homes/names.ts';
+import type { ChannelKey, Envelope, Lane, Loss, Mark, Source } from './commands.ts';
+
+/** A message at its sender. Other rows name only its id, so it is stored once, and can be erased wherever it waits. */
+export interface Letter extends Envelope {
+  readonly lane: Lane;
+  /** The node that pays for the rows. */
+  readonly node: NodeId;
+  readonly awaited?: string | undefined;
+  /** The dates between which the message is delayed. */
+  readonly delay?: readonly [since: number, until: number] | undefined;
+}
+
+/** The rows that follow the one with the number `after` and this date. A restore of the sender begins a new epoch. */
+export interface Epoch {
+  readonly id: number;
+  readonly after: number;
+  readonly date: number;
+}
+
+export type Place = Omit<Mark, 'epoch'>;
+
+/** The sender's side of a channel. */
+export interface Head {
+  readonly version: number;
+  /** The receiver's origin, once that has answered. */
+  readonly origin?: string | undefined;
+  /** The receiver's cursor, as last seen. */
+  readonly cursor: Mark;
+  /** The row behind which sending goes on. It is the cursor's, except just after a restore of either side. */
+  readonly acknowledged: number;
+  /** The last row that is no longer kept. */
+  readonly base: Place;
+  /** Sorted by `id` and by `after`, and never empty. */
+  readonly epochs: readonly Epoch[];
+}
+
+export type RowKey = readonly [...ChannelKey, number: number];
+
+export const letters = table<[id: number], Letter>('channels.letter');
+export const heads = table<ChannelKey, Head>('channels.head');
+export const sent = table<RowKey, readonly [letter: number, date: number, digest: string]>('channels.sent');
+export const cursors = table<Source, Mark>('channels.cursor');
+export const losses = table<readonly [to: string, kind: Loss['kind']], Loss>('channels.loss');
+
+/** The letters that wait for the home of their unit. */
+export const held = table<[unit: string, turn: number], number>('channels.held');
+export const heldByAge = table<[turn: number], readonly [unit: string, since: number]>('channels.heldByAge');
+export const heldCount = table<[], number>('channels.heldCount');
+
+/** The letters for which a sender waits. Such a letter outlives its row, so that it can still come back. */
+export const awaited = table<[key: string], readonly [letter: number, row?: RowKey]>('channels.awaited');
+export const awaitedRows = table<RowKey, string>('channels.awaitedRow');
+
+export const payerOf = ({ node }: Pick<Letter, 'node'>): Payer => ({ node, name: 'messages' });
+/** All senders depend on the head of a channel, so none of them pays. */
+export const ofGroup = payerOf({ node: '' as NodeId });
+
+/** A unit may be cut in the middle of a character, and a key must be well formed. */
+export const unitOfReceiver = (receiver: string): string => unitOf(receiver).toWellFormed();
+
+/** Returns true if earlier messages to this agent may wait for its home. A further one must then be posted behind them. */
+export const isHeldBack = (rows: RowReader, agent: string): boolean =>
+  rows.first(held, [unitOfReceiver(agent)]) !== undefined;
+
+/** Notes that nobody waits any more for the message that was posted with this key, if there is one. */
+export function stopAwaiting(rows: Rows, key: string): void {
+  const [id, row] = rows.get(awaited, [key]) ?? [];
+  if (id === undefined) return;
+  rows.delete(awaited, [key]);
+  if (row === undefined) return;
+  rows.delete(awaitedRows, row);
+  if (!rows.has(sent, row)) rows.delete(letters, [id]);
+}
+
+/** Takes back an awaited message that is still delayed or held back. Returns false if it may have left. */
+export function withdraw(rows: Rows, key: string): boolean {
+  const [id, row] = rows.get(awaited, [key]) ?? [];
+  stopAwaiting(rows, key);
+  return id !== undefined && row === undefined && rows.delete(letters, [id]);
+}
+
+/** Deletes the message that a share of the sort `message` names. If it has not been delivered, it never will be. */
+export function eraseMessage(rows: Rows, id: string): void {
+  rows.delete(letters, [Number(id)]);
+}
