@@ -332,6 +332,7 @@ export type {
   RunLock,
   RunLockOptions,
 } from './work/workflows/mesh-flow.ts';
+export type { Addressing, FlowCallOptions, MessageOptions, Recipient } from './work/workflows/messages.ts';
 export type { StepsOptions, WorkflowStep } from './work/workflows/step.ts';
 export type {
   HistoryOptions,

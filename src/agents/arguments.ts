@@ -1,7 +1,7 @@
 /** Validates the arguments of `Agents`. */
 
 import * as v from 'valibot';
-import { invalid, text as textUpTo } from '../base/checks/arguments.ts';
+import { text as textUpTo } from '../base/checks/arguments.ts';
 import { encodeHeld } from '../base/encoding/codec.ts';
 import { QuorateError } from '../base/errors.ts';
 import { checkAgentId } from '../crdt/registry/record.ts';
@@ -9,11 +9,6 @@ import { orderingOptions, signalArguments } from '../protocols/store/store.ts';
 import { acrossHomes } from '../work/homes/listing.ts';
 
 const kindName = textUpTo(128);
-const keyText = 'must be a number, or a string that is not empty';
-export const getArguments = v.object({
-  kind: kindName,
-  key: v.union([v.pipe(v.string(), v.nonEmpty(keyText)), v.number(), v.bigint()], keyText),
-});
 /** `checkStart` validates `id` and `input`. */
 export const startArguments = v.object({
   kind: kindName,
@@ -57,14 +52,4 @@ export function checkStart(id: unknown, input: unknown): void {
   if (length <= maxInputBytes) return;
   const text = `The input of agent '${id}' takes ${length} bytes, and ${maxInputBytes} is the limit. Store it elsewhere and pass a key.`;
   throw new QuorateError('PAYLOAD_TOO_LARGE', text, { id, bytes: length, limit: maxInputBytes });
-}
-
-/** Returns the key of an agent that a result names by `id` or `agent`. Anything else stays as it is. */
-export function keyIn(kind: string, which: unknown): unknown {
-  const { agent, id = agent } = (which ?? {}) as { readonly id?: unknown; readonly agent?: unknown };
-  if (typeof id !== 'string') return which;
-  if (id.startsWith(`${kind}/`)) return id.slice(kind.length + 1);
-  throw invalid(`'${id}' is no agent of the kind '${kind}'`, {
-    key: 'must name one. Pass the definition of its own kind',
-  });
 }

@@ -4,7 +4,7 @@
  */
 
 import { reportUnless } from '../base/catching.ts';
-import { checkCall, checked } from '../base/checks/arguments.ts';
+import { checkCall } from '../base/checks/arguments.ts';
 import { QuorateError } from '../base/errors.ts';
 import { deploys, type InvitedMethods, invitations } from '../base/forwarding.ts';
 import type { Rng } from '../base/runtime/clock.ts';
@@ -17,6 +17,7 @@ import type { KindRules } from '../protocols/messaging/limits.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
+import { agentNamed, isAgentDefinition } from '../work/workflows/flow/addressing.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
 import type {
@@ -45,9 +46,7 @@ import {
   checkStart,
   deleteAllArguments,
   deleteArguments,
-  getArguments,
   inspectArguments,
-  keyIn,
   kindsArguments,
   moveArguments,
   rebalanceArguments,
@@ -57,7 +56,7 @@ import {
 } from './arguments.ts';
 import { type DeletionParts, deleteAgent, deleteAgents } from './deletion.ts';
 import { invitedMethods } from './durable/calls/invited.ts';
-import { factsOf, isAgentDefinition, kindOf } from './durable/definition/hosting.ts';
+import { factsOf, kindOf } from './durable/definition/hosting.ts';
 import type { Deploys } from './durable/deploys/deploys.ts';
 import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
@@ -288,11 +287,7 @@ export class MeshAgents implements Agents {
   }
 
   get<Api = AnyApi>(of: string | AgentDefinition<Api>, which: string | object): StartedAgent<Api> {
-    const kind = isAgentDefinition(of) ? of.name : of;
-    const key = isAgentDefinition(of) ? keyIn(kind, which) : which;
-    checked(getArguments, { kind, key }, 'agents.get needs a key and a kind');
-    const id = `${kind}/${key}`;
-    checkAgentId(id);
+    const { kind, id } = agentNamed('agents.get', of, which);
     const defined = isAgentDefinition(of) ? factsOf(of) : undefined;
     return keyedRef<Api>(this.#refs, kind, id, defined);
   }

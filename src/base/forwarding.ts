@@ -48,6 +48,21 @@ export interface RunControl {
   readonly client: ClientControl;
 }
 
+/** Each `Flow` has its `Messaging` under this key. */
+export const messaging: unique symbol = Symbol.for('quorate.messaging');
+
+/** A message for an action of the agent `KIND/KEY`, not checked yet. */
+export interface Addressed {
+  readonly kind: string;
+  readonly key: string;
+  readonly method: string;
+  readonly message: unknown;
+  readonly options?: object | undefined;
+}
+
+/** Does what the function of this name does. It throws at once for a mistake, and only `send` returns no promise. */
+export type Messaging = (way: 'flow.call' | 'flow.send' | 'send', addressed: Addressed) => Promise<unknown> | undefined;
+
 /** Code in a client cannot ask the node in the middle of a turn. So it is told ahead what it needs to decide alone. */
 export interface ClientControl {
   /** The patches that earlier owners have recorded. */

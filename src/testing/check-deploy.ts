@@ -2,7 +2,6 @@
 
 import * as v from 'valibot';
 import type { AgentDefinition } from '../agents/api/agents.ts';
-import { isAgentDefinition } from '../agents/durable/definition/hosting.ts';
 import type { Deploys } from '../agents/durable/deploys/deploys.ts';
 import type { DeployCheckOptions, DeployReport } from '../agents/durable/deploys/report.ts';
 import { homesInWords } from '../base/absent-homes.ts';
@@ -17,6 +16,7 @@ import type { Answer } from '../protocols/store/declare.ts';
 import { maxQueryBytes } from '../protocols/store/machine/limits.ts';
 import { otherVersion, type StateReader } from '../protocols/store/store.ts';
 import { encryptionKeyArgument } from '../storage/encryption/keys.ts';
+import { isAgentDefinition } from '../work/workflows/flow/addressing.ts';
 
 /** A definition of an agent, or a function that defines workflows and kinds on the mesh that it is given. */
 export type DeployedCode = AgentDefinition<unknown, unknown> | ((mesh: Mesh) => unknown);

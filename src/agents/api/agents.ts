@@ -10,21 +10,14 @@ import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FindOptions, FoundAgents } from '../../crdt/registry/search.ts';
 import type { AgentHandler, Messaging } from '../../protocols/messaging/messaging.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
+import type { AgentDefinition } from '../../work/workflows/messages.ts';
 import type { AgentContext, AgentFactory } from './factory.ts';
 import type { AgentKindOptions, HostOptions } from './options.ts';
 import type { Placement, Rebalancing } from './placement.ts';
 import type { AnyApi, StartedAgent, StartOptions } from './starting.ts';
 import type { Team, TeamOptions } from './team.ts';
 
-/** A definition has its options under this key, which all copies of this library share. */
-export const definitionMark: unique symbol = Symbol.for('quorate.agent');
-
-/** A kind of agents as a value, made by `defineAgent`. It belongs to no mesh until `agents.host` gets it. */
-export interface AgentDefinition<Api = unknown, View = unknown> {
-  readonly name: string;
-  /** `types` exists only for the compiler. */
-  readonly [definitionMark]: { readonly types?: { readonly api: Api; readonly view: View } };
-}
+export type { AgentDefinition };
 
 /** A kind that this process hosts, until it is disposed of. */
 export interface AgentKind<Api = AnyApi, View = unknown> extends AsyncDisposable {

@@ -5,6 +5,7 @@ import type { MethodMetadata } from '../../crdt/registry/record.ts';
 import type { AuctionState, Ballot, Proposal } from '../../protocols/coordination/coordination.ts';
 import type { ListStreamsOptions, Stream, StreamStatus } from '../../work/streams/streams.ts';
 import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
+import type { Addressing } from '../../work/workflows/messages.ts';
 import type { Agents } from './agents.ts';
 import type { AgentAlarms } from './alarms.ts';
 import type { DurableMethod } from './durable.ts';
@@ -24,7 +25,7 @@ export type Frozen<T> = T extends string | number | bigint | boolean | null | un
 interface CommonContext extends Pick<AgentContext, 'id' | 'kind' | 'input' | 'keepAwake'> {
   /** The key that was given to `get`. The agent's `id` is `KIND/KEY`. */
   readonly key: string;
-  /** The agents of the mesh. An action calls them inside a step. */
+  /** The agents of the mesh. An action queries them inside a step, and calls their actions with `flow.call`. */
   readonly agents: Agents;
 }
 
@@ -41,6 +42,14 @@ export interface ActionContext<State, Local = unknown> extends CommonContext, Pi
   readonly state: State;
   /** The steps and waits of this call. After a crash or a sleep the action runs again, and skips its finished steps. */
   readonly flow: MeshFlow;
+  /**
+   * Sends an agent a message that runs once, in any home. It is stored with the state when the action returns, and not
+   * if it throws. The messages of one agent to another run in order.
+   *
+   * @example
+   * send(ledger, 'all').count(sale);
+   */
+  readonly send: Addressing<'send'>;
   /** Outside of a step, each call is a step of its own. So it takes effect at once, even if the action throws later. */
   readonly alarms: AgentAlarms;
   /** The subject of the client that called, or the one that a member has stated. */

@@ -22,10 +22,19 @@ import { describeConflict, type PatchConflict } from './patches.ts';
 /** Returns the error in an entry. Tolerates any shape, because another node may have written the entry. */
 export const failureIn = (value: Uint8Array | undefined): Thrown => failureOf(decoded(value));
 
-/** The validators write this failure themselves, and their state holds no sentences. */
+/** The validators write these failures themselves, and their state holds no sentences. */
 const lostLockSchema = v.object({ lostLock: v.string() });
+const lostCalleeSchema = v.object({ callee: v.string(), state: v.picklist(['cancelled', 'deleted', 'forgotten']) });
+
+function lostCallee({ callee: id, state }: v.InferOutput<typeof lostCalleeSchema>): QuorateError {
+  if (state === 'cancelled') return new QuorateError('WORKFLOW_FAILED', `Run '${id}' was cancelled.`, { id, state });
+  const what = state === 'deleted' ? 'agent' : 'home';
+  const text = `The ${what} of run '${id}' was ${state} before that run had answered.`;
+  return new QuorateError('NOT_FOUND', text, { id, reason: `${what}-${state}` });
+}
 
 function failureOf(value: Value): Thrown {
+  if (v.is(lostCalleeSchema, value)) return describeThrown(lostCallee(value));
   if (!v.is(lostLockSchema, value)) return thrownIn(value);
   const text = `The run has lost the lock '${value.lostLock}', as in a restore, and cannot take it again. Rerun it.`;
   return describeThrown(new QuorateError('GRANT_LOST', text, { name: value.lostLock }));
@@ -113,6 +122,13 @@ export const calledInStep = (id: string, name: string): QuorateError =>
     name,
     reason: 'called-in-step',
   });
+
+export const onlyActionsSend = (): QuorateError =>
+  new QuorateError(
+    'NOT_PERMITTED',
+    "Only an action has send, because the message commits with its state. Make a query an action. In a workflow, vote or bid, write 'await flow.send(…)'.",
+    { reason: 'not-an-action' },
+  );
 
 export const tooManyCalls = (id: string): QuorateError =>
   new QuorateError(

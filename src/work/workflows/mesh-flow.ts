@@ -1,4 +1,5 @@
 /** What the code of an action or workflow can do together with the rest of the mesh. */
+
 import type { Value } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FoundAgent } from '../../crdt/registry/search.ts';
@@ -10,6 +11,7 @@ import type { Decision, ProposeOptions } from '../../protocols/coordination/prim
 import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
 import type { InScope } from '../../protocols/store/options.ts';
 import type { Flow, WaitOptions } from './calls.ts';
+import type { Addressing } from './messages.ts';
 
 /**
  * The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have.
@@ -21,6 +23,33 @@ import type { Flow, WaitOptions } from './calls.ts';
 export interface MeshFlow extends Flow {
   patched(name: string, options: { readonly retired?: boolean }): boolean;
   patched(name: string): boolean;
+  /**
+   * Calls an action of an agent once, in any home, and resolves with its result. It needs no step or key. By default it
+   * waits without a time limit, and the caller can sleep meanwhile.
+   *
+   * Rejects with `HANDLER_FAILED` if the action throws, is cancelled, or is deleted with its agent. The `cause` says which.
+   *
+   * @remarks
+   * - The action is cancelled when nobody waits for it any more: after `timeoutMs`, an abort or a lost `flow.race`, and
+   *   when the caller ends in any way or continues as new. It may have ended by then, and an action that is done stays done.
+   * - A caller's undos wait up to a minute for those of its callees.
+   * - An agent runs one action at a time, so an action cannot call its own agent. It can `send` to it.
+   * - A mistake throws at once. Only a definition shows that an action does not exist: with the name of a kind, the call
+   *   is stuck until a host has that action.
+   * - If two definitions return each other's results, write the return type of those actions.
+   *
+   * @example
+   * const text = await flow.call(writer, 'ada').summarize(document, { timeoutMs: 86_400_000 });
+   */
+  readonly call: Addressing<'flow.call'>;
+  /**
+   * Sends an agent a message that runs once, and resolves when this run's own home has stored it. It leaves now, and
+   * stays sent if this run fails or is cancelled. In an action, the context's `send` commits with the state instead.
+   *
+   * @example
+   * await flow.send(ledger, 'all').count(sale);
+   */
+  readonly send: Addressing<'flow.send'>;
   /**
    * Resolves with all agents that match, awake or asleep, ordered by id. It is one step over `agents.find`, so a replay
    * gets the same agents. It wakes none, and waits while a new `metadata` is being indexed.

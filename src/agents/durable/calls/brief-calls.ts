@@ -15,7 +15,14 @@ import { within } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import { parseReply, type Sent } from '../../../protocols/store/store.ts';
 import { notOwner } from '../../../work/workflows/failures.ts';
-import { callersSchema, type Entry, maxRecorded, type Written } from '../../../work/workflows/journal/commands.ts';
+import {
+  callersSchema,
+  type Entry,
+  maxRecorded,
+  messagesIn,
+  type Written,
+} from '../../../work/workflows/journal/commands.ts';
+import { bytesOfMessages, maxReleased } from '../../../work/workflows/journal/messages/message.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { Commit, Draft } from '../../shared/instance/memory.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
@@ -208,6 +215,8 @@ export class BriefCalls {
         end,
       });
       bytes += arrival.input.length + (end?.value?.length ?? 0);
+      const sends = end && messagesIn(end);
+      if (sends !== undefined) bytes += Math.max(bytesOfMessages(sends), (sends.length * roundBytes) / maxReleased);
       if (end === undefined || tentative.length === maxRecorded || bytes > roundBytes || clock.now() > until) break;
     }
     return tentative;
@@ -238,6 +247,7 @@ export class BriefCalls {
       start: startOf(config, record, arrival, at),
       state: stateAfter(end),
       value: end?.value,
+      ...(end !== undefined && 'sends' in end && { sends: end.sends }),
     }));
     const command = { kind: 'journal.record', calls };
     const sentAt = clock.now();

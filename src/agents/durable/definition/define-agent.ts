@@ -8,7 +8,7 @@ import { isQuorateError } from '../../../base/errors.ts';
 import { lenient } from '../../../base/forwarding.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 import { durableCodeOf } from '../../../protocols/messaging/methods.ts';
-import { type AgentDefinition, definitionMark } from '../../api/agents.ts';
+import { type AgentDefinition, definitionMark } from '../../../work/workflows/messages.ts';
 import type { AgentApi, DefineAgentOptions } from '../../api/definition.ts';
 import { kindConfig } from '../../shared/kinds/kind-options.ts';
 import { type Defined, hostOptions, kindOptionsOf, ofKind } from './hosting.ts';
@@ -43,8 +43,8 @@ const schema = v.strictObject({
  * Throws `INVALID_ARGUMENT` for a mistake in the definition.
  *
  * @remarks
- * - These mistakes fail a call, with an error that says what to write: a second message, a call to an agent outside of
- *   a step, and a change of the state in a query, in a step, or after the action has returned.
+ * - These mistakes fail a call, with an error that says what to write: a second message, a plain call to an agent
+ *   outside of a step, and a change of the state in a query, in a step, or after the action has returned.
  * - The last step of an action shares a commit with its end. For that, the code after a step runs just before the result
  *   is stored. Later steps, commands to the validators and the caller wait for it. Other effects outside of steps do not,
  *   such as I/O or a change of `local`, a document or the registry. If that code ends the process, the step runs again.
@@ -68,8 +68,8 @@ const schema = v.strictObject({
  *     expire({ state }) {
  *       state.credits = 0;
  *     },
- *     async invite({ flow, agents }, friend: string) {
- *       await flow.step('mail', ({ key }) => agents.get(inbox, friend).add('Join us', { idempotencyKey: key }));
+ *     invite({ send }, friend: string) {
+ *       send(inbox, friend).add('Join us');
  *     },
  *   },
  *   queries: {

@@ -12,8 +12,11 @@ import type { AgentHandler, CallContext, MethodHandler } from '../../../protocol
 import { callNames } from '../../../protocols/messaging/outgoing.ts';
 import { ruleOfOption } from '../../../work/homes/names.ts';
 import type { Flow } from '../../../work/workflows/calls.ts';
+import { onlyActionsSend } from '../../../work/workflows/failures.ts';
+import { isAgentDefinition, recipientOf } from '../../../work/workflows/flow/addressing.ts';
+import { type AgentDefinition, definitionMark } from '../../../work/workflows/messages.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
-import { type AgentDefinition, type Agents, definitionMark } from '../../api/agents.ts';
+import type { Agents } from '../../api/agents.ts';
 import type { AgentAlarms } from '../../api/alarms.ts';
 import { durable } from '../../api/durable.ts';
 import type { AgentContext } from '../../api/factory.ts';
@@ -52,9 +55,6 @@ export const hostOptions = {
   ...ofKind('capabilities', 'version', 'custom', 'keepMs'),
 };
 const hostArguments = v.object({ ...hostOptions, ...ofKind('replace') });
-
-export const isAgentDefinition = (value: unknown): value is AgentDefinition =>
-  typeof value === 'object' && value !== null && definitionMark in value;
 
 const withoutUndefined = (options: object): object =>
   Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
@@ -135,7 +135,18 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
     },
   };
   const lookahead = defined.isStrict && { mayLookAhead: () => !usesStreams, eager: defined.eager };
-  const common = { id, kind, key: id.slice(kind.length + 1), input, state, lists, streams, keepAwake, agents };
+  const common = {
+    id,
+    kind,
+    key: id.slice(kind.length + 1),
+    input,
+    state,
+    lists,
+    streams,
+    keepAwake,
+    agents,
+    send: refuseSend,
+  };
   const local = (await defined.local?.({ ...common, alarms, signal })) as Partial<AsyncDisposable & Disposable> | null;
   const invited = (code: Code | undefined): Invited | undefined =>
     code &&
@@ -148,7 +159,8 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   for (const [name, action] of Object.entries(defined.actions)) {
     const method = durable((flow, message) => {
       if (action.length < 2 && isOnlyOptions(message)) throw optionsAsMessage(name);
-      return action({ ...common, local, flow, subject: flow.subject, alarms: asSteps(alarms, flow) }, message);
+      const send = (of: string | AgentDefinition, key: unknown): unknown => recipientOf(flow, 'send', of, key);
+      return action({ ...common, local, flow, send, subject: flow.subject, alarms: asSteps(alarms, flow) }, message);
     });
     handler[name] = Object.assign(method, lookahead);
   }
@@ -171,6 +183,10 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   const dispose = local?.[Symbol.asyncDispose] ?? local?.[Symbol.dispose];
   if (dispose !== undefined) handler[Symbol.asyncDispose] = () => dispose.call(local);
   return handler;
+}
+
+function refuseSend(): never {
+  throw onlyActionsSend();
 }
 
 /** The `length` of an action does not count a message with a default, which may have a field `idempotencyKey` too. */

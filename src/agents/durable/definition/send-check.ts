@@ -34,6 +34,7 @@ export function sendCheck(isStrict: (agent: AgentId) => boolean, warn: Warn): Se
 
 function outsideOfStep(workflow: string, { method }: CallOptions = {}): QuorateError {
   const [what, call] = method ? [`'${method}' of an agent`, `agent.${method}(`] : ['an agent', 'mesh.call(agent, '];
-  const text = `'${workflow}' calls ${what} outside of a step, so each replay would call it again. Write: await flow.step('${method || 'call'}', ({ key }) => ${call}message, { idempotencyKey: key })).`;
+  const action = method?.replace(startSuffix, '') || 'action';
+  const text = `'${workflow}' calls ${what} outside of a step, so each replay would call it again. For an action, write: await flow.call(kind, key).${action}(message). For any other method: await flow.step('${method || 'call'}', ({ key }) => ${call}message, { idempotencyKey: key })).`;
   return new QuorateError('NOT_PERMITTED', text, { reason: 'outside-of-step' });
 }

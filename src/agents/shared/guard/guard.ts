@@ -172,6 +172,7 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   'journal.rerun': ({ id, as }, sender) => ofRun(id, sender) ?? ofRun(as, sender),
   'journal.follow': byAgent,
   'journal.drop': byAgent,
+  'journal.receive': internal,
   // The journal assigns the runs of an agent only to its hosts.
   'journal.attend': open,
   'journal.share': open,

@@ -100,6 +100,8 @@ export const featureFormats = {
   leanCalls: 9,
   /** The command that takes an agent's record can store the call that has woken the agent. */
   firstCalls: 9,
+  /** Runs call agents and send them messages through the journal, also between homes. */
+  messages: 9,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

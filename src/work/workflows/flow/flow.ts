@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { ignorePromise, isThenable } from '../../../base/catching.ts';
 import { checkCall, checked, functionOf, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
-import { forwarded } from '../../../base/forwarding.ts';
+import { forwarded, type Messaging, messaging } from '../../../base/forwarding.ts';
 import { sharedGetter } from '../../../base/runtime/shared-getter.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
@@ -12,26 +12,20 @@ import { encodeInput, givenName, type Store, signalArguments } from '../../../pr
 import { rootName, unitOf } from '../../homes/names.ts';
 import { kindAbove } from '../../host-rules.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from '../calls.ts';
-import { decoded, notApproved, replaysForever } from '../failures.ts';
+import { decoded, notApproved, onlyActionsSend, replaysForever } from '../failures.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
+import type { AgentDefinition } from '../messages.ts';
 import type { Execution } from '../run/execution.ts';
 import { type Call, hasHome, type Undo } from '../run/tenure.ts';
+import { recipientOf } from './addressing.ts';
 import { Coordinator } from './coordinating.ts';
 import { flowFind } from './flow-find.ts';
 import { flowVariable } from './flow-variable.ts';
-import { failOnAbort, racePromise, Waits, waitBehind } from './waits.ts';
+import { Messenger } from './messenger.ts';
+import { failOnAbort, longestMs, racePromise, timeFrom, Waits, waitBehind } from './waits.ts';
 
 const isFunction = (given: unknown): given is () => unknown => typeof given === 'function';
-const longestMs = 10 * 365 * 24 * 3_600_000;
 const span = wholeFrom(1, longestMs);
-const timeText = 'must be a number of milliseconds, of at most ten years';
-/** A time that the code computes from data may have passed, or have a fraction. */
-const timeFrom = (least: number) =>
-  v.pipe(
-    v.number(timeText),
-    v.maxValue(longestMs, timeText),
-    v.transform((ms) => Math.max(least, Math.ceil(ms))),
-  );
 const stepArguments = v.object({
   name: givenName,
   run: functionOf(),
@@ -74,7 +68,11 @@ const childArguments = v.object({
 const maxShownBytes = 1_024;
 
 const coordinating = Symbol('coordinating');
-type OwnFlow = MeshFlow & { readonly [forwarded]: Execution; readonly [coordinating]: () => Coordinator };
+type OwnFlow = MeshFlow & {
+  readonly [forwarded]: Execution;
+  readonly [messaging]: Messaging;
+  readonly [coordinating]: () => Coordinator;
+};
 
 /** Returns what the library's own code needs of a flow that `flowOver` has made. */
 export function partsOfFlow(flow: MeshFlow): { readonly store: Store; readonly coordinator: Coordinator } {
@@ -100,6 +98,7 @@ export function flowOver(
   const { id } = execution;
   const waits = lazily(() => new Waits(execution));
   const coordinator = lazily(() => new Coordinator(execution, waits(), agent));
+  const messenger = lazily(() => new Messenger(execution, waits()));
   let hasPerformed = false;
 
   /** A promise may reject before the code awaits it, especially when the failure is replayed from the journal. */
@@ -168,6 +167,14 @@ export function flowOver(
     propose: handedOut((name, options) => coordinator().propose(name, options), true),
     auction: handedOut((name, options) => coordinator().auction(name, options), true),
     [coordinating]: coordinator,
+    call: (of: string | AgentDefinition, key: unknown) => recipientOf<never>(flow, 'flow.call', of, key),
+    send: (of: string | AgentDefinition, key: unknown) => recipientOf<never>(flow, 'flow.send', of, key),
+    [messaging](way, addressed) {
+      if (way === 'flow.call') return handedOut(() => messenger().call(addressed), true)();
+      if (way === 'flow.send') return handedOut(() => messenger().sendNow(addressed))();
+      if (agent === undefined || execution.run.workflow.startsWith(`${kindAbove(agent)}.$`)) throw onlyActionsSend();
+      return void messenger().sendAtEnd(addressed);
+    },
     map,
     all: handedOut(async (tasks, options) => {
       checked(allArguments, { tasks });
@@ -238,10 +245,10 @@ function call(execution: Execution, name: string, terms: Omit<Call, 'resolve' | 
 function sleep(execution: Execution, ms: number, signal: AbortSignal | undefined): Promise<Value> {
   const { promise, resolve, reject } = Promise.withResolvers<Value>();
   const begin = (call: number): void => {
-    execution.sleep(call, ms);
+    execution.sleep(call, ms, 'sleep', () => execution.write({ kind: 'done', call, name: 'sleep' }));
     if (signal !== undefined) failOnAbort(execution, { call, name: 'sleep' }, signal, promise);
   };
-  execution.register('sleep', { begin, resolve, reject, errorOf: reviveThrown });
+  execution.register('sleep', { begin, resolve, reject, errorOf: (failure) => reviveThrown(failure) });
   return promise;
 }
 

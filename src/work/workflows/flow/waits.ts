@@ -1,11 +1,12 @@
 /**
- * The waits of one run for events, approvals and what it claims of other reducers.
+ * The waits of one run for events, approvals, the agents that it calls, and what it claims of other reducers.
  *
  * A wait that nobody wants any more is withdrawn: it fails in the journal. A signal may get there first. It is then
  * unread, and goes to the next wait for that event. All of this follows from the order of the journal, so each replay
  * finds the same.
  */
 
+import * as v from 'valibot';
 import { ignorePromise } from '../../../base/catching.ts';
 import { SetMap } from '../../../base/collections/maps.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
@@ -23,7 +24,18 @@ import {
 } from '../failures.ts';
 import { maxUnread } from '../journal/commands.ts';
 import type { Execution } from '../run/execution.ts';
+import type { Call } from '../run/tenure.ts';
 import { type Claim, sendClaim } from './claims.ts';
+
+export const longestMs = 10 * 365 * 24 * 3_600_000;
+const timeText = 'must be a number of milliseconds, of at most ten years';
+/** A time that the code computes from data may have passed, or have a fraction. */
+export const timeFrom = (least: number) =>
+  v.pipe(
+    v.number(timeText),
+    v.maxValue(longestMs, timeText),
+    v.transform((ms) => Math.max(least, Math.ceil(ms))),
+  );
 
 /** A signal, and the index of its entry. */
 interface Signal {
@@ -31,10 +43,12 @@ interface Signal {
   readonly index: number;
 }
 
-export interface WaitSpec {
-  /** `event <name>` or `approval <name>`, unless there is a claim. */
+export interface WaitSpec extends Pick<Call, 'errorOf'> {
+  /** `event <name>` or `approval <name>`, unless there is a claim or a message. */
   readonly label: string;
   readonly claim?: Claim;
+  /** Stores the wait together with the message whose result ends it. */
+  readonly send?: (call: number) => void;
   readonly question?: Uint8Array;
   readonly checkQuestion?: boolean | undefined;
   /** The answer, if nobody needs to be asked. */
@@ -93,7 +107,7 @@ export class Wait {
     const outcome = Promise.withResolvers<Value>();
     const signal = Promise.withResolvers<Signal | undefined>();
     this.label = label;
-    this.call = execution.state.calls.made;
+    this.call = execution.nextCall;
     this.deliveredAtBegin = execution.state.delivered;
     this.#isClaim = terms.claim !== undefined;
     this.outcome = outcome.promise;
@@ -105,10 +119,13 @@ export class Wait {
       begin: (call) => {
         this.begun = this.#begin(call, terms, unread).then(() => call);
       },
-      errorOf: (failure) =>
-        failure.code === abortCode || (this.#isClaim && failure.code !== undefined)
-          ? reviveThrown(failure)
-          : waitedTooLong(execution.id, label, timeoutMs),
+      hasCallee: terms.send !== undefined,
+      errorOf:
+        terms.errorOf ??
+        ((failure) =>
+          failure.code === abortCode || (this.#isClaim && failure.code !== undefined)
+            ? reviveThrown(failure)
+            : waitedTooLong(execution.id, label, timeoutMs)),
       resolve: (value, index) => {
         this.isOpen = false;
         if (this.withdrawal === undefined) outcome.resolve(value);
@@ -128,10 +145,12 @@ export class Wait {
 
   async #begin(call: number, terms: WaitSpec, unread: Promise<Signal | undefined> | undefined): Promise<void> {
     const execution = this.#execution;
-    const { label: name, question, timeoutMs, signal, claim } = terms;
+    const { label: name, question, timeoutMs, signal, claim, send } = terms;
     let written: Promise<void> | undefined;
     if (claim !== undefined && !this.isStoredAsOpen) {
       await execution.send(() => sendClaim(execution, { call, name, timeoutMs }, claim));
+    } else if (send !== undefined) {
+      if (!this.isStoredAsOpen && !signal?.aborted) send(call);
     } else if (!this.isStoredAsOpen) {
       const left = terms.known ?? (unread && (await unread));
       written = execution.write(
@@ -150,7 +169,8 @@ export class Wait {
     if (timeoutMs === undefined) return;
     void Promise.resolve(written).then(() => {
       const since = execution.state.calls.waitingSince(call);
-      if (since !== undefined) execution.after(call, since, timeoutMs, { kind: 'failed', call, name });
+      if (since !== undefined)
+        execution.after(call, since, timeoutMs, () => execution.write({ kind: 'failed', call, name }));
     });
   }
 

@@ -14,6 +14,7 @@ import {
   trace,
   whole,
 } from '../../../protocols/store/declare.ts';
+import { homeName, maxStaged, message, type Outgoing, outgoing, sends } from './messages/message.ts';
 
 /**
  * Steps, sleeps, waits and children of one run. One more fails the run, so use `flow.continueAsNew` or `flow.child`.
@@ -33,6 +34,8 @@ const maxLeaseMs = 60_000;
 export const maxBatchBytes = 40 * 1024;
 /** Each entry may take several rows. No release sends more than 40 at once. */
 const maxBatchEntries = 128;
+/** An answer or an event that saves the owner a read brings no larger value, because the validators keep those. */
+export const maxToldBytes = 4_096;
 /** A head lists this many waits. */
 export const maxWaitsShown = 16;
 /** So many of the longest ids fit into a query. */
@@ -53,6 +56,7 @@ const call = whole(0, maxCalls - 1);
 const none = v.optional(v.undefined());
 const tookMs = v.optional(whole());
 const flag = v.optional(v.literal(true));
+const sent = since(9, v.optional(sends));
 
 /** Entries that only the owner of a run may write. */
 const written = v.variant('kind', [
@@ -67,10 +71,26 @@ const written = v.variant('kind', [
     at: since(7, v.optional(whole(1, 2 ** 48))),
     /** The call whose holding is freed, even if this entry is a duplicate (`holdings.ts`). */
     frees: since(8, v.optional(call)),
+    /** The call is a `flow.send` of this message. */
+    message: since(9, v.optional(outgoing)),
   }),
-  v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value }),
-  /** The call waits for an event or an approval. The validators fail it after `timeoutMs`. */
-  v.strictObject({ kind: v.literal('waits'), call, name: label, value, timeoutMs: v.optional(whole(0, 2 ** 48)) }),
+  v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value, sends: sent }),
+  /** The call waits for an event, an approval or the result of `message`. The validators fail it after `timeoutMs`. */
+  v.strictObject({
+    kind: v.literal('waits'),
+    call,
+    name: label,
+    value,
+    timeoutMs: v.optional(whole(0, 2 ** 48)),
+    message: since(9, v.optional(outgoing)),
+  }),
+  /** Stores messages for the end of an action, from this index on (`messages/send.ts`). It adds nothing to the journal. */
+  v.strictObject({
+    kind: since(9, v.literal('stages')),
+    from: whole(),
+    messages: v.pipe(v.array(outgoing), v.minLength(1), v.maxLength(maxStaged)),
+    value: none,
+  }),
   v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value, tookMs }),
   // Notes: see `isNote`.
   v.strictObject({ kind: v.literal('began'), call: v.optional(call), name: v.optional(label), value }),
@@ -97,6 +117,7 @@ const written = v.variant('kind', [
     kind: v.literal('continued'),
     value: bytes(maxValueBytes),
     unread: v.pipe(v.array(whole()), v.maxLength(maxUnread)),
+    sends: sent,
   }),
   /** The workflow threw an error. Its completed steps are now undone. */
   v.strictObject({ kind: v.literal('failing'), value }),
@@ -120,11 +141,19 @@ export const patchPrefix = 'patch ';
 export const isPatchNote = ({ kind, call, name }: Entry): boolean =>
   kind === 'began' && call === undefined && name?.startsWith(patchPrefix) === true;
 
+/** Returns the messages that an entry carries, if it has any. */
+export function messagesIn(entry: Written): readonly Outgoing[] | undefined {
+  if (entry.kind === 'stages') return entry.messages;
+  if ('sends' in entry) return typeof entry.sends === 'number' ? [] : entry.sends;
+  return 'message' in entry && entry.message !== undefined ? [entry.message] : undefined;
+}
+
 /** Returns whether an entry is stored even if the storage is full. */
 export const alwaysFits = (entry: Written): boolean =>
-  lastKinds.has(entry.kind) ||
-  (isNote(entry) && entry.value === undefined) ||
-  ('frees' in entry && (entry.value?.length ?? 0) <= 1);
+  messagesIn(entry) === undefined &&
+  (lastKinds.has(entry.kind) ||
+    (isNote(entry) && entry.value === undefined) ||
+    ('frees' in entry && (entry.value?.length ?? 0) <= 1));
 
 const controls = ['signal', 'approve', 'cancel', 'pause', 'resume', 'undo'] as const;
 export type Control = (typeof controls)[number];
@@ -192,7 +221,7 @@ export const maxRecorded = 32;
 export const recordCommand = v.strictObject({
   kind: since(9, v.literal('journal.record')),
   calls: v.pipe(
-    v.array(v.strictObject({ start: startCommand, state: v.picklist(['done', 'failed']), value })),
+    v.array(v.strictObject({ start: startCommand, state: v.picklist(['done', 'failed']), value, sends: sent })),
     v.minLength(1),
     v.maxLength(maxRecorded),
   ),
@@ -277,6 +306,8 @@ export const journalCommands = v.variant('kind', [
   v.strictObject({ kind: since(7, v.literal('journal.follow')), agent: name, how: v.picklist(['lost', 'left']) }),
   /** Deletes all runs of an agent. */
   v.strictObject({ kind: since(7, v.literal('journal.drop')), agent: name }),
+  /** Takes messages for this group, whose name is `home`. Only reducers can send it. */
+  v.strictObject({ kind: since(9, v.literal('journal.receive')), home: homeName, messages: v.array(message) }),
 ]);
 
 export const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;
@@ -501,6 +532,12 @@ const ownedRow = v.tuple([
   flag,
 ]);
 export type OwnedRow = v.InferOutput<typeof ownedRow>;
+/** An event of `nodeTopic`: the id of a run that has changed, the run of a message, or the result of a call. */
+export const newsSchema = v.union([
+  v.string(),
+  ownedRow,
+  v.strictObject({ id: v.string(), token: integer, index: integer, entry: entryRow.schema }),
+]);
 export const ownedSchema = v.strictObject({ runs: v.array(ownedRow), next: v.optional(integer) });
 export type OwnedPage = v.InferOutput<typeof ownedSchema>;
 /**

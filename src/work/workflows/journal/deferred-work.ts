@@ -8,22 +8,26 @@ import { decodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { isPatchNote, runTopic } from './commands.ts';
 import { free } from './holdings.ts';
+import { cancelCallee, releaseStaged } from './messages/post.ts';
 import { assign, tellOwner } from './owners.ts';
 import { expire } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
 import { add, entryAt } from './rows/entries.ts';
 import { isApproval } from './rows/questions.ts';
 import { mayReopen, payerOf, type Run } from './rows/run.ts';
-import { children, holdings, mailRows, part, runRows } from './rows/tables.ts';
+import { callees, children, holdings, mailRows, part, runRows } from './rows/tables.ts';
 
 /** What visiting a child costs, if deleting a row costs 1. */
 const childCost = 4;
 const copyCost = 2;
 const holdingCost = 8;
+const calleeCost = 8;
 
 interface Budget {
   left: number;
 }
+
+export const newBudget = (): Budget => ({ left: maxRunsAtOnce * childCost });
 
 /** A resumed run has given its id to its rerun. It is forgotten, but its rows stay until they are copied. */
 const isResumed = ({ id, rerunAs }: Run): boolean => rerunAs === id;
@@ -37,20 +41,20 @@ export function cancel(change: Change, run: Run, node: NodeId): void {
   change.context.emit(runTopic(run.id), true);
 }
 
-/** Has the children cancelled when a run begins to be undone. From then on the run can start no child. */
+/** Has the children and callees cancelled when a run begins to be undone. From then on the run can start none. */
 export function cancelChildren({ rows, deferred }: Change, run: Run): void {
+  if (run.callees > 0) deferred.add(run);
   if (rows.first(children, [run.number, part.child]) === undefined) return;
   run.cancelledUpTo = 0;
   deferred.add(run);
 }
 
 /** Does a portion of the deferred work, parents before their children. */
-export function doDeferredWork(change: Change): void {
+export function doDeferredWork(change: Change, budget = newBudget()): void {
   const { deferred, context, time } = change;
   if (deferred.size === 0) return;
-  const budget = { left: maxRunsAtOnce * childCost };
   for (const run of deferred) {
-    const isDone = [copySome, cancelSome, freeSome, dropSome].every((work) => work(change, run, budget));
+    const isDone = [copySome, cancelSome, recallSome, freeSome, dropSome].every((work) => work(change, run, budget));
     if (!isDone) context.schedule({ at: time, key: run.number, kind: 'timer' }, payerOf(run));
     deferred.delete(run);
   }
@@ -107,6 +111,18 @@ function cancelSome(change: Change, run: Run, budget: Budget): boolean {
     run.cancelledUpTo = child.number;
   }
   run.cancelledUpTo = undefined;
+  return true;
+}
+
+/** Returns true unless a run that has ended, or is being undone, has callees left to cancel. */
+function recallSome(change: Change, run: Run, budget: Budget): boolean {
+  if (run.ended !== undefined && run.hasStaged) releaseStaged(change, run, 0);
+  if (run.callees === 0 || (run.ended ?? run.undoing) === undefined) return true;
+  for (const [[, call]] of change.rows.range(callees, [run.number])) {
+    if (budget.left <= 0) return false;
+    budget.left -= calleeCost;
+    cancelCallee(change, run, call);
+  }
   return true;
 }
 

@@ -12,10 +12,12 @@
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
 import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
 import { timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
-import { forEver, nodeTopic, pollMs, runTopic, type Written } from './commands.ts';
+import { forEver, maxToldBytes, nodeTopic, pollMs, runTopic, type Written } from './commands.ts';
+import { postResult } from './messages/post.ts';
 import { keep } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';
@@ -127,6 +129,7 @@ export function end(change: Change, run: Run): void {
   if (!mayReopen(run)) run.waiting = 0;
   watchTimeouts(change, run);
   keep(change, run);
+  if (run.sender !== undefined) postResult(change, run);
   change.deferred.add(run);
 }
 
@@ -184,12 +187,12 @@ export function advance(change: Change, agent: string, claimed?: Run): void {
 }
 
 /** Queues a new call. That of a free agent gets its owner before its head is saved, so that the head is written once. */
-export function enqueue(change: Change, run: Run, agent: string): void {
+export function enqueue(change: Change, run: Run, agent: string, isClaimed = true): void {
   const { rows, context } = change;
   if (context.features.leanCalls && !run.isBeside && firstOpenOf(rows, agent) === undefined) {
     setDue(agent, payerWith(run), context);
-    giveToHolder(change, run, agent, true);
-  } else advance(change, agent, run);
+    giveToHolder(change, run, agent, isClaimed);
+  } else advance(change, agent, isClaimed ? run : undefined);
 }
 
 function giveToHolder({ rows, context, date }: Change, run: Run, agent: string, isClaimed: boolean): void {
@@ -200,8 +203,27 @@ function giveToHolder({ rows, context, date }: Change, run: Run, agent: string, 
   run.token = context.nextToken();
   addMove(rows, run, { kind: 'taken', at: date, node: hold.node });
   if (isClaimed) return;
-  context.emit(nodeTopic(ownerKeyOf(run)), run.id);
+  // No answer brings the run of a message to its host, so the event does.
+  const first = run.sender && firstEntriesOf(rows, run, maxToldBytes);
+  context.emit(nodeTopic(ownerKeyOf(run)), first === undefined ? run.id : ownedRowOf(run, first));
   context.emit(runTopic(run.id), true);
+}
+
+/** Returns the entries of a run that is only started and taken, unless its input has more than `maxBytes`. */
+export function firstEntriesOf(rows: RowReader, run: Run, maxBytes = Number.POSITIVE_INFINITY): Value {
+  if (run.length !== 2) return undefined;
+  const first = [entryAt(rows, run, 0), entryAt(rows, run, 1)];
+  if (first.some(({ value }) => (value?.length ?? 0) > maxBytes)) return undefined;
+  return first.map(({ kind, at, node, name, value }) => [kind, at, node, name, undefined, value, undefined]);
+}
+
+/** Returns an `OwnedRow`, which ends with its last field that is set. */
+export function ownedRowOf(run: Run, first: Value): Value {
+  const { id, workflow, version, token, length, subject } = run;
+  const mark = run.isMarked ? run.number : undefined;
+  const held = run.agent === undefined ? undefined : [run.agent, run.hold];
+  const row = [id, workflow, version, token, length, first, mark, held, subject, run.hasNamedKeys || undefined];
+  return row.slice(0, row.findLastIndex((field) => field !== undefined) + 1);
 }
 
 type Parking = NonNullable<(Written & { kind: 'left' })['parks']>;

@@ -16,7 +16,7 @@ import {
   type WholeEntry,
 } from './commands.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
-import { firstOpenOf, isDropped } from './owners.ts';
+import { firstEntriesOf, firstOpenOf, isDropped, ownedRowOf } from './owners.ts';
 import { refused } from './refusals.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
@@ -240,23 +240,6 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
   }
   return { runs, next: undefined };
-}
-
-/** Returns the entries of a run that is only started and taken, unless its input has more than `maxBytes`. */
-export function firstEntriesOf(rows: RowReader, run: Run, maxBytes = Number.POSITIVE_INFINITY): Value {
-  if (run.length !== 2) return undefined;
-  const first = [entryAt(rows, run, 0), entryAt(rows, run, 1)];
-  if (first.some(({ value }) => (value?.length ?? 0) > maxBytes)) return undefined;
-  return first.map(({ kind, at, node, name, value }) => [kind, at, node, name, undefined, value, undefined]);
-}
-
-/** Returns an `OwnedRow`, which ends with its last field that is set. */
-export function ownedRowOf(run: Run, first: Value): Value {
-  const { id, workflow, version, token, length, subject } = run;
-  const mark = run.isMarked ? run.number : undefined;
-  const held = run.agent === undefined ? undefined : [run.agent, run.hold];
-  const row = [id, workflow, version, token, length, first, mark, held, subject, run.hasNamedKeys || undefined];
-  return row.slice(0, row.findLastIndex((field) => field !== undefined) + 1);
 }
 
 function definedNames(rows: RowReader): readonly string[] {

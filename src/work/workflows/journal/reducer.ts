@@ -39,6 +39,7 @@ import {
   type JournalQuery,
   journalCommands,
   journalQueries,
+  maxToldBytes,
   runTopic,
   stuckTopic,
   type Written,
@@ -46,15 +47,20 @@ import {
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { free, hold, settleHolding } from './holdings.ts';
+import { deliverLetters, receive } from './messages/delivery.ts';
+import { releasePrefix } from './messages/post.ts';
+import { releaseSome, sendAtEnd, sendNow, stage } from './messages/send.ts';
 import {
   advance,
   assign,
   end,
+  firstEntriesOf,
   firstOpenOf,
   handOver,
   hasLostRecord,
   isDropped,
   lose,
+  ownedRowOf,
   park,
   parkedPrefix,
   release,
@@ -62,7 +68,7 @@ import {
   tellOwner,
   unpark,
 } from './owners.ts';
-import { answerTo, firstEntriesOf, ownedRowOf } from './queries.ts';
+import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
 import { Change, maxRunsAtOnce } from './rows/change.ts';
@@ -93,8 +99,6 @@ type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` }
 const maxSignals = 1_000; // The limit is for each node, so that a few cannot exhaust it for the others.
 /** A repeated cancel or resume takes a run from its owner if nothing was written for this long. Equals the lease. */
 const silentMs = 10_000;
-/** The validators keep each answer until it is acknowledged, so a claimed call brings no larger input than this. */
-const maxClaimedBytes = 4_096;
 /** Entries that notify the watchers of a run. Steps do not, because there are too many. */
 const news: ReadonlySet<string> = new Set(['waits', 'failing', 'refused', 'continued', 'ended']);
 
@@ -188,6 +192,7 @@ function onNamedTimer(change: Change, key: string): void {
   const subject = key.slice(key.indexOf(' ') + 1);
   if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
   else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
+  else if (key.startsWith(releasePrefix)) releaseSome(change, subject);
   else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {
@@ -199,11 +204,16 @@ function onNamedTimer(change: Change, key: string): void {
 export function changing<T>(context: RowContext, act: (change: Change) => T): T {
   const change = new Change(context);
   const result = act(change);
-  doDeferredWork(change);
+  followUp(change);
   for (const agent of change.agents) advance(change, agent);
   if (change.lines.size > 0) advanceLines(change);
   change.save();
   return result;
+}
+
+function followUp(change: Change): void {
+  doDeferredWork(change);
+  if (change.letters.length > 0) deliverLetters(change);
 }
 
 function subjectBehind(command: JournalCommand, rows: RowReader): string | undefined {
@@ -237,6 +247,9 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
       return done();
     case 'journal.drop':
       dropRuns(change, command.agent);
+      return done();
+    case 'journal.receive':
+      for (const message of command.messages) receive(change, message, { node, home: command.home });
       return done();
     default:
       return performOnRun(change, node, command);
@@ -288,7 +301,7 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
     if ('frees' in entry && entry.frees !== undefined) free(change, run, entry.frees);
   }
   if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
-  doDeferredWork(change); // Those who watch this run should find its children cancelled.
+  followUp(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
   if (!claim || run.agent === undefined || run.ended === undefined) return done([from, run.length, date]);
   return done([from, run.length, date, claimNext(change, run.agent)]);
@@ -305,11 +318,14 @@ function claimNext(change: Change, agent: string): Value {
   advance(change, agent, next);
   if (next.owner === undefined) return undefined;
   context.emit(runTopic(next.id), true);
-  return ownedRowOf(next, firstEntriesOf(rows, next, maxClaimedBytes));
+  return ownedRowOf(next, firstEntriesOf(rows, next, maxToldBytes));
 }
 
 function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void {
-  if (entry.kind === 'refused') refuse(change, node, run, entry);
+  if ('sends' in entry && entry.sends !== undefined) sendAtEnd(change, run, entry.sends);
+  if ('message' in entry && entry.message) sendNow(change, run, entryOf(entry, change.date, node), entry.message);
+  else if (entry.kind === 'stages') stage(change, run, entry);
+  else if (entry.kind === 'refused') refuse(change, node, run, entry);
   else if (entry.kind === 'left') leave(change, run, entry);
   else if (entry.kind === 'continued') continueAsNew(change, run, entry);
   else add(change.rows, run, entryOf(entry, change.date, node));

@@ -7,6 +7,7 @@ import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
+import { sendAtEnd } from './messages/send.ts';
 import { assign, end, enqueue, firstOpenOf, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
 import { forget, isAwaited, keep, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
@@ -38,7 +39,7 @@ function create(
 }
 
 /** A run that only waits to be deleted with its agent is deleted now, so that its id is free. */
-function findKept(change: Change, id: string): Run | undefined {
+export function findKept(change: Change, id: string): Run | undefined {
   const run = change.runs.find(id);
   if (run === undefined || !isDropped(change.rows, run)) return run;
   dropRun(change, run);
@@ -128,7 +129,7 @@ export function startCall(
 const mayHaveBegun = ({ rows, date }: Change, agent: string, { at }: Start): boolean =>
   at !== undefined && Math.abs(date - at) <= recordLeaseMs && firstOpenOf(rows, agent) === undefined;
 
-function createCall(change: Change, node: NodeId, command: Start, at: number | undefined): Run {
+export function createCall(change: Change, node: NodeId, command: Omit<Start, 'kind' | 'input'>, at?: number): Run {
   const { id, workflow, subject, keepMs } = command;
   const [agent, , version = 0] = command.agent ?? [];
   const run = create(change, { id, workflow, starter: node, parent: undefined, isGenerated: true }, at);
@@ -155,7 +156,7 @@ export function recordCalls(
   { calls }: JournalCommand & { kind: 'journal.record' },
 ): Answer {
   const { rows, runs, context, date } = change;
-  for (const { start, state, value } of calls) {
+  for (const { start, state, value, sends } of calls) {
     const { id, subject, hasBegun } = start;
     if (start.agent === undefined || subject !== calls[0]?.start.subject) return refused('INVALID_ARGUMENT', { id });
     const [agent, hold] = start.agent;
@@ -170,6 +171,7 @@ export function recordCalls(
     add(rows, run, { kind: 'taken', at: run.startedAt, node });
     if (state === 'failed') add(rows, run, { kind: 'failing', at, node, value });
     add(rows, run, { kind: 'ended', at, node, name: state, value });
+    if (sends !== undefined && state === 'done') sendAtEnd(change, run, sends);
     keep(change, run);
     runs.saveOne(run);
   }
@@ -238,6 +240,8 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   Object.assign(run, { isGenerated, isUndoable, isReused: true, isLarge: true, continued: former.continued + 1 });
   run.firstInput = former.firstInput ?? digestOf(first.value as Uint8Array);
   run.rerunOf = former.rerunOf;
+  run.sender = former.sender;
+  run.home = former.home;
   giveTo(run, former);
   takeTurn(rows, run);
   runs.add(run);

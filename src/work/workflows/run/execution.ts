@@ -74,6 +74,8 @@ export class Execution implements RunControl, Tenure {
   locks: Tenure['locks'];
   listeners = 0;
   isDelivering = false;
+  /** Set once the code has used messages. It adds those that leave with the end. If it rejects, the run fails. */
+  completeEnd: ((end: Written) => Promise<Written>) | undefined;
   readonly #journal: OwnJournal;
   readonly #beganAt: number;
   /** The promise for each gate at which some work waits. */
@@ -200,7 +202,10 @@ export class Execution implements RunControl, Tenure {
     this.#freshSteps = undefined;
     try {
       if (isDone) call.resolve(decoded(value), index);
-      else call.reject(call.errorOf?.(failureIn(value)) ?? stepFailed(this.id, name, failureIn(value)));
+      else {
+        const failure = failureIn(value);
+        call.reject(call.errorOf?.(failure, this.state.entries[index] as Entry) ?? stepFailed(this.id, name, failure));
+      }
     } catch (error) {
       // The validators never read a large value, so any member may have stored one that cannot be decoded.
       call.reject(error as Error);
@@ -321,6 +326,12 @@ export class Execution implements RunControl, Tenure {
   /** Reads new entries until the local journal has `length` entries. */
   readUpTo(length: number): Promise<void> {
     return this.#journal.read(length);
+  }
+
+  /** Takes an entry that an event has brought. If earlier ones are missing, it reads them. */
+  learn(index: number, entry: Entry): void {
+    this.#journal.learn(index, [entry]);
+    void this.#journal.read(index + 1);
   }
 
   /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
@@ -446,6 +457,10 @@ export class Execution implements RunControl, Tenure {
     return this.state.calls.keyOf(call, name);
   }
 
+  get nextCall(): number {
+    return this.#vacant ?? this.state.calls.made;
+  }
+
   /** Numbers the next call. It is resolved or rejected once its outcome is in the journal. */
   register(name: string, call: Call): void {
     this.assertOutsideOfSteps(name);
@@ -469,16 +484,16 @@ export class Execution implements RunControl, Tenure {
     this.#needJobs().perform(number, step);
   }
 
-  sleep(number: number, ms: number): void {
+  /** Like `after`, from the last outcome on. The run's history shows the call under this name meanwhile. */
+  sleep(number: number, ms: number, name: string, onDue: () => void): void {
     const { resumedAt } = this.state;
-    if (ms >= noteAfterMs) void this.#needJobs().note(number, 'sleep', { agoMs: 0, until: resumedAt + ms });
-    this.after(number, resumedAt, ms, { kind: 'done', call: number, name: 'sleep' });
+    if (ms >= noteAfterMs) void this.#needJobs().note(number, name, { agoMs: 0, until: resumedAt + ms });
+    this.after(number, resumedAt, ms, onDue);
   }
 
-  /** Writes the outcome of a call `ms` after a date, unless the call has ended or the run has failed by then. */
-  after(number: number, since: number, ms: number, outcome: Written): void {
-    if (this.halted.aborted || !this.state.calls.open.has(number)) return;
-    this.clock.set(number, since, ms, () => void this.write(outcome));
+  /** Calls back `ms` after a date, unless the call has ended or the run has failed by then. */
+  after(number: number, since: number, ms: number, onDue: () => void): void {
+    if (!this.halted.aborted && this.state.calls.open.has(number)) this.clock.set(number, since, ms, onDue);
   }
 
   write(entry: Written): Promise<void> | undefined {
@@ -522,6 +537,7 @@ export class Execution implements RunControl, Tenure {
     let end: Written;
     try {
       end = await last();
+      if (this.completeEnd !== undefined) end = await this.completeEnd(end);
       const checking = beforeEnd?.(end);
       if (checking !== undefined) await checking;
       // In a simulation, a loop that takes no time would keep the clock from ever moving.

@@ -3,6 +3,7 @@
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
+import { within } from '../../../base/runtime/waiting.ts';
 import type { StepContext } from '../calls.ts';
 import { causeIn, codeHasChanged, crashedTooOften, decoded, encodeFailure, isUnstorable } from '../failures.ts';
 import type { Written } from '../journal/commands.ts';
@@ -14,6 +15,13 @@ import type { Step, Tenure, Undo } from './tenure.ts';
 
 /** The value of a `began` note. */
 export type Shown = NonNullable<Step['shown']> & { readonly agoMs: number; readonly until?: number };
+
+/**
+ * How long the undos of a run wait for the actions that it has called to be undone. A callee's home may be away for
+ * weeks, and its undo may need the caller's agent.
+ * @limit Workflows
+ */
+const calleesMs = 60_000;
 
 export class Jobs {
   /** For code in a client: the marks of the calls that have no note yet (`client-control.ts`). */
@@ -121,6 +129,8 @@ export class Jobs {
     const unreached = hasCodeRun ? codeHasChanged() : crashedTooOften(state.crashes?.count ?? 0);
     await this.#attempts.idle();
     await journal.written();
+    const callees = this.#undos && this.#tenure.pass('undo');
+    if (callees !== undefined) await within(this.#tenure.run.store.clock, calleesMs, callees);
     for (const { call, name, isReached, result } of stepsToUndo(state, [...journal.kept])) {
       if (!isReached) await journal.write({ kind: 'notUndone', call, name, value: encodeFailure(unreached) });
       const undo = this.#undos?.get(call);

@@ -20,8 +20,10 @@ import {
   isLargeValue,
   isNote,
   maxBatchBytes,
+  messagesIn,
   type Written,
 } from '../journal/commands.ts';
+import { bytesOfMessages } from '../journal/messages/message.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { Outcomes, Tenure } from './tenure.ts';
 
@@ -38,8 +40,10 @@ const maxQueuedBytes = 16 << 20;
 
 const notOwnerCodes: ReadonlySet<string> = new Set(['STALE_TOKEN', 'NOT_FOUND', 'STOPPED']);
 const isNotOwner = (error: unknown): boolean => isQuorateError(error) && notOwnerCodes.has(error.code);
-const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
-  typeof value === 'object' ? value.length : 0;
+const bytesOf = (entry: Written): number => {
+  const messages = messagesIn(entry);
+  return (entry.value?.length ?? 0) + (messages === undefined ? 0 : bytesOfMessages(messages));
+};
 const isSmall = (entry: Written): boolean => bytesOf(entry) <= maxValueBytes;
 /** Only a result that the code has received already brings its own date. */
 const isEarly = (entry: Written): boolean => 'at' in entry;
@@ -219,6 +223,8 @@ export class OwnJournal {
 
   /** Drops the entries that need room, if the run can end without them or has waited enough. Returns whether it did. */
   #givesUp(error: QuorateError, refusals: number): boolean {
+    // Nobody may be waiting for a sender who could resume it, so messages wait for room.
+    if (!this.#tenure.halted.aborted && this.#queue.some(messagesIn)) return false;
     // The end of a durable call carries its agent's state, and that of an optimistic run builds on the results before it.
     const hasLoad = this.#tenure.isOfAgent || this.#queue.some(isEarly);
     const needsRoom = (entry: Written): boolean =>
@@ -267,8 +273,9 @@ export class OwnJournal {
     // immediately, and may answer a refusal by assigning the run anew.
     if (entries.at(-1)?.kind === 'left') return;
     const isCertain = entries.every(({ kind }) => kind !== 'refused' && (kind !== 'waits' || entries.length === 1));
-    if (isCertain && length === from + entries.length) {
-      const stored = entries.map((entry) => entryOf(entry, at, store.self));
+    const added = entries.filter(({ kind }) => kind !== 'stages');
+    if (isCertain && length === from + added.length) {
+      const stored = added.map((entry) => entryOf(entry, at, store.self));
       this.learn(from, stored, true);
     }
     if (next !== undefined) onNext?.(next, at, sentAt);
@@ -291,7 +298,7 @@ export class OwnJournal {
 const outcomeKinds: ReadonlySet<string> = new Set(['done', 'failed', 'undone', 'notUndone']);
 
 /** A step and its undo have separate keys. */
-const outcomeKeyOf = ({ kind, call }: Pick<Entry, 'kind' | 'call'>): string =>
+const outcomeKeyOf = ({ kind, call }: Pick<Entry, 'call'> & { readonly kind: string }): string =>
   `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;
 
 /** The limit has room for the largest result and many small ones. Above it, the oldest outcomes are dropped. */

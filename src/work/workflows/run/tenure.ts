@@ -136,7 +136,7 @@ export interface Call extends CallTerms {
   readonly resolve: (value: Value, index: number) => void;
   readonly reject: (error: Error) => void;
   /** Default: the error of a failed step. */
-  readonly errorOf?: (failure: Thrown) => Error;
+  readonly errorOf?: (failure: Thrown, entry: Entry) => Error;
   readonly undo?: ((number: number) => Undo) | undefined;
   /** Returns what the run's history shows of the call. */
   readonly shown?: ((number: number) => Step['shown']) | undefined;

@@ -12,6 +12,7 @@ import {
   asHost,
   claimedSchema,
   type Entry,
+  newsSchema,
   nodeTopic,
   type OwnedPage,
   type OwnedRow,
@@ -69,7 +70,7 @@ export class OwnedRuns {
     this.#following = store.client.follow({
       topics: [nodeTopic(parts.ofAgents ? asHost(store.self) : store.self)],
       read: (signal) => this.#read(signal),
-      onEvent: (id) => this.#onEvent(id),
+      onEvent: (news) => this.#onEvent(news),
       onGap: () => {
         this.#checkAt = Number.NEGATIVE_INFINITY;
         // A gap may be reported while `follow` is still subscribing, and then it reads anyway.
@@ -100,7 +101,7 @@ export class OwnedRuns {
     if (previous <= this.#highest) this.#highest = Math.max(this.#highest, token);
   }
 
-  /** Begins a run that came with the answer to a command, unless a read was faster. */
+  /** Begins a run that came with an event or the answer to a command, unless a read was faster. */
   take(row: OwnedRow): void {
     const [id, , , token] = row;
     if (token <= this.#highest || token <= (this.executions.get(id)?.token ?? 0)) return;
@@ -121,8 +122,19 @@ export class OwnedRuns {
     this.#newer?.set(id, token);
   }
 
-  #onEvent(id: Value): void {
-    this.#named.add(id as string);
+  #onEvent(payload: Value): void {
+    const news = parseReply(newsSchema, payload);
+    if (typeof news === 'string') this.#lookAt(news);
+    else if (Array.isArray(news)) this.take(news);
+    else {
+      const execution = this.executions.get(news.id);
+      if (execution?.token === news.token) execution.learn(news.index, news.entry);
+      else this.#lookAt(news.id);
+    }
+  }
+
+  #lookAt(id: string): void {
+    this.#named.add(id);
     this.#following.read();
   }
 

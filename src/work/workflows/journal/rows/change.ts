@@ -25,6 +25,7 @@ import {
   free,
   halted,
   heads,
+  type Letter,
   lines,
   numbers,
   open,
@@ -53,6 +54,8 @@ export class Change {
   readonly agents = new Set<string>();
   /** The workflows whose lines may be able to move. See `lines.ts`. */
   readonly lines = new Set<string>();
+  /** The messages that are yet to be delivered. See `messages/post.ts`. */
+  readonly letters: Letter[] = [];
   #workers: Workers | undefined;
 
   constructor(context: RowContext) {

@@ -4,6 +4,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Payer, type RowReader, shareOf } from '../../../../protocols/store/declare.ts';
 import { asHost, type Head } from '../commands.ts';
+import type { Sender } from '../messages/message.ts';
 import { heads, numbers, part } from './tables.ts';
 
 export interface Run {
@@ -118,6 +119,13 @@ export interface Run {
   /** The workers that serve it are full, and it waits at this place (`lines.ts`). */
   isInLine: boolean;
   place: number | undefined;
+  /** How many rows it has in `callees`. */
+  callees: number;
+  /** For the run of a message: who has sent that, and the name of this home if the sender's is another. */
+  sender: Sender | undefined;
+  home: string | undefined;
+  /** It has rows in `staged` that are not being released yet. */
+  hasStaged: boolean;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -182,6 +190,10 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   isSuspended: false,
   isInLine: false,
   place: undefined,
+  callees: 0,
+  sender: undefined,
+  home: undefined,
+  hasStaged: false,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -196,7 +208,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
-  run.isInLine, run.place,
+  run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -226,6 +238,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   hasNamedKeys: at[51] ?? false, holdings: at[52] ?? 0, isBeside: at[53] ?? false, turn: at[54],
   isSuspended: at[55] ?? false, parkedDate: at[56],
   isKeyless: at[57] ?? false, isInLine: at[58] ?? false, place: at[59],
+  callees: at[60] ?? 0, sender: at[61], home: at[62], hasStaged: at[63] ?? false,
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));

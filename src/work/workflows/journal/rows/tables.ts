@@ -2,10 +2,12 @@
  * The rows of the journal. All rows of one run are adjacent: their keys begin with its number, and then with one of the
  * parts below. So a step changes one or two pages, and a run is dropped by deleting a range.
  */
+
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { table } from '../../../../protocols/store/declare.ts';
 import type { EntryKind } from '../commands.ts';
+import type { Message, Route } from '../messages/message.ts';
 
 /** The parts before `result` are needed only while the run is open. The head comes last, so it is deleted last. */
 export const part = {
@@ -118,6 +120,20 @@ export const doubts = table<[run: number, call: number], Doubt>('journal.doubt')
 export const dropped = table<[agent: string], number>('journal.dropped');
 /** The ids of its recent calls, so that a caller who sends one again does not bring the agent back. */
 export const spent = table<[id: string]>('journal.spent');
+
+// Messages. See `messages/post.ts` and `messages/send.ts`.
+
+/** A message with its route and its payer. */
+export type Letter = { readonly message: Message; readonly route: Route; readonly node: NodeId; readonly name: string };
+export type Callee = { readonly id: string; readonly agent: string; readonly route: Route };
+/** The run that each open `flow.call` waits for. */
+export const callees = table<[run: number, call: number], Callee>('journal.callee');
+/** The batch of an action has the number of its run. */
+export const staged = table<[batch: number, index: number], Letter>('journal.staged');
+/** The batches that each agent has yet to release, and how many letters of each it has committed. */
+export const releases = table<[agent: string, turn: number], readonly [batch: number, count: number]>(
+  'journal.release',
+);
 
 // Nodes that execute runs.
 

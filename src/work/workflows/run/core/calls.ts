@@ -20,6 +20,8 @@ export interface KeyScheme extends Pick<Head, 'id'> {
 export interface CallTerms {
   /** A child's call begins even in a run that has failed, to find a child that an earlier owner has started. */
   readonly isChild?: boolean | undefined;
+  /** The call waits for the action of an agent. */
+  readonly hasCallee?: boolean | undefined;
   /** The encoded question of an approval. */
   readonly question?: Uint8Array | undefined;
 }

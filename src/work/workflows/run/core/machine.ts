@@ -407,7 +407,7 @@ interface StepToUndo {
 export function stepsToUndo({ entries, calls }: RunState, unwritten: readonly Written[]): StepToUndo[] {
   const steps = new Map<number, StepToUndo>();
   const waits = new Set<number>();
-  const all: Pick<Entry, 'kind' | 'call' | 'name'>[] = [...entries, ...unwritten];
+  const all: (Pick<Entry, 'call' | 'name'> & { readonly kind: string })[] = [...entries, ...unwritten];
   for (const [index, { kind, call = -1, name = '' }] of all.entries()) {
     const result = index < entries.length ? index : unwritten[index - entries.length]?.value;
     if (kind === 'waits') waits.add(call);

@@ -174,6 +174,13 @@ export const gates = {
     if (phase === 'over') return 'never';
     return isPaused ? 'wait' : 'go';
   },
+  /** The undos begin. The callees have been cancelled with this run, and undo their own steps first. */
+  undo({ phase, calls }: RunState): Clearance {
+    if (phase === 'over') return 'never';
+    const isAwaited = ([number, call]: [number, CallTerms]) =>
+      call.hasCallee && calls.waitingSince(number) !== undefined;
+    return calls.open.entries().some(isAwaited) ? 'wait' : 'go';
+  },
   /** The code sends a command between its steps. */
   effect(state: RunState): Clearance {
     if (state.isAssigned && !isOneAhead(state)) return 'go';

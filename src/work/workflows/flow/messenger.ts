@@ -1,0 +1,175 @@
+/**
+ * The messages of one execution. Each travels in an entry of the journal, so it leaves once, in the order of the code,
+ * and never before a result that the code has seen. A mistake throws at once, because nobody may await the promise.
+ */
+
+import * as v from 'valibot';
+import { agentInIds } from '../../../base/access/owned-ids.ts';
+import { checkOptions, invalid } from '../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { Addressed } from '../../../base/forwarding.ts';
+import { reviveThrown } from '../../../base/thrown.ts';
+import type { Value } from '../../../base/value.ts';
+import { handlerFailed } from '../../../protocols/messaging/outcome.ts';
+import { encodeInput, signalArguments } from '../../../protocols/store/store.ts';
+import { waitedTooLong } from '../failures.ts';
+import type { Written } from '../journal/commands.ts';
+import {
+  bytesOfMessages,
+  maxMethodLength,
+  maxReleased,
+  maxStaged,
+  type Outgoing,
+} from '../journal/messages/message.ts';
+import type { Way } from '../messages.ts';
+import type { Execution } from '../run/execution.ts';
+import { agentNamed } from './addressing.ts';
+import { timeFrom, type Wait, type Waits } from './waits.ts';
+
+/** The end of an action carries this many bytes of messages, beside its result and its state. */
+const maxEndBytes = 16 * 1024;
+const maxStagedBytes = 32 * 1024;
+
+const sendOptions = v.strictObject({ delayMs: v.optional(timeFrom(0)) });
+const callOptions = v.strictObject({
+  ...sendOptions.entries,
+  ...signalArguments.entries,
+  timeoutMs: v.optional(timeFrom(1)),
+});
+
+const labelOf = (verb: 'call' | 'send', { agent, method }: Outgoing): string =>
+  `${verb} ${agentInIds(agent)}.${method}`;
+
+export class Messenger {
+  readonly #execution: Execution;
+  readonly #waits: Waits;
+  /** The messages that leave with the end. */
+  readonly #uncommitted: Outgoing[] = [];
+  /** The agents to which one of those goes without a delay. */
+  readonly #receivers = new Set<string>();
+  /** The latest call, and the index of the last outcome that the code had received before it. */
+  #latest: { readonly wait: Wait; readonly signal: AbortSignal | undefined; readonly after: number } | undefined;
+  /** Resolves when the messages that a pause has held back are written. */
+  #resumed: Promise<void> | undefined;
+
+  constructor(execution: Execution, waits: Waits) {
+    this.#execution = execution;
+    this.#waits = waits;
+    execution.completeEnd = (end) => this.#completeEnd(end);
+  }
+
+  /** A delayed call waits in its own run, so that no cancellation can arrive before it. */
+  call(addressed: Addressed): Promise<Value> {
+    const execution = this.#execution;
+    const { delayMs, timeoutMs, signal } = checkOptions('options of flow.call', callOptions, addressed.options ?? {});
+    const message = this.#outgoing('flow.call', addressed);
+    this.#refuseOvertaking('flow.call', message);
+    const label = labelOf('call', message);
+    const wait = this.#waits.begin({
+      label,
+      timeoutMs,
+      signal,
+      send: (call) => {
+        const write = (): void => this.#write({ kind: 'waits', call, name: label, timeoutMs, message });
+        if (delayMs) execution.sleep(call, delayMs, label, write);
+        else write();
+      },
+      errorOf(failure, { tries, value }) {
+        if (value === undefined) return waitedTooLong(execution.id, label, timeoutMs ?? 0);
+        const cause = reviveThrown(failure);
+        if (tries === undefined) return cause;
+        const failed = handlerFailed(message.agent, message.method, cause);
+        return new QuorateError(failed.code, failed.message, { ...failed.data, id: execution.id }, { cause });
+      },
+    });
+    this.#latest = { wait, signal, after: execution.state.lastOutcome };
+    return wait.outcome;
+  }
+
+  sendNow(addressed: Addressed): Promise<void> {
+    const { delayMs } = checkOptions('options of flow.send', sendOptions, addressed.options ?? {});
+    const message = this.#outgoing('flow.send', addressed, delayMs);
+    this.#refuseOvertaking('flow.send', message);
+    const name = labelOf('send', message);
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const begin = (call: number): void => this.#write({ kind: 'done', call, name, message });
+    this.#execution.register(name, { begin, resolve: () => resolve(), reject });
+    return promise;
+  }
+
+  sendAtEnd(addressed: Addressed): void {
+    const { delayMs } = checkOptions('options of send', sendOptions, addressed.options ?? {});
+    const message = this.#outgoing('send', addressed, delayMs);
+    this.#uncommitted.push(message);
+    if (!delayMs) this.#receivers.add(message.agent);
+  }
+
+  #outgoing(way: Way, { kind, key, method, message }: Addressed, delayMs = 0): Outgoing {
+    const { id, run, state } = this.#execution;
+    this.#execution.assertOutsideOfSteps(way);
+    if (state.end !== undefined) {
+      const text = `Run '${id}' used ${way} after it had returned, so nothing was sent. Await the code that sends.`;
+      throw new QuorateError('NOT_PERMITTED', text, { id, reason: 'ended' });
+    }
+    const { id: agent } = agentNamed(way, kind, key);
+    if (kind.includes('/')) throw invalid(`${way} needs a key and a kind`, { kind: 'must have no slash' });
+    if (!/^[^_$.][^.]*$/.test(method) || method.length > maxMethodLength)
+      throw invalid(`'${method}' cannot be called`, {
+        method: `must have 1 to ${maxMethodLength} characters, no dot, and no leading '_' or '$'`,
+      });
+    const input = encodeInput('A message', message);
+    const to = run.store.services?.homes.known(agent)?.name;
+    return { agent, method, input, route: { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) } };
+  }
+
+  #refuseOvertaking(way: Way, { agent, method, route }: Outgoing): void {
+    if (route.delayMs !== undefined || !this.#receivers.has(agent)) return;
+    const text = `${way} of '${method}' would reach '${agent}' before an earlier send(), which leaves only when the action returns. Write 'await flow.send(…)' for the earlier message, or send it after this one.`;
+    throw new QuorateError('NOT_PERMITTED', text, { id: this.#execution.id, agent, reason: 'overtakes' });
+  }
+
+  /** A paused run begins no step, and so it sends nothing either. */
+  #write(entry: Written): void {
+    const write = (): void => void this.#execution.write(entry);
+    this.#resumed = this.#execution.pass('attempt')?.then(write);
+    if (this.#resumed === undefined) write();
+  }
+
+  /** Returns the last entry with the uncommitted messages, or with their number after it has staged them. */
+  async #completeEnd(end: Written): Promise<Written> {
+    this.#refuseUnawaited();
+    await this.#resumed;
+    const sends = this.#uncommitted;
+    if (sends.length === 0 || (end.kind !== 'ended' && end.kind !== 'continued')) return end;
+    if (sends.length <= maxReleased && bytesOfMessages(sends) <= maxEndBytes) return { ...end, sends };
+    this.#execution.tell({ type: 'effect' });
+    for (const entry of stagingOf(sends)) void this.#execution.write(entry);
+    return { ...end, sends: sends.length };
+  }
+
+  /** The end cancels the open calls. That is what the loser of a race needs, but a forgotten `await` would lose work. */
+  #refuseUnawaited(): void {
+    const { id, state } = this.#execution;
+    if (this.#latest?.after !== state.lastOutcome) return;
+    const { wait, signal } = this.#latest;
+    if (wait.withdrawal !== undefined || signal?.aborted) return;
+    const text = `Run '${id}' returned without waiting for its ${wait.label}, which is now cancelled. Await it; for a list, use flow.map instead of forEach. If the result does not matter, use send or flow.send.`;
+    throw new QuorateError('INVALID_ARGUMENT', text, { id, reason: 'not-awaited' });
+  }
+}
+
+/** Yields the entries that stage these messages. Each fits into a command. */
+function* stagingOf(all: readonly Outgoing[]): Generator<Written, void> {
+  let from = 0;
+  let bytes = 0;
+  for (const [index, one] of all.entries()) {
+    const size = bytesOfMessages([one]);
+    if (index > from && (bytes + size > maxStagedBytes || index - from === maxStaged)) {
+      yield { kind: 'stages', from, messages: all.slice(from, index) };
+      from = index;
+      bytes = 0;
+    }
+    bytes += size;
+  }
+  yield { kind: 'stages', from, messages: all.slice(from) };
+}

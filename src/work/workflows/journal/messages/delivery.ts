@@ -1,0 +1,87 @@
+/** Delivers the letters of a change: to a run of this group at once, or else to a channel. */
+
+import { encodeValue } from '../../../../base/encoding/codec.ts';
+import { isSameStored } from '../../../../base/encoding/same-value.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { isHeldBack, stopAwaiting } from '../../../channels/rows.ts';
+import { type Entry, entryRow, maxToldBytes, nodeTopic, runTopic } from '../commands.ts';
+import { cancel, doDeferredWork, newBudget } from '../deferred-work.ts';
+import { isDropped, tellOwner } from '../owners.ts';
+import type { Change } from '../rows/change.ts';
+import { add, entryAt, watchTimeouts } from '../rows/entries.ts';
+import { ownerKeyOf, type Run } from '../rows/run.ts';
+import { calls, type Letter, part } from '../rows/tables.ts';
+import type { Message, MessageOf } from './message.ts';
+import { forgetCallee } from './post.ts';
+import { type Arrival, receiveCall } from './receive.ts';
+
+/** A letter may cause further ones. All share one budget, and deadlines do what exceeds it. */
+export function deliverLetters(change: Change): void {
+  const budget = newBudget();
+  while (change.letters.length > 0) {
+    for (const letter of change.letters.splice(0)) deliver(change, letter);
+    doDeferredWork(change, budget);
+  }
+}
+
+function deliver(change: Change, { message, route, node }: Letter): void {
+  const { from: home, to, delayMs } = route;
+  const isResult = message.kind === 'result';
+  const receiver = isResult ? message.caller : message.agent;
+  if (to === home && delayMs === undefined && (isResult || !isHeldBack(change.rows, receiver))) {
+    receive(change, message, { node, home });
+    return;
+  }
+  const command = {
+    kind: 'channels.post',
+    lane: isResult ? 'results' : 'calls',
+    receiver,
+    to: to === home ? undefined : to,
+    delayMs,
+    message,
+    ...(message.kind === 'call' && { subject: message.subject, awaited: message.sender.call && message.id }),
+  };
+  if (!change.context.forward(command, node).ok) throw new Error('The channels have refused a message.');
+}
+
+export function receive(change: Change, message: Message, arrival: Arrival): void {
+  if (message.kind === 'call') receiveCall(change, message, arrival);
+  else if (message.kind === 'result') receiveResult(change, message, arrival.node);
+  else receiveCancel(change, message, arrival.node);
+}
+
+function receiveCancel(change: Change, { id }: MessageOf<'cancel'>, node: NodeId): void {
+  const run = change.runs.find(id);
+  if (run?.sender?.call === undefined || isDropped(change.rows, run)) return;
+  if ((run.ended ?? run.undoing) === undefined) cancel(change, run, node);
+}
+
+/** Ends the wait of a caller. One that is being undone takes the result too, because its undos wait for that. */
+function receiveResult(change: Change, result: MessageOf<'result'>, node: NodeId): void {
+  const { rows, context, date: at } = change;
+  const { id, state } = result;
+  const [number, call] = result.call;
+  stopAwaiting(rows, id);
+  const run = change.runs.get(number);
+  const wait = rows.get(calls, [number, part.call, call]);
+  if (run === undefined || run.ended !== undefined || wait === undefined || wait === true) return;
+  const [index, name] = wait;
+  // After a restore, another run may have the caller's number.
+  const called = entryAt(rows, run, index).value;
+  if (called === undefined || !isSameStored(called, encodeValue(id))) return;
+  const value = state === 'done' || state === 'failed' ? result.value : encodeValue({ callee: id, state });
+  // `tries` tells the callee's failure from that of the wait.
+  const entry = { kind: state === 'done' ? 'done' : 'failed', at, node, call, name, value, tries: 1 } as const;
+  add(rows, run, entry);
+  forgetCallee(change, run, call);
+  watchTimeouts(change, run);
+  if (run.owner === undefined || (value?.length ?? 0) > maxToldBytes) tellOwner(change, run);
+  else tellLastEntry(change, run, entry);
+  context.emit(runTopic(run.id), true);
+}
+
+/** Saves the owner of a run two reads. */
+function tellLastEntry({ context }: Change, run: Run, entry: Entry): void {
+  const { id, token, length } = run;
+  context.emit(nodeTopic(ownerKeyOf(run)), { id, token, index: length - 1, entry: entryRow.pack(entry) });
+}

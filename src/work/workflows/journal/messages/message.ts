@@ -1,0 +1,83 @@
+/** What runs send to agents, as plain data. A message is the same within a group and in a channel to another. */
+
+import * as v from 'valibot';
+import { runIdOf } from '../../../../base/access/owned-ids.ts';
+import { name, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
+
+/** The name of a run has its kind, a dot and its method. */
+export const maxMethodLength = 127;
+/** The most messages that one command turns into calls for one entry. Each takes about ten rows. */
+export const maxReleased = 32;
+/** The most messages that one entry stages. Each takes one row. */
+export const maxStaged = 256;
+
+/** The root's name is empty. */
+export const homeName = v.union([v.literal(''), name]);
+const agent = v.pipe(name, v.regex(/^[^/]{1,128}\/./s));
+const method = v.pipe(name, v.maxLength(maxMethodLength));
+const runCall = v.pipe(v.strictTuple([whole(1), whole()]), v.readonly());
+
+const sender = v.strictObject({
+  home: homeName,
+  /** The id of the run that has sent the message. */
+  run: name,
+  /** The agent of that run, unless it is a workflow's. */
+  agent: v.optional(name),
+  /** The call that waits for the result. A one-way message has none. */
+  call: v.optional(runCall),
+});
+export type Sender = v.InferOutput<typeof sender>;
+
+/** In each kind of message, `id` is that of the called run. */
+export const message = v.variant('kind', [
+  v.strictObject({
+    kind: v.literal('call'),
+    id: name,
+    agent,
+    method,
+    input: storedValue,
+    subject: v.optional(name),
+    trace: v.optional(trace),
+    sender,
+  }),
+  v.strictObject({
+    kind: v.literal('result'),
+    id: name,
+    /** The id of the run that waits, and its call. */
+    caller: name,
+    call: runCall,
+    /** A run is `deleted` with its agent, and `forgotten` with its home. */
+    state: v.picklist(['done', 'failed', 'cancelled', 'deleted', 'forgotten']),
+    value: v.optional(storedValue),
+  }),
+  v.strictObject({ kind: v.literal('cancel'), id: name, agent }),
+]);
+export type Message = v.InferOutput<typeof message>;
+export type MessageOf<Kind extends Message['kind']> = Extract<Message, { kind: Kind }>;
+
+/** Returns the id of the run that a message becomes. No idempotency key leads to an id with this ending. */
+export const messageIdOf = (agent: string, method: string, origin: readonly (string | number)[]): string =>
+  `${runIdOf(agent, method, JSON.stringify(origin))}~m`;
+
+const route = v.strictObject({
+  /** The home that posts the message. A group does not know its own name. */
+  from: homeName,
+  /** The receiver's home, if the sender could tell without asking. */
+  to: v.optional(homeName),
+  delayMs: v.optional(whole(1, 2 ** 48)),
+});
+export type Route = v.InferOutput<typeof route>;
+
+/** A call as the owner of a run writes it. The validators add what they know of that run. */
+export const outgoing = v.strictObject({ agent, method, input: storedValue, trace: v.optional(trace), route });
+export type Outgoing = v.InferOutput<typeof outgoing>;
+
+/** The messages that leave with the end of an action, or their number if they were staged before it. */
+export const sends = v.union([v.pipe(v.array(outgoing), v.maxLength(maxReleased)), whole(1)]);
+export type Sends = v.InferOutput<typeof sends>;
+
+/** Returns an upper bound of the space that these messages take in a command. */
+export const bytesOfMessages = (all: readonly Outgoing[]): number =>
+  all.reduce((sum, { agent, method, input, route }) => {
+    return sum + 144 + input.length + Buffer.byteLength(agent + method + route.from + (route.to ?? ''));
+  }, 0);

@@ -1,0 +1,71 @@
+/**
+ * Turns what the owner of a run has written into calls of agents.
+ *
+ * The messages of an action leave with its end. If they do not fit into that command, the owner *stages* them first. The
+ * end then only names their number, and deadlines *release* them in portions.
+ */
+
+import { encodeValue } from '../../../../base/encoding/codec.ts';
+import type { WholeEntry, Written } from '../commands.ts';
+import type { Change } from '../rows/change.ts';
+import { add, entryAt } from '../rows/entries.ts';
+import { payerOf, payerWith, type Run } from '../rows/run.ts';
+import { callees, releases, staged } from '../rows/tables.ts';
+import { type MessageOf, maxReleased, messageIdOf, type Outgoing, type Sends } from './message.ts';
+import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
+
+/** `place` tells the messages of one run apart. `call` is set if the run waits for the result. */
+function callOf({ rows }: Change, run: Run, outgoing: Outgoing, place: string, call?: number): MessageOf<'call'> {
+  const { agent, method, input, route, trace = entryAt(rows, run, 0).name } = outgoing;
+  // The id of a message is never used for other work. Its run has another number if it arrives again after a restore.
+  const life = run.sender === undefined ? run.number : run.continued;
+  const id = messageIdOf(agent, method, [route.from, run.id, life, place]);
+  const waiting = call === undefined ? undefined : ([run.number, call] as const);
+  const sender = { home: route.from, run: run.id, agent: run.agent, call: waiting };
+  return { kind: 'call', id, agent, method, input, subject: run.subject, trace, sender };
+}
+
+/** Appends the wait of `flow.call`, or the outcome of `flow.send`. The entry's value is the id of the called run. */
+export function sendNow(change: Change, run: Run, entry: WholeEntry, outgoing: Outgoing): void {
+  const { agent, route } = outgoing;
+  const call = entry.kind === 'waits' ? entry.call : undefined;
+  const message = callOf(change, run, outgoing, `call ${entry.call}`, call);
+  add(change.rows, run, { ...entry, value: encodeValue(message.id) });
+  post(change, run, message, route);
+  if (call === undefined) return;
+  change.rows.put(callees, [run.number, call], { id: message.id, agent, route }, payerOf(run));
+  run.callees += 1;
+}
+
+export function sendAtEnd(change: Change, run: Run, sends: Sends): void {
+  if (typeof sends !== 'number')
+    for (const [index, one] of sends.entries()) post(change, run, callOf(change, run, one, `end ${index}`), one.route);
+  else if (run.hasStaged) releaseStaged(change, run, sends);
+}
+
+/** Each owner stages all messages anew, over those of the owner before it. */
+export function stage(change: Change, run: Run, { from, messages }: Written & { kind: 'stages' }): void {
+  for (const [at, one] of messages.entries()) {
+    const letter = letterOf(run, callOf(change, run, one, `end ${from + at}`), one.route);
+    change.rows.put(staged, [run.number, from + at], letter, payerWith(run));
+  }
+  run.hasStaged = true;
+}
+
+/** Posts a portion of the staged messages of an agent, the oldest first. */
+export function releaseSome({ rows, context, time, letters }: Change, agent: string): void {
+  let left = maxReleased;
+  for (const [release, [batch, count]] of rows.range(releases, [agent])) {
+    for (const [key, letter] of rows.range(staged, [batch])) {
+      if (left === 0) {
+        const payer = { node: letter.node, name: letter.name };
+        context.schedule({ at: time, key: releasePrefix + agent, kind: 'timer' }, payer);
+        return;
+      }
+      left -= 1;
+      rows.delete(staged, key);
+      if (key[1] < count) letters.push(letter);
+    }
+    rows.delete(releases, release);
+  }
+}
