@@ -10,7 +10,9 @@ import { isApproval } from '../journal/rows/questions.ts';
 /** An error lists this many steps. */
 const maxListed = 20;
 
-const isWait = (label: string): boolean => isApproval(label) || label.startsWith('event ');
+/** The failure of a callee has `tries`, and counts like that of a step. */
+const isWait = (label: string, tries: number | undefined): boolean =>
+  isApproval(label) || label.startsWith('event ') || (label.startsWith('call ') && tries === undefined);
 const bare = (label: string): string => label.replace(/^(approval|event|run) /, '');
 
 export class RerunPlan {
@@ -42,7 +44,8 @@ export class RerunPlan {
     if (call === undefined || name === undefined) return;
     if (kind === 'done' && tries === undefined && /^(lock|vote|auction) /.test(name)) this.#holdings.add(call);
     this.#name(call, name);
-    if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && !isWait(name))) this.#faults.add(call);
+    if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && !isWait(name, tries)))
+      this.#faults.add(call);
     else if (kind === 'failed') this.#lastWaits.set('TIMED_OUT', call).set(abortCode, call);
     else if (kind === 'done' && isApproval(name)) this.#lastWaits.set('NOT_PERMITTED', call);
   }
