@@ -1,7 +1,7 @@
 /** What running runs are doing, as the ends of their journals and their children show it. A status says that. */
 import * as v from 'valibot';
 import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
-import { findRun, isHalted, type Run, readRun, stateOf } from './rows/run.ts';
+import { findRun, isHalted, isOutOfQueue, type Run, readRun, stateOf } from './rows/run.ts';
 import { children, doubts, entries, open, part } from './rows/tables.ts';
 
 const activitySchema = v.object({
@@ -13,6 +13,8 @@ const activitySchema = v.object({
   child: v.optional(v.string()),
   /** The first lock that is in doubt. */
   doubted: v.optional(v.string()),
+  /** The date until which a limit holds a message back. */
+  heldUntil: v.optional(v.number()),
   /** A step has begun, and has neither failed nor ended. */
   isWorking: v.boolean(),
 });
@@ -54,6 +56,7 @@ export function activitiesOf(rows: RowReader, ids: readonly string[]): Activity[
 
 function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
   if (run.isSuspended) return { doubted: rows.first(doubts, [run.number])?.[1].lock, isWorking: false };
+  if (isOutOfQueue(run)) return { heldUntil: run.parkedDate ?? run.parkedUntil, isWorking: false };
   const child = childOf(rows, run, budget);
   const found: Activity = { child, isWorking: false };
   /** The calls that have ended, or that a later note shows as retrying. */

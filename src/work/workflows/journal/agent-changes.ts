@@ -3,11 +3,12 @@
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
 import { runTopic } from './commands.ts';
-import { droppedUpTo, end, firstOpenOf, hasLostRecord, type Loss, lose, tellOwner, turnsOf } from './owners.ts';
+import { end, hasLostRecord, type Loss, lose, tellOwner, turnsOf } from './owners.ts';
 import { forget } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
 import { payerWith, type Run } from './rows/run.ts';
-import { dropped, spent } from './rows/tables.ts';
+import { dropped, queued, spent } from './rows/tables.ts';
+import { droppedUpTo, firstOpenOf } from './rows/turns.ts';
 
 export const droppedPrefix = 'dropped ';
 export const spentPrefix = 'spent ';
@@ -26,7 +27,8 @@ export function dropRuns(change: Change, agent: string): void {
   const last = rows.first(runsOfAgent, [agent], { reverse: true })?.[0][1];
   if (last === undefined) return;
   const first = firstOpenOf(rows, agent);
-  rows.put(dropped, [agent], last, payerWith(runs.get(last) as Run));
+  const lastPlace = rows.first(queued, [agent], { reverse: true })?.[0][1] ?? 0;
+  rows.put(dropped, [agent], Math.max(last, lastPlace), payerWith(runs.get(last) as Run));
   if (first !== undefined) dropRun(change, runs.get(first) as Run);
   dropSomeRuns(change, agent);
 }

@@ -14,7 +14,7 @@ import {
   trace,
   whole,
 } from '../../../protocols/store/declare.ts';
-import { homeName, maxStaged, message, type Outgoing, outgoing, sends } from './messages/message.ts';
+import { homeName, maxStaged, message, type Outgoing, outgoing, sends, terms } from './messages/message.ts';
 
 /**
  * Steps, sleeps, waits and children of one run. One more fails the run, so use `flow.continueAsNew` or `flow.child`.
@@ -57,6 +57,8 @@ const none = v.optional(v.undefined());
 const tookMs = v.optional(whole());
 const flag = v.optional(v.literal(true));
 const sent = since(9, v.optional(sends));
+/** The run is a message that has not begun, and lets the calls of other senders pass (`rows/inboxes.ts`). */
+const stepsAside = since(9, flag);
 
 /** Entries that only the owner of a run may write. */
 const written = v.variant('kind', [
@@ -100,6 +102,7 @@ const written = v.variant('kind', [
   v.strictObject({
     kind: v.literal('left'),
     to: v.optional(node),
+    stepsAside,
     value: none,
     /** With a journal of this `length`, the run only waits: for signals, this agreed time and these runs. */
     parks: since(
@@ -125,7 +128,7 @@ const written = v.variant('kind', [
    * The owner releases the run because it cannot continue it. With `holds`, it has results that found no room, so it
    * should get the run back.
    */
-  v.strictObject({ kind: v.literal('refused'), value, holds: v.optional(v.literal(true)) }),
+  v.strictObject({ kind: v.literal('refused'), value, holds: flag, stepsAside }),
 ]);
 export type Written = v.InferOutput<typeof written>;
 /** The entries with which a run is undone, released or ended. There is always room for them. */
@@ -170,6 +173,7 @@ const appendCommand = v.strictObject({
   commits: since(7, flag),
   /** If this ends a durable call, the answer brings the agent's next one in the place of an event. */
   claim: since(9, flag),
+  terms: since(9, v.optional(terms)),
 });
 
 const addsInvitee = since(9, v.literal('invitees.add'));
@@ -299,7 +303,7 @@ export const journalCommands = v.variant('kind', [
     /** A run of the subject sends this, so its limits do not refuse it. */
     hasBegun: since(8, flag),
   }),
-  /** Cancels a run only if it has never had an owner. Answers whether it did. */
+  /** Cancels a run only if it has never had an owner, and is no message. Answers whether it did. */
   v.strictObject({ kind: since(8, v.literal('journal.withdraw')), id: name }),
   v.strictObject({ kind: v.literal('journal.delete'), id: name }),
   /** The record of this agent has changed hands. `how` is what has become of its former holder. */
@@ -366,6 +370,7 @@ export const journalQueries = v.variant('kind', [
     ids: v.pipe(v.array(name), v.maxLength(maxActivities)),
   }),
   v.strictObject({ kind: v.literal('journal.defined') }),
+  v.strictObject({ kind: since(9, v.literal('journal.failedMessages')) }),
   v.strictObject({ kind: since(7, v.literal('journal.agent')), id: name }),
   v.strictObject({ kind: v.literal('journal.versions'), workflow: name }),
 ]);
@@ -502,12 +507,18 @@ export const openRunsSchema = v.object({
       agent: v.optional(v.string()),
       /** How many of its calls have ended. */
       settled: integer,
-      /** It has had an owner. */
+      /** It has had an owner, and has not stepped aside. */
       hasBegun: v.boolean(),
+      isMessage: flag,
     }),
   ),
   next: v.optional(integer),
 });
+/** The oldest one-way message that has failed, and how many have. With `hasMore`, the count has stopped there. */
+export const failedMessagesSchema = v.optional(
+  v.object({ id: v.string(), workflow: v.string(), error: v.optional(bytes()), count: integer, hasMore: v.boolean() }),
+);
+export type FailedMessages = v.InferOutput<typeof failedMessagesSchema>;
 export const questionSchema = v.optional(bytes());
 /** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
@@ -517,7 +528,7 @@ const heldAgent = v.pipe(
 );
 /**
  * [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject,
- * whether keys are named].
+ * whether keys are named, whether its input is a message].
  */
 const ownedRow = v.tuple([
   v.string(),
@@ -529,6 +540,7 @@ const ownedRow = v.tuple([
   v.optional(integer),
   v.optional(heldAgent),
   v.optional(v.string()),
+  flag,
   flag,
 ]);
 export type OwnedRow = v.InferOutput<typeof ownedRow>;

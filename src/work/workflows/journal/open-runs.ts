@@ -4,7 +4,7 @@ import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import type { JournalQuery } from './commands.ts';
 import { isDropped } from './owners.ts';
-import { type Run, readRun } from './rows/run.ts';
+import { hasSentInput, isOutOfQueue, type Run, readRun } from './rows/run.ts';
 import { halted, open } from './rows/tables.ts';
 
 const maxPageBytes = 64 * 1024;
@@ -25,7 +25,17 @@ export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'j
     const { id, workflow, version, subject, agent, settled, token, isPaused, parkedUntil } = run;
     const isWanted = only === 'parked' ? parkedUntil !== undefined : only === undefined || !isPaused;
     if (isWanted && run.undoing === undefined && !isDropped(rows, run)) {
-      runs.push({ id, workflow, version, subject, agent, settled, hasBegun: token > 0 });
+      const hasBegun = token > 0 && !isOutOfQueue(run);
+      runs.push({
+        id,
+        workflow,
+        version,
+        subject,
+        agent,
+        settled,
+        hasBegun,
+        ...(hasSentInput(run) && { isMessage: true }),
+      });
       room -= 128 + Buffer.byteLength(id + workflow + (subject ?? '') + (agent ?? ''));
     }
     rowsLeft -= 3;

@@ -21,10 +21,21 @@ import { postResult } from './messages/post.ts';
 import { keep } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';
+import { firstInInbox, moveInboxes } from './rows/inboxes.ts';
 import { hasLine, joinLine } from './rows/lines.ts';
-import { agentOf, canGoOn, mayReopen, ownerKeyOf, payerOf, payerWith, type Run } from './rows/run.ts';
-import { children, dropped, part, queued, ready } from './rows/tables.ts';
-import { firstInTurn } from './rows/turns.ts';
+import {
+  agentOf,
+  canGoOn,
+  hasSentInput,
+  isOutOfQueue,
+  mayReopen,
+  ownerKeyOf,
+  payerOf,
+  payerWith,
+  type Run,
+} from './rows/run.ts';
+import { children, part, ready } from './rows/tables.ts';
+import { droppedUpTo, firstOpenOf } from './rows/turns.ts';
 import type { PlacementHints } from './rows/workers.ts';
 
 /** How a node has lost a run. */
@@ -137,24 +148,26 @@ export const parkedPrefix = 'parked ';
 
 const timer = ({ number }: Run, at: number): RowDeadline => ({ at, key: `${parkedPrefix}${number}`, kind: 'timer' });
 
-/** The runs up to this number are those of a deleted agent. */
-export const droppedUpTo = (rows: RowReader, agent: string): number => rows.get(dropped, [agent]) ?? 0;
-
 export function isDropped(rows: RowReader, run: Run): boolean {
   const agent = agentOf(run);
   return agent !== undefined && run.number <= droppedUpTo(rows, agent);
 }
 
-/** Returns the numbers of an agent's oldest runs in an index, without those that were deleted with the agent. */
-function oldestIn(rows: RowReader, index: typeof queued, agent: string, count: number): number[] {
-  if (rows.first(index, [agent]) === undefined) return [];
-  const kept = rows.range(index, [agent], { after: [agent, droppedUpTo(rows, agent)] });
-  return Array.from(kept.take(count), ([[, number]]) => number);
+/** Returns the numbers of the first invitations that can go on, without those that were deleted with their agent. */
+function firstInvitationsOf(rows: RowReader, agent: string): number[] {
+  if (rows.first(ready, [agent]) === undefined) return [];
+  const kept = rows.range(ready, [agent], { after: [agent, droppedUpTo(rows, agent)] });
+  return Array.from(kept.take(maxInvitations), ([[, number]]) => number);
 }
 
-export function firstOpenOf(rows: RowReader, agent: string): number | undefined {
-  const [oldest] = oldestIn(rows, queued, agent, 1);
-  return oldest === undefined ? undefined : firstInTurn(rows, agent, oldest);
+/** Returns the number of the run that an open call of an agent waits for, or its own if it is the first. */
+export const aheadOf = (rows: RowReader, run: Run): number | undefined =>
+  isOutOfQueue(run) ? firstInInbox(rows, run) : firstOpenOf(rows, run.agent as string);
+
+/** Brings the queues of agents up to date with what a change has done so far. */
+export function saveQueues(change: Change): void {
+  change.runs.save();
+  if (change.inboxes.size > 0) moveInboxes(change);
 }
 
 /** Returns whether the owner of a run has lost the record of its agent. */
@@ -169,13 +182,13 @@ const maxInvitations = 32;
 
 /** Returns the runs of an agent whose turn it is: the first in its queue, and its first invitations. */
 export function turnsOf({ rows, runs }: Change, agent: string): Run[] {
-  const numbers = [firstOpenOf(rows, agent), ...oldestIn(rows, ready, agent, maxInvitations)];
+  const numbers = [firstOpenOf(rows, agent), ...firstInvitationsOf(rows, agent)];
   return numbers.flatMap((number) => (number === undefined ? [] : (runs.get(number) ?? [])));
 }
 
 /** Gives an agent's runs to its holder, or has the agent woken. Its holder is not told of `claimed`. */
 export function advance(change: Change, agent: string, claimed?: Run): void {
-  change.runs.save();
+  saveQueues(change);
   const due = turnsOf(change, agent).filter(canGoOn);
   setDue(agent, due[0] && payerWith(due[0]), change.context);
   for (const run of due) {
@@ -192,7 +205,7 @@ export function enqueue(change: Change, run: Run, agent: string, isClaimed = tru
   if (context.features.leanCalls && !run.isBeside && firstOpenOf(rows, agent) === undefined) {
     setDue(agent, payerWith(run), context);
     giveToHolder(change, run, agent, isClaimed);
-  } else advance(change, agent, isClaimed ? run : undefined);
+  } else if (isClaimed) advance(change, agent, run);
 }
 
 function giveToHolder({ rows, context, date }: Change, run: Run, agent: string, isClaimed: boolean): void {
@@ -222,7 +235,8 @@ export function ownedRowOf(run: Run, first: Value): Value {
   const { id, workflow, version, token, length, subject } = run;
   const mark = run.isMarked ? run.number : undefined;
   const held = run.agent === undefined ? undefined : [run.agent, run.hold];
-  const row = [id, workflow, version, token, length, first, mark, held, subject, run.hasNamedKeys || undefined];
+  const flags = [run.hasNamedKeys || undefined, hasSentInput(run) || undefined];
+  const row = [id, workflow, version, token, length, first, mark, held, subject, ...flags];
   return row.slice(0, row.findLastIndex((field) => field !== undefined) + 1);
 }
 
@@ -259,6 +273,7 @@ export function repark(change: Change, run: Run): void {
 /** Has a parked run assigned, or the agent of a run advanced, because the run may have more to do or has ended. */
 export function unpark(change: Change, run: Run | undefined): void {
   if (run === undefined) return;
+  if (run.sender !== undefined) change.inboxes.add(run);
   if (run.agent !== undefined) change.agents.add(run.agent);
   else if (run.parkedUntil !== undefined && run.ended === undefined) assign(change, run);
   endParking(change, run);

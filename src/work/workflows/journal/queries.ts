@@ -16,7 +16,7 @@ import {
   type WholeEntry,
 } from './commands.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
-import { firstEntriesOf, firstOpenOf, isDropped, ownedRowOf } from './owners.ts';
+import { aheadOf, firstEntriesOf, isDropped, ownedRowOf } from './owners.ts';
 import { refused } from './refusals.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
@@ -54,6 +54,7 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.activity') return done(activitiesOf(rows, query.ids));
   if (query.kind === 'journal.callers')
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));
+  if (query.kind === 'journal.failedMessages') return done(failedMessages(rows));
   if (query.kind === 'journal.defined') return done(definedNames(rows));
   if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
   const run = findRun(rows, query.id);
@@ -83,7 +84,7 @@ function holdsUpItsAgent(rows: RowReader, run: Run | undefined, depth = 0): bool
 
 function firstInQueue(rows: RowReader, run: Run): Uint8Array | undefined {
   const isQueued = !run.isBeside && stateOf(run) === 'waiting';
-  const first = run.agent !== undefined && isQueued ? firstOpenOf(rows, run.agent) : undefined;
+  const first = run.agent !== undefined && isQueued ? aheadOf(rows, run) : undefined;
   return first === undefined ? undefined : encodeValue(readRun(rows, first)?.id);
 }
 
@@ -240,6 +241,16 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
   }
   return { runs, next: undefined };
+}
+
+function failedMessages(rows: RowReader): Value {
+  const numbers = Array.from(rows.range(halted, ['failed']).take(maxPageRows), ([[, number]]) => number);
+  const run = numbers[0] === undefined ? undefined : readRun(rows, numbers[0]);
+  if (run === undefined) return undefined;
+  const { id, workflow, length } = run;
+  const { value } = entryAt(rows, run, length - 1);
+  const error = isLargeValue(value) ? undefined : value;
+  return { id, workflow, error, count: numbers.length, hasMore: numbers.length === maxPageRows };
 }
 
 function definedNames(rows: RowReader): readonly string[] {

@@ -55,7 +55,6 @@ import {
   assign,
   end,
   firstEntriesOf,
-  firstOpenOf,
   handOver,
   hasLostRecord,
   isDropped,
@@ -65,6 +64,7 @@ import {
   parkedPrefix,
   release,
   repark,
+  saveQueues,
   tellOwner,
   unpark,
 } from './owners.ts';
@@ -82,10 +82,12 @@ import {
   timeoutTimer,
   watchTimeouts,
 } from './rows/entries.ts';
+import { noteTerms, stepAside } from './rows/inboxes.ts';
 import { takesLarge } from './rows/large-runs.ts';
 import { linePrefix } from './rows/lines.ts';
 import { findRun, payerOf, type Run, readRun } from './rows/run.ts';
 import { spent } from './rows/tables.ts';
+import { firstOpenOf } from './rows/turns.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, recordCalls, rerun, start, startCall } from './starts.ts';
@@ -294,6 +296,7 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
   const refusal = notOwnedBy(change, node, run, { token });
   if (commits && (refusal !== undefined || run.undoing !== undefined)) return refused('CONFLICT', { id });
   if (refusal !== undefined) return refusal;
+  if (command.terms !== undefined && run.sender !== undefined) noteTerms(rows, run, command.terms);
   const from = run.length;
   for (const entry of entries) {
     if (run.token !== token || run.owner !== node) break;
@@ -310,7 +313,7 @@ function append(change: Change, node: NodeId, run: Run, command: Command<'append
 /** Gives an agent's next call to its holder without an event. Returns a `NextCall`, or undefined if none can begin. */
 function claimNext(change: Change, agent: string): Value {
   const { rows, runs, context } = change;
-  runs.save();
+  saveQueues(change);
   const number = firstOpenOf(rows, agent);
   if (number === undefined) return 'none';
   const next = runs.get(number) as Run;
@@ -322,6 +325,7 @@ function claimNext(change: Change, agent: string): Value {
 }
 
 function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void {
+  if ('stepsAside' in entry && entry.stepsAside) stepAside(change.rows, run);
   if ('sends' in entry && entry.sends !== undefined) sendAtEnd(change, run, entry.sends);
   if ('message' in entry && entry.message) sendNow(change, run, entryOf(entry, change.date, node), entry.message);
   else if (entry.kind === 'stages') stage(change, run, entry);
@@ -417,6 +421,8 @@ function applyControl(
 }
 
 function withdraw(change: Change, node: NodeId, run: Run): Answer {
+  // A message is part of work that has committed, so a mere revocation must not lose it.
+  if (run.sender !== undefined) return done(false);
   const isQueued = run.token === 0 && run.continued === 0 && (run.source ?? run.ended ?? run.undoing) === undefined;
   if (isQueued) cancel(change, run, node);
   return done(isQueued);

@@ -5,7 +5,7 @@ import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { forEver } from './commands.ts';
 import { bitsOf } from './rows/bloom.ts';
 import type { Change } from './rows/change.ts';
-import { mayReopen, payerOf, type Run } from './rows/run.ts';
+import { isFailedMessage, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { children, part, usedIds } from './rows/tables.ts';
 
 /** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
@@ -39,6 +39,7 @@ function keepUntil({ context }: Change, run: Run, at: number): void {
 
 /** Begins the retention of a run that has ended. */
 export function keep(change: Change, run: Run): void {
+  if (isFailedMessage(run)) return;
   if (run.keepMs !== forEver || mayGoEarly(run))
     keepUntil(change, run, Math.min(forEver, timeOf(change, run.lastAt) + (run.keepMs ?? keptMs)));
 }

@@ -8,14 +8,14 @@ import { dropRun } from './agent-changes.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
 import { sendAtEnd } from './messages/send.ts';
-import { assign, end, enqueue, firstOpenOf, isDropped, release, tellOwner } from './owners.ts';
+import { assign, end, enqueue, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
 import { forget, isAwaited, keep, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
-import { agentOf, newRun, payerOf, type Run } from './rows/run.ts';
+import { agentOf, isFailedMessage, newRun, payerOf, type Run } from './rows/run.ts';
 import { children, part, spent } from './rows/tables.ts';
-import { takeTurn } from './rows/turns.ts';
+import { firstOpenOf, takeTurn } from './rows/turns.ts';
 import { passMail, putBack } from './signals.ts';
 
 type Start = JournalCommand & { kind: 'journal.start' };
@@ -39,7 +39,7 @@ function create(
 }
 
 /** A run that only waits to be deleted with its agent is deleted now, so that its id is free. */
-export function findKept(change: Change, id: string): Run | undefined {
+function findKept(change: Change, id: string): Run | undefined {
   const run = change.runs.find(id);
   if (run === undefined || !isDropped(change.rows, run)) return run;
   dropRun(change, run);
@@ -289,6 +289,9 @@ export function rerun(
   if (isOpen ? parent !== undefined && parent.ended === undefined : mayBeUndone(change, source)) {
     return refused('NOT_PERMITTED', { id, reason: 'awaited', parent: parent?.id });
   }
+  if (isOpen && source.sender?.call !== undefined) {
+    return refused('NOT_PERMITTED', { id, reason: 'awaited', parent: source.sender.run });
+  }
   if (reused > (source.spoiled ?? reused)) {
     return refused('NOT_PERMITTED', { id, reason: 'spoiled', step: (source.spoiled ?? 0) + 1 });
   }
@@ -296,9 +299,13 @@ export function rerun(
   const run = create(change, { id: as, workflow, starter: node, parent: undefined, isGenerated: generated === true });
   Object.assign(run, { version, source: source.number, rerunOf: id, reused, copying: 1 });
   giveTo(run, source);
+  // The caller of a message has had its one result.
+  run.sender = source.sender && { ...source.sender, call: undefined };
   takeTurn(rows, run);
   add(rows, run, { kind: 'started', at: date, node, value: entryAt(rows, source, 0).value });
+  const hasNoRetention = isFailedMessage(source);
   source.rerunAs = as;
+  if (hasNoRetention) keep(change, source);
   source.copiers += 1;
   change.deferred.add(run);
   if (isOpen) replace(change, node, source, run);

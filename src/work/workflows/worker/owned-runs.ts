@@ -27,6 +27,8 @@ export interface Assignment extends KeyScheme {
   readonly version: number;
   readonly token: number;
   readonly subject?: string | undefined;
+  /** The run's input is a message. Its version is 0 until a host has written to it. */
+  readonly isMessage?: true | undefined;
   /** The agent of a durable call, and the token with which this node must hold its record. */
   readonly agent?: { readonly id: string; readonly token: number } | undefined;
 }
@@ -97,7 +99,7 @@ export class OwnedRuns {
       { kind: 'started', at, node, name: trace, value: input },
       { kind: 'taken', at, node },
     ];
-    this.take([id, workflow, version, token, entries.length, entries, mark, agent, subject, named]);
+    this.take([id, workflow, version, token, entries.length, entries, mark, agent, subject, named, undefined]);
     if (previous <= this.#highest) this.#highest = Math.max(this.#highest, token);
   }
 
@@ -203,8 +205,11 @@ export class OwnedRuns {
     return pages;
   }
 
-  #beginRow([id, workflow, version, token, , entries, mark, agent, subject, named]: OwnedRow): void {
-    this.begin({ id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject }, entries);
+  #beginRow([id, workflow, version, token, , entries, mark, agent, subject, named, isMessage]: OwnedRow): void {
+    this.begin(
+      { id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject, isMessage },
+      entries,
+    );
   }
 
   begin(assignment: Assignment, entries: readonly Entry[] | undefined): void {

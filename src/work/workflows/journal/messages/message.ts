@@ -76,6 +76,14 @@ export type Outgoing = v.InferOutput<typeof outgoing>;
 export const sends = v.union([v.pipe(v.array(outgoing), v.maxLength(maxReleased)), whole(1)]);
 export type Sends = v.InferOutput<typeof sends>;
 
+/** What the host of a message says of its kind. The start of a plain call has the same. */
+export const terms = v.strictObject({
+  version: whole(1),
+  keepMs: v.optional(whole(1)),
+  takesTurns: v.optional(v.boolean()),
+});
+export type Terms = v.InferOutput<typeof terms>;
+
 /** Returns an upper bound of the space that these messages take in a command. */
 export const bytesOfMessages = (all: readonly Outgoing[]): number =>
   all.reduce((sum, { agent, method, input, route }) => {

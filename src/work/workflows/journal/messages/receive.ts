@@ -5,9 +5,9 @@ import { kindAbove } from '../../../host-rules.ts';
 import { enqueue } from '../owners.ts';
 import type { Change } from '../rows/change.ts';
 import { add } from '../rows/entries.ts';
+import { firstInInbox, joinQueue } from '../rows/inboxes.ts';
 import { spent } from '../rows/tables.ts';
-import { takeTurn } from '../rows/turns.ts';
-import { createCall, findKept } from '../starts.ts';
+import { createCall } from '../starts.ts';
 import type { MessageOf } from './message.ts';
 
 export interface Arrival {
@@ -20,9 +20,7 @@ export interface Arrival {
 export function receiveCall(change: Change, message: MessageOf<'call'>, { node, home }: Arrival): void {
   const { rows, runs, date } = change;
   const { id, agent, method, input, subject, trace, sender } = message;
-  // The sender may be this very agent, whose call has just ended.
-  runs.save();
-  if (findKept(change, id) !== undefined || rows.has(spent, [id])) return;
+  if (runs.find(id) !== undefined || rows.has(spent, [id])) return;
   const workflow = `${kindAbove(agent)}.${method}`;
   const run = createCall(change, node, {
     id,
@@ -34,8 +32,10 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   });
   run.sender = sender;
   if (home !== sender.home) run.home = home;
-  takeTurn(rows, run);
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
-  enqueue(change, run, agent, false);
+  if (firstInInbox(rows, run) === undefined) {
+    joinQueue(change, run);
+    enqueue(change, run, agent, false);
+  }
   runs.saveOne(run);
 }

@@ -7,6 +7,8 @@ import { levelOfRun } from './large-runs.ts';
 import {
   agentOf,
   canGoOn,
+  inboxOf,
+  isFailedMessage,
   isHalted,
   isSame,
   ownerKeyOf,
@@ -25,6 +27,7 @@ import {
   free,
   halted,
   heads,
+  inboxes,
   type Letter,
   lines,
   numbers,
@@ -52,6 +55,8 @@ export class Change {
   readonly deferred = new Set<Run>();
   /** The agents whose next run may be able to go on. See `owners.ts`. */
   readonly agents = new Set<string>();
+  /** A message of each inbox whose first may be able to join its queue. See `inboxes.ts`. */
+  readonly inboxes = new Set<Run>();
   /** The workflows whose lines may be able to move. See `lines.ts`. */
   readonly lines = new Set<string>();
   /** The messages that are yet to be delivered. See `messages/post.ts`. */
@@ -83,6 +88,9 @@ interface IndexKeys {
   readonly isKnown: boolean;
   readonly isOpen: boolean;
   readonly isReady: boolean;
+  readonly isBeside: boolean;
+  /** The run's place in its agent's queue. */
+  readonly queued: number | undefined;
   readonly halted: [state: string, run: number] | undefined;
   readonly owned: [owner: string, token: number] | undefined;
   readonly free: [workflow: string, large: number, version: number, run: number] | undefined;
@@ -93,6 +101,8 @@ const unindexed: IndexKeys = {
   isKnown: false,
   isOpen: false,
   isReady: false,
+  isBeside: false,
+  queued: undefined,
   halted: undefined,
   owned: undefined,
   free: undefined,
@@ -104,15 +114,23 @@ function indexKeysOf(run: Run): IndexKeys {
   // A stuck run waits until it is resumed.
   const isFree = owner === undefined && ended === undefined && canGoOn(run);
   const state = stateOf(run);
+  const queued = placeInQueue(run);
   return {
     isKnown: !isForgotten,
     isOpen: ended === undefined,
     isReady: run.isBeside && ended === undefined && canGoOn(run),
-    halted: isHalted(state) ? [state, number] : undefined,
+    isBeside: ended === undefined && queued !== number,
+    queued,
+    halted: isHalted(state) || isFailedMessage(run) ? [state, number] : undefined,
     owned: owner === undefined ? undefined : [ownerKeyOf(run), token],
     line: isFree && isInLine ? [workflow, version, place, number] : undefined,
     free: isFree && !isInLine && run.agent === undefined ? [workflow, levelOfRun(run), version, number] : undefined,
   };
+}
+
+function placeInQueue({ agent, ended, isBeside, sender, place, number }: Run): number | undefined {
+  if (agent === undefined || ended !== undefined || isBeside) return undefined;
+  return sender === undefined ? number : place;
 }
 
 interface Loaded {
@@ -188,7 +206,7 @@ class Runs {
   #indexByOwner(run: Run, before: IndexKeys, now: IndexKeys): void {
     for (const [index, has, owner] of [
       [runsOfAgent, 'isKnown', agentOf(run)],
-      [run.isBeside ? beside : queued, 'isOpen', run.agent],
+      [beside, 'isBeside', run.agent],
       [ready, 'isReady', run.agent],
       [bySubject, 'isKnown', subjectOf(run)],
     ] as const) {
@@ -198,7 +216,20 @@ class Runs {
       if (now[has]) this.#rows.put(index, [owner, run.number], true, payer);
       else this.#rows.delete(index, [owner, run.number]);
     }
-    if (!now.isOpen && (before.isOpen || before === unindexed)) endTurn(this.#rows, run);
+  }
+
+  #indexQueue(run: Run, agent: string, before: IndexKeys, now: IndexKeys): void {
+    const rows = this.#rows;
+    const { number } = run;
+    if (before.queued !== now.queued) {
+      if (before.queued !== undefined) rows.delete(queued, [agent, before.queued]);
+      if (now.queued !== undefined)
+        rows.put(queued, [agent, now.queued], now.queued === number || number, payerOf(run));
+    }
+    if (!now.isOpen && (before.isOpen || before === unindexed)) endTurn(rows, run);
+    if (run.sender === undefined || now.isOpen === before.isOpen) return;
+    if (now.isOpen) rows.put(inboxes, [...inboxOf(run), number], true, payerOf(run));
+    else rows.delete(inboxes, [...inboxOf(run), number]);
   }
 
   #index(run: Run, before: IndexKeys, now: IndexKeys): void {
@@ -216,6 +247,7 @@ class Runs {
       rows.put(open, [number], workflow, payerWith(run, shareOf(run.subject, 'openRun', id)));
     else if (before.isOpen && !now.isOpen) rows.delete(open, [number]);
     if ((agentOf(run) ?? run.subject) !== undefined) this.#indexByOwner(run, before, now);
+    if (run.agent !== undefined) this.#indexQueue(run, run.agent, before, now);
     if (!isSame(before.halted, now.halted)) {
       if (before.halted !== undefined) rows.delete(halted, before.halted);
       if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);

@@ -116,8 +116,9 @@ export interface Run {
   turn: number | undefined;
   /** It gets no owner, because one of its locks is in doubt (`doubts.ts`). */
   isSuspended: boolean;
-  /** The workers that serve it are full, and it waits at this place (`lines.ts`). */
+  /** The workers that serve it are full (`lines.ts`). */
   isInLine: boolean;
+  /** Its place in that line, or that of a message in its agent's queue (`inboxes.ts`). */
   place: number | undefined;
   /** How many rows it has in `callees`. */
   callees: number;
@@ -273,6 +274,22 @@ export const canGoOn = (run: Run): boolean =>
 /** Runs in these states are few among many, and wait for a person. So they have an index. */
 export const isHalted = (state: Head['state'] | undefined): state is 'waiting' | 'paused' | 'stuck' =>
   state === 'waiting' || state === 'paused' || state === 'stuck';
+
+/** Nobody has heard of the failure of a one-way message. So it is kept and indexed until it is rerun or deleted. */
+export const isFailedMessage = ({ sender, ended, rerunAs, isForgotten }: Run): boolean =>
+  ended === 'failed' && sender !== undefined && (sender.call ?? rerunAs) === undefined && !isForgotten;
+
+/** Returns whether the input of a run is a message as it was sent, which its host has yet to check. */
+export const hasSentInput = ({ sender, continued }: Run): boolean => sender !== undefined && continued === 0;
+
+/** Returns whether an open message waits behind an earlier one of its sender, or has stepped aside. */
+export const isOutOfQueue = ({ sender, place }: Run): boolean => sender !== undefined && place === undefined;
+
+/** Returns the key of a message's inbox. */
+export const inboxOf = ({ agent, sender }: Run): [agent: string, sender: string] => [
+  agent as string,
+  (sender?.agent ?? sender?.run) as string,
+];
 
 /** Returns the key of the run's mailbox, for writing to it. */
 export function mailboxOf(run: Run): number {

@@ -89,7 +89,7 @@ export const byWorkflow = table<[workflow: string, run: number]>('journal.workfl
 export const bySubject = table<[subject: string, run: number]>('journal.subject');
 /** The value is the workflow. */
 export const open = table<[run: number], string>('journal.open');
-/** See `isHalted`. The value is the workflow. */
+/** See `isHalted` and `isFailedMessage`. The value is the workflow. */
 export const halted = table<[state: string, run: number], string>('journal.halted');
 export const owned = table<[owner: string, token: number], number>('journal.owned');
 /** Runs that no worker serves. `large` is 0 or 1. */
@@ -98,13 +98,18 @@ export const free = table<[workflow: string, large: number, version: number, run
 export const lines = table<[workflow: string, version: number, place: number, run: number]>('journal.line');
 export const places = table<[workflow: string, subject: string, place: number, run: number]>('journal.place');
 
-/** The open runs of each agent. */
-export const queued = table<[agent: string, run: number]>('journal.queue');
+/** The queue of each agent. The value is the number of the run, or `true` if that is its place. */
+export const queued = table<[agent: string, place: number], number | true>('journal.queue');
+/** See `inboxes.ts`. */
+export const inboxes = table<[agent: string, sender: string, run: number]>('journal.inbox');
+/** The kinds whose subjects take turns, as their hosts have last said with a message. */
+export const kindsWithTurns = table<[kind: string]>('journal.turnKind');
 /** See `turns.ts`. The second has the same calls by subject, or under `''` if nobody may overtake them. */
 export const turns = table<[agent: string, turn: number, run: number]>('journal.turn');
 export const lanes = table<[agent: string, subject: string, turn: number, run: number]>('journal.lane');
-/** The invitations of each agent, which run beside those. Some are `ready`: they are neither parked nor stuck. */
+/** The open runs of each agent that `queued` lacks under their numbers: its invitations, and some messages. */
 export const beside = table<[agent: string, run: number]>('journal.beside');
+/** The invitations that are neither parked nor stuck. They run beside the queue. */
 export const ready = table<[agent: string, run: number]>('journal.ready');
 /** See `holdings.ts`. */
 export const holdings = table<[run: number, call: number], readonly [command: string, id: string]>('journal.holding');
@@ -116,7 +121,7 @@ export interface Doubt {
 }
 /** See `doubts.ts`. */
 export const doubts = table<[run: number, call: number], Doubt>('journal.doubt');
-/** For a deleted agent whose runs are still being deleted: the number of the last. */
+/** For a deleted agent whose runs are still being deleted: the highest of their numbers and places. */
 export const dropped = table<[agent: string], number>('journal.dropped');
 /** The ids of its recent calls, so that a caller who sends one again does not bring the agent back. */
 export const spent = table<[id: string]>('journal.spent');

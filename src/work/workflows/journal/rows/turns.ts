@@ -5,25 +5,27 @@
  * Invariants:
  * - The first call stays the first until it ends, and the calls of one subject keep their order.
  * - A call that takes no turns, such as the server's, neither overtakes nor is overtaken.
- * - The open calls without a turn are older than all that have one. So an agent without users has no rows here.
+ * - The open calls without a turn have earlier places than all that have one. So an agent without users has no turns.
  */
 import type { RowReader, Rows } from '../../../../protocols/store/declare.ts';
-import { payerOf, type Run, readRun } from './run.ts';
-import { dropped, lanes, turns } from './tables.ts';
+import { isOutOfQueue, payerOf, type Run, readRun } from './run.ts';
+import { dropped, lanes, queued, turns } from './tables.ts';
 
 const last = { reverse: true };
 
 /** Gives a new call its turn. `subject` is undefined for one that goes to the end of the queue. */
 export function takeTurn(rows: Rows, run: Run, subject?: string): void {
   const { agent, number } = run;
-  if (agent === undefined || run.isBeside) return;
+  if (agent === undefined || run.isBeside || isOutOfQueue(run)) return;
   const first = rows.first(turns, [agent])?.[0][1];
   // The calls of a deleted agent keep their turns until they are gone, and must not come before this one.
   if ((first ?? subject) === undefined || rows.has(dropped, [agent])) return;
   const lastOf = (lane: string): number => rows.first(lanes, [agent, lane], last)?.[0][2] ?? 0;
+  // A message may be older than the calls that have the last turn, so it cannot share that.
+  const distance = run.sender === undefined ? 0 : 1;
   run.turn =
     subject === undefined
-      ? (rows.first(turns, [agent], last)?.[0][1] as number)
+      ? (rows.first(turns, [agent], last)?.[0][1] as number) + distance
       : Math.max(first ?? 0, lastOf(subject), lastOf('')) + 1;
   rows.put(turns, [agent, run.turn, number], true, payerOf(run));
   rows.put(lanes, [agent, subject ?? '', run.turn, number], true, payerOf(run));
@@ -35,8 +37,16 @@ export function endTurn(rows: Rows, { agent, subject = '', turn, number }: Run):
   if (!rows.delete(lanes, [agent, subject, turn, number])) rows.delete(lanes, [agent, '', turn, number]);
 }
 
-/** Returns the call whose turn it is, given the agent's oldest open one. */
-export function firstInTurn(rows: RowReader, agent: string, oldest: number): number {
+/** The runs and places up to this number are those of a deleted agent. */
+export const droppedUpTo = (rows: RowReader, agent: string): number => rows.get(dropped, [agent]) ?? 0;
+
+/** Returns the number of the call whose turn it is. */
+export function firstOpenOf(rows: RowReader, agent: string): number | undefined {
+  if (rows.first(queued, [agent]) === undefined) return undefined;
+  const found = rows.first(queued, [agent], { after: [agent, droppedUpTo(rows, agent)] });
+  if (found === undefined) return undefined;
+  const [[, place], number] = found;
+  const oldest = number === true ? place : number;
   const first = rows.first(turns, [agent])?.[0][2] ?? oldest;
   return first === oldest || readRun(rows, oldest)?.turn === undefined ? oldest : first;
 }
