@@ -85,6 +85,7 @@ export type {
 export type { Arrived } from './base/arrived.ts';
 export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './base/errors.ts';
 export { isNodeId, type NodeId } from './base/identity/node-id.ts';
+export type { ChannelLoss, ChannelStatus } from './base/reporting/channel-status.ts';
 export type { Logger, LogLevel, LogLevels, LogPart } from './base/reporting/log.ts';
 export type { TraceContext } from './base/reporting/telemetry.ts';
 export { isNonRetryable, NonRetryableError, type Thrown } from './base/thrown.ts';
@@ -101,7 +102,7 @@ export type {
 } from './crdt/registry/record.ts';
 export type { FindOptions, FoundAgent, FoundAgents } from './crdt/registry/search.ts';
 export * from './deprecated/exports.ts';
-export type { HomeGroup, HomeStatus, MeshHomes } from './node/health/mesh-homes.ts';
+export type { HomeChannels, HomeGroup, HomeStatus, MeshHomes } from './node/health/mesh-homes.ts';
 export { createMesh, type Mesh, type MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';
 export type { Libp2pOptions, MeshLibp2p } from './p2p/libp2p-options.ts';

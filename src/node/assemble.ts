@@ -52,6 +52,7 @@ import { StandInReconciler } from '../work/workflows/proxies/stand-in-reconciler
 import { ShardWork } from '../work/workflows/shard-work.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
+import { channelFindings } from './health/channels.ts';
 import { announceUnready } from './health/health.ts';
 import type { PlatformReport } from './parts.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
@@ -312,7 +313,7 @@ export async function assemble<Custom>(
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop(), shardWork.stop()]);
   });
-  connectHomes(of('coordination'), homes, coordination.groups);
+  const channels = connectHomes(of('coordination'), homes, coordination.groups);
   const scheduleDrivers = fireSchedules(of('coordination'), homes, messaging, entries);
   const homeDirectory = watchHomes(of('coordination'), {
     homes,
@@ -320,6 +321,7 @@ export async function assemble<Custom>(
     entries,
     hosts,
     runStoreOf,
+    channels,
     alarmsFailing: () => scheduleDrivers[1]?.failingAlarms,
   });
   const stuckWork = watchStuckWork(of('coordination'), {
@@ -374,9 +376,11 @@ export async function assemble<Custom>(
       ...stuckWork.findings(),
       ...hostsFindings(policies, entries),
       ...homesFindings(homes),
+      ...channelFindings(channels.get(homes.root.name)?.statuses ?? []),
       ...standIns.findings(),
       ...workflows.patientSteps.findings(),
     ],
+    channels: () => [...channels.values()].flatMap(({ statuses }) => statuses),
     agentsHeld: () => platform.resumption?.warning,
     workflows,
     schedules: new HomeSchedules(homes, warn),

@@ -331,6 +331,7 @@ export class Node<Custom> {
         isPinned: this.#options.coordination.group !== undefined,
         agentsStuck: this.#running.agentsStuck(),
         alarmsFailing: this.#running.alarmsFailing(),
+        channels: this.#running.channels(),
         stuckWork: this.#running.stuckWork(),
         agentsHeld: this.#running.agentsHeld(),
         documents: this.#running.documents.problems(),

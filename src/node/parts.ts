@@ -7,6 +7,7 @@ import { didYouMean } from '../base/checks/known-names.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { LoadControl } from '../base/load/load-control.ts';
+import type { ChannelStatus } from '../base/reporting/channel-status.ts';
 import type { Finding } from '../base/reporting/finding.ts';
 import type { Log } from '../base/reporting/log.ts';
 import type { Clock, Rng } from '../base/runtime/clock.ts';
@@ -142,6 +143,8 @@ export interface MeshParts<Custom> extends PlatformReport {
   /** As in `CoordinationParts`. */
   readonly lookAtStorage: () => void;
   readonly homes: MeshHomes;
+  /** Returns the channels of the groups that this node validates. */
+  channels(): readonly ChannelStatus[];
   readonly agents: Agents & { drain(): Promise<void> };
   /** Why agents cannot run here yet, and what to do. Undefined if they can, or if the mesh has no kinds. */
   readonly agentsHeld: () => string | undefined;

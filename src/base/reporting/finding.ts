@@ -1,3 +1,5 @@
+import type { ChannelStatus } from './channel-status.ts';
+
 /** The result of one health check of a node, with advice if there is a problem. */
 export interface Finding {
   /**
@@ -19,6 +21,9 @@ export interface Finding {
    * a group has used three quarters of the 1,024 changes of validators that it can make. The node stays ready.
    *
    * `load` says that hundreds of new durable calls have been waiting for seconds. The node stays ready.
+   *
+   * The validators of a home that sends messages to others have `channels` (a message has waited for 30 s) and `losses`
+   * (messages were lost, or forgotten in a restore). The latter stays until an operator acknowledges it.
    *
    * The checks of work never affect readiness. Validators have `alarms` (an alarm fails) and `runs` (a run has been
    * stuck for 10 s, or without its code for a minute). All nodes have `wakes`: a sleeping agent was wanted, and its
@@ -65,6 +70,8 @@ export interface NodeHealth {
    * intervals of up to a minute.
    */
   readonly findings: readonly Finding[];
+  /** The channels from the homes that this node validates, as they were up to 2 s ago. Absent if there are none. */
+  readonly channels?: readonly ChannelStatus[];
 }
 
 export const ok = (check: string, found: string): Finding => ({ check, level: 'ok', found });

@@ -46,6 +46,7 @@ export interface HealthFacts {
   readonly agentsStuck?: StuckAgents | undefined;
   readonly alarmsFailing?: FailingCalls | undefined;
   readonly stuckWork?: readonly Finding[];
+  readonly channels?: NodeHealth['channels'];
   readonly documents?: DocumentProblems;
   readonly overload?: Overload | undefined;
   readonly failing: readonly FailingPart[];
@@ -64,7 +65,7 @@ const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
 /** The checks whose findings are reported at once. */
 const neverTransient =
-  /^(zone |home )?(stopping|storage|retention|idempotency|documents|damage|disks|writer|runs|wakes|equivocation|load)$/;
+  /^(zone |home )?(stopping|storage|retention|idempotency|documents|damage|disks|writer|runs|wakes|channels|losses|equivocation|load)$/;
 /** The number of recent timers whose median lateness is checked. */
 const looks = 5;
 /** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
@@ -300,10 +301,12 @@ export class HealthWatch {
     this.#stop ??= this.#start();
     this.#look();
     const findings = this.#findings.all(clock.now());
+    const { state, channels = [] } = facts();
     return {
-      alive: facts().state !== 'stopped',
+      alive: state !== 'stopped',
       ready: !findings.some(({ unready: isUnready }) => isUnready),
       findings,
+      ...(channels.length > 0 && { channels }),
     };
   }
 

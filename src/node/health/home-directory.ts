@@ -15,9 +15,11 @@ import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { orderingOptions } from '../../protocols/store/store.ts';
+import type { Reasons } from '../../work/channels/survey.ts';
 import type { Groups, Home, Homes, Seats } from '../../work/homes/homes.ts';
 import { rootName } from '../../work/homes/names.ts';
 import { ofAgreement } from './group.ts';
+import { channelsOf } from './home-channels.ts';
 import { type HomeReport, readReport, reportKey } from './home-report.ts';
 import { aimedAt, ofAbsence, ofForgotten, ofUnhosted } from './homes.ts';
 import { ofMargin } from './margin.ts';
@@ -33,6 +35,7 @@ export interface HomeDirectoryParts {
   /** Undefined on a node that holds only its zone. */
   readonly hosts: KindHosts | undefined;
   readonly isEdge: boolean;
+  readonly channels: ReadonlyMap<string, Reasons>;
   /** What this node has found about the runs and alarms of its own home. Its report leaves out the reasons. */
   readonly work: () => readonly Finding[];
 }
@@ -97,6 +100,7 @@ export class HomeDirectory implements MeshHomes {
       get coordination() {
         return home.coordination;
       },
+      channels: channelsOf(home, this.#parts.channels),
       storage: (options) => home.coordination.storage(options),
       [latest]: async (options) => (await home.coordination[latest]?.(options)) ?? [],
     };

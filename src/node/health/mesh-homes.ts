@@ -1,6 +1,7 @@
 /** The public view of a mesh's homes. */
 import type { latest } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import type { Validators } from '../../protocols/store/group/validators.ts';
@@ -49,10 +50,26 @@ export interface HomeGroup {
   readonly validators: Validators;
   /** The maps and locks of this home. Their names should begin with `zone/HOME/`, as `scope: 'home'` makes them there. */
   readonly coordination: Pick<Coordination, 'map' | 'lock'>;
+  /** The messages that this home sends to others. */
+  readonly channels: HomeChannels;
   /** As `coordination.storage`. */
   storage(options?: OrderingOptions): Promise<StorageUsage>;
   /** @internal */
   readonly [latest]?: Coordination[typeof latest];
+}
+
+/** The *channels* that carry the messages of one home's agents and workflows to other homes. */
+export interface HomeChannels {
+  /** Resolves with one status for each home with which this one has exchanged messages, by name. */
+  list(options?: OrderingOptions): Promise<ChannelStatus[]>;
+  /** Clears the `losses` of the channel to a home, and so ends health's warning. Resolves with false if it has none. */
+  acknowledge(to: string, options?: OrderingOptions): Promise<boolean>;
+  /**
+   * Gives up the messages that wait because the home of their `receiver` is not known, as after a mistake in its key.
+   * That covers all agents of the kind whose keys have the same first segment. Their callers fail. Resolves with the
+   * number of messages.
+   */
+  discard(receiver: string, options?: OrderingOptions): Promise<number>;
 }
 
 /** One home, as this node sees it. */

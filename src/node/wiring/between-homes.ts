@@ -1,5 +1,8 @@
 /** Starts the parts with which validators carry news from one group to another. */
-import { type Groups, type Home, type Homes, servedBy } from '../../work/homes/homes.ts';
+import { MeshCarrier } from '../../agents/shared/homes/carrier.ts';
+import type { KnownHomes } from '../../agents/shared/homes/known-homes.ts';
+import { ChannelDriver } from '../../work/channels/driver.ts';
+import { type Groups, type Home, servedBy } from '../../work/homes/homes.ts';
 import { ZoneTicks } from '../../work/schedules/zone-ticks.ts';
 import { InviteeDriver } from '../../work/workflows/proxies/invitee-driver.ts';
 import type { Assembly } from '../parts.ts';
@@ -8,16 +11,21 @@ interface Part {
   stop(): void;
 }
 
-/** A mesh without homes pays nothing for them. */
-export function connectHomes<Custom>({ lifecycle }: Assembly<Custom>, homes: Homes, groups: Groups): void {
-  const whileValidator = (home: Home, start: () => Part): void => {
+/** Returns the drivers of the channels of the groups that this node validates at the time, by the name of the home. */
+export function connectHomes<Custom>(
+  { lifecycle }: Assembly<Custom>,
+  homes: KnownHomes,
+  groups: Groups,
+): ReadonlyMap<string, ChannelDriver> {
+  const hasHomes = (): boolean => groups.announced().length > 0;
+  const whileValidator = (home: Home, start: () => Part | undefined): void => {
     let part: Part | undefined;
     let isStopped = false;
     const update = (): void => {
       if (isStopped || !home.coordination.status().validators.includes(home.store.self)) {
         part?.stop();
         part = undefined;
-      } else if (part === undefined && groups.announced().length > 0) part = start();
+      } else if (part === undefined) part = start();
     };
     home.onRoleChange?.(update);
     groups.onAnnounced(update);
@@ -27,6 +35,22 @@ export function connectHomes<Custom>({ lifecycle }: Assembly<Custom>, homes: Hom
     });
     update();
   };
-  whileValidator(homes.root, () => new ZoneTicks(groups));
-  for (const home of servedBy(homes)) whileValidator(home, () => new InviteeDriver(homes, home));
+  const drivers = new Map<string, ChannelDriver>();
+  const driveChannels = (home: Home): Part => {
+    const driver = new ChannelDriver(home, new MeshCarrier(homes, home));
+    drivers.set(home.name, driver);
+    return {
+      stop() {
+        driver.stop();
+        drivers.delete(home.name);
+      },
+    };
+  };
+  // A mesh without homes pays only for the channels, which also keep its delayed messages.
+  whileValidator(homes.root, () => (hasHomes() ? new ZoneTicks(groups) : undefined));
+  for (const home of servedBy(homes)) {
+    whileValidator(home, () => (hasHomes() ? new InviteeDriver(homes, home) : undefined));
+    whileValidator(home, () => driveChannels(home));
+  }
+  return drivers;
 }

@@ -75,13 +75,13 @@ export const commands = v.variant('kind', [
     /** Until `stopAwaiting` gets this key, the message comes back if its receiver is lost, even after its delivery. */
     awaited: v.optional(v.string()),
   }),
-  /** Passes on messages that are held back, to this group if `to` is absent. Answers whether more are left. */
-  v.strictObject({ kind: v.literal('channels.route'), unit: name, to: v.optional(home) }),
+  /** Passes on messages that are held back, to this group itself if `to` is `from`. Answers whether more are left. */
+  v.strictObject({ kind: v.literal('channels.route'), unit: name, from: home, to: home }),
   /** Gives up messages that are held back. Answers with their number. */
   v.strictObject({ kind: v.literal('channels.discard'), unit: name }),
   /** Takes a batch that begins at the cursor, and answers with the cursor. */
-  v.strictObject({ kind: v.literal('channels.deliver'), source, ...batch.entries }),
-  /** Tells the sender the receiver's cursor. This command and the next two answer like `channels.get`. */
+  v.strictObject({ kind: v.literal('channels.deliver'), source, to: home, ...batch.entries }),
+  /** Tells the sender the receiver's cursor. This and the next two answer like `channels.get`, unless they are stale. */
   v.strictObject({ kind: v.literal('channels.acknowledge'), ...asRead, origin: name, cursor: mark }),
   /** Gives up the first message that waits. */
   v.strictObject({ kind: v.literal('channels.skip'), ...asRead }),

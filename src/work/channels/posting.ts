@@ -83,18 +83,18 @@ function takeHeld(rows: Rows, unit: string): number[] {
   return taken.map(([, id]) => id);
 }
 
-export function route(context: RowCommandContext, { unit, to }: CommandOf<'route'>): Answer {
+export function route(context: RowCommandContext, { unit, from, to }: CommandOf<'route'>): Answer {
   const { rows } = context;
   const local: Letter[] = [];
   for (const id of takeHeld(rows, unit)) {
     const letter = rows.get(letters, [id]);
     if (letter === undefined) continue;
-    if (to === undefined) {
+    if (to === from) {
       forget(context, id, letter);
       local.push(letter);
     } else append(context, to, id, letter);
   }
-  const answer = handOver(context, local);
+  const answer = handOver(context, from, local);
   return answer.ok ? done(isHeldBack(rows, unit)) : answer;
 }
 
@@ -104,8 +104,8 @@ export function discard(context: RowContext, unit: string): number {
   return ids.length;
 }
 
-/** Gives messages to this group's journal. */
-export function handOver({ forward, client }: RowCommandContext, envelopes: readonly Envelope[]): Answer {
-  const command = { kind: 'journal.receive', messages: envelopes.map(({ message }) => message) };
+/** Gives messages to this group's journal, which does not know the name of its home. */
+export function handOver({ forward, client }: RowCommandContext, home: string, envelopes: readonly Envelope[]): Answer {
+  const command = { kind: 'journal.receive', home, messages: envelopes.map(({ message }) => message) };
   return envelopes.length === 0 ? done() : forward(command, client);
 }

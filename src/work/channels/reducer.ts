@@ -94,12 +94,12 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
   }
 
   #route(command: CommandOf<'route'>, context: RowCommandContext): Answer {
-    const { unit, to } = command;
-    if (to !== undefined || !this.#isElsewhere(context.rows, unit)) return route(context, command);
+    const { unit, from, to } = command;
+    if (to !== from || !this.#isElsewhere(context.rows, unit)) return route(context, command);
     return refused('NOT_PERMITTED', { reason: 'other-home', kind: kindAbove(unit) });
   }
 
-  #deliver({ source, after, end, envelopes }: CommandOf<'deliver'>, context: RowCommandContext): Answer {
+  #deliver({ source, to, after, end, envelopes }: CommandOf<'deliver'>, context: RowCommandContext): Answer {
     const { rows } = context;
     const cursor = rows.get(cursors, source) ?? beginning;
     if (!isSameMark(cursor, after)) return done(cursor);
@@ -115,7 +115,7 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
       if (mustWait) post(context, { ...envelope, lane });
       else local.push(envelope);
     }
-    const answer = handOver(context, local);
+    const answer = handOver(context, to, local);
     return answer.ok ? done(end) : answer;
   }
 }
@@ -123,11 +123,10 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
 function advance(command: CommandOf<'acknowledge' | 'skip' | 'abandon'>, context: RowContext): Answer {
   const { channel, version } = command;
   const head = context.rows.get(heads, channel);
-  if (head?.version === version) {
-    if (command.kind === 'channels.acknowledge') acknowledge(context, head, command);
-    else if (command.kind === 'channels.skip') skip(context, channel, head);
-    else abandon(context, channel, head);
-  }
+  if (head?.version !== version) return done();
+  if (command.kind === 'channels.acknowledge') acknowledge(context, head, command);
+  else if (command.kind === 'channels.skip') skip(context, channel, head);
+  else abandon(context, channel, head);
   return done(stateOf(context.rows, channel));
 }
 

@@ -1,0 +1,94 @@
+/** Carries the channels of a group through the mesh: this node acts as a client of each receiving group. */
+import * as v from 'valibot';
+import { QuorateError } from '../../../base/errors.ts';
+import type { Answer } from '../../../protocols/store/declare.ts';
+import { parseReply } from '../../../protocols/store/store.ts';
+import type { Carrier, Receiver } from '../../../work/channels/carrier.ts';
+import { accepted, type Lane, mark } from '../../../work/channels/commands.ts';
+import type { Home } from '../../../work/homes/homes.ts';
+import { rootName, zoneIn } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import { originOf } from './enrolment.ts';
+import type { KnownHomes } from './known-homes.ts';
+
+/** A whole window of batches must cross a slow link in this time. Milliseconds. */
+const deliverMs = 20_000;
+
+const optionalMark = v.optional(mark);
+
+/** Nobody can forget the root. So one that is founded anew counts as restored, and gets what the senders still keep. */
+const identityOf = (home: Home): string | undefined => (home.name === rootName ? 'root' : originOf(home));
+
+export class MeshCarrier implements Carrier {
+  readonly #homes: KnownHomes;
+  readonly #from: Home;
+
+  constructor(homes: KnownHomes, from: Home) {
+    this.#homes = homes;
+    this.#from = from;
+  }
+
+  async homeOf(unit: string, signal: AbortSignal): Promise<string> {
+    const homes = this.#homes;
+    const kind = kindAbove(unit);
+    // The kind may have a rule that this node has not heard of. The root's own reducer checks that.
+    if (homes.ruleOf(kind) === undefined && this.#from !== homes.root) await homes.directory.loadHomes({ signal });
+    // The channel to a forgotten home gives its messages back.
+    if (homes.ruleOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
+    return (await homes.settle(unit, { signal })).name;
+  }
+
+  async reach(name: string, former: string | undefined, signal: AbortSignal): Promise<Receiver | undefined> {
+    const homes = this.#homes;
+    const obstacle = this.#from === homes.own ? homes.enrolment?.obstacle : undefined;
+    if (obstacle !== undefined) throw new QuorateError('NO_VALIDATORS', `This home sends nothing: ${obstacle}.`);
+    // A new group may have taken the name since this node read the list.
+    if (homes.isForgotten(name)) await homes.directory.loadHomes({ signal });
+    if (homes.isForgotten(name)) return undefined;
+
+    const home = homes.at(name);
+    const { client } = home.store;
+    if (!(await client.supports('messages', { signal, timeoutMs: client.timeoutOf(undefined) }))) throw outdated(name);
+    const expected = homes.directory.homes.get(name)?.origin ?? former;
+    // A node learns which group runs under a name when it asks that group.
+    if (identityOf(home) !== expected) await client.query({ kind: 'channels.held' }, { signal });
+    const origin = identityOf(home);
+    if (origin === undefined || origin !== (expected ?? origin)) throw otherGroup(name);
+    return this.#receiver(home, origin, signal);
+  }
+
+  #receiver(home: Home, origin: string, signal: AbortSignal): Receiver {
+    const { client } = home.store;
+    const sourceOf = (lane: Lane) => [this.#from.name, lane, originOf(this.#from)];
+    const valueIn = (answer: Answer): unknown => {
+      if (identityOf(home) !== origin) throw otherGroup(home.name);
+      return accepted(answer);
+    };
+    return {
+      origin,
+      async cursor(lane) {
+        const answer = await client.query({ kind: 'channels.cursor', source: sourceOf(lane) }, { signal });
+        return parseReply(optionalMark, valueIn(answer));
+      },
+      async deliver(lane, batch) {
+        const command = { kind: 'channels.deliver', source: sourceOf(lane), to: home.name, ...batch };
+        const need = lane === 'calls' ? 'new' : 'open';
+        // Only a batch of one message can be too long for a command.
+        const hasManyValues = batch.envelopes.length === 1;
+        const answer = await client.submit(command, { signal, timeoutMs: deliverMs, need, hasManyValues });
+        return parseReply(mark, valueIn(answer));
+      },
+    };
+  }
+}
+
+function outdated(home: string): QuorateError {
+  const text =
+    "The receiver takes messages once all its validators run this release. 'quorate doctor' there names the others.";
+  return new QuorateError('WRONG_VERSION', text, { home, reason: 'not-upgraded' });
+}
+
+function otherGroup(home: string): QuorateError {
+  const text = `The home '${home}' was founded anew, without the state of its former validators. Restore that, or give it up with 'quorate homes forget ${home}'.`;
+  return new QuorateError('NO_VALIDATORS', text, { home });
+}

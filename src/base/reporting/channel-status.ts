@@ -1,0 +1,58 @@
+/** The state of a channel, and the words in which health, the command line and the dashboard tell it. */
+import { homesInWords } from '../absent-homes.ts';
+import { duration } from './duration.ts';
+
+/** The messages that the agents and workflows of one home send to another. The name of the root is `''`. */
+export interface ChannelStatus {
+  readonly from: string;
+  /** Undefined for the messages whose home is not known yet. */
+  readonly to: string | undefined;
+  /** Set if `to` is undefined: the agent for which the oldest message is meant, up to the first segment of its key. */
+  readonly receiver?: string | undefined;
+  /** The calls, results and cancellations that the receiver has not acknowledged. Delayed ones count when they are due. */
+  readonly backlog: number;
+  /** How long the oldest of them has waited, or 0. */
+  readonly ageMs: number;
+  /** Why they wait. Only a validator of `from` knows that, once it has tried to send them. */
+  readonly why: string | undefined;
+  /** They stay until an operator acknowledges them. */
+  readonly losses: readonly ChannelLoss[];
+}
+
+/** Messages on which two homes no longer agree. */
+export interface ChannelLoss {
+  /**
+   * - `gap`: the receiver was restored and lacks them, and the sender no longer keeps them.
+   * - `forgotten`: the sender was restored, and has forgotten that it sent them. The receiver has them.
+   * - `undelivered`: they were given up, because their home was forgotten or can never take them. No caller waited.
+   */
+  readonly kind: 'gap' | 'forgotten' | 'undelivered';
+  /** For a sender on an old disk image, this includes the messages that were on their way when the image was made. */
+  readonly count: number;
+  /** They were sent between these times, in milliseconds since 1970. `since` is 0 if they were the first ones. */
+  readonly since: number;
+  readonly until: number;
+  /** The agent for which the first undelivered message was meant. */
+  readonly receiver?: string | undefined;
+}
+
+const messages = (count: number): string => (count === 1 ? '1 message' : `${count} messages`);
+
+const targetOf = ({ to }: ChannelStatus): string =>
+  to === undefined ? 'agents whose home is not known' : homesInWords([to]);
+
+export const backlogInWords = (status: ChannelStatus): string =>
+  `a backlog of ${messages(status.backlog)} to ${targetOf(status)} is ${duration(status.ageMs)} old`;
+
+export function lossInWords(status: ChannelStatus, { kind, count }: ChannelLoss): string {
+  const target = targetOf(status);
+  if (kind === 'gap') return `${target} was restored, and has a gap of ${messages(count)} that cannot be sent again`;
+  if (kind === 'undelivered') return `${messages(count)} to ${target} could not be delivered`;
+  return `a restore or an old disk has made the sender forget up to ${messages(count)} that ${target} has received`;
+}
+
+export function detailsOfLoss({ since, until, receiver }: ChannelLoss): string {
+  const text = (date: number): string => new Date(date).toJSON();
+  const span = since === 0 ? `up to ${text(until)}` : `from ${text(since)} to ${text(until)}`;
+  return `They were sent ${span}${receiver === undefined ? '' : `, the first to '${receiver}'`}.`;
+}

@@ -1,0 +1,40 @@
+/** What health says about the channels of one group. The findings are warnings, because a restart would not help. Pure. */
+import { backlogInWords, type ChannelStatus, detailsOfLoss, lossInWords } from '../../base/reporting/channel-status.ts';
+import { type Finding, warn } from '../../base/reporting/finding.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import { rootName } from '../../work/homes/names.ts';
+
+/** A younger backlog may only be a burst, or a restart of its receiver. */
+const reportedAfterMs = 30_000;
+
+const andMore = (count: number): string => (count > 1 ? `; 'quorate channels' shows ${count - 1} more` : '');
+
+/** A key may come from a client, and an operator may paste the command into a shell. */
+function commandFor({ from }: ChannelStatus, verb: string, name = ''): string {
+  return `quorate channels ${verb} '${name.replaceAll("'", "'\\''")}'${from === rootName ? '' : ` --home ${from}`}`;
+}
+
+export const channelFindings = (statuses: readonly ChannelStatus[]): Finding[] => [
+  ...ofBacklogs(statuses),
+  ...ofLosses(statuses),
+];
+
+/** Only the advice names an agent, because `found` also goes to the other homes. */
+function ofBacklogs(statuses: readonly ChannelStatus[]): Finding[] {
+  const late = statuses.filter(({ ageMs }) => ageMs >= reportedAfterMs).sort((a, b) => b.ageMs - a.ageMs);
+  const [oldest] = late;
+  if (oldest === undefined) return [];
+  const { to, receiver, why = 'They are being sent.' } = oldest;
+  const found = backlogInWords(oldest) + andMore(late.length);
+  const ifWrong = to === undefined ? ` If the key is wrong: ${commandFor(oldest, 'discard', receiver)}` : '';
+  return [warn('channels', found, printable(`The messages are on disk, and go on by themselves. ${why}${ifWrong}`))];
+}
+
+function ofLosses(statuses: readonly ChannelStatus[]): Finding[] {
+  const all = statuses.flatMap((status) => status.losses.map((loss) => ({ status, loss })));
+  const [first] = all;
+  if (first === undefined) return [];
+  const { status, loss } = first;
+  const advice = `${detailsOfLoss(loss)} Bring the agents' data in line, and then run: ${commandFor(status, 'acknowledge', status.to)}`;
+  return [warn('losses', lossInWords(status, loss) + andMore(all.length), printable(advice))];
+}

@@ -1,0 +1,35 @@
+/** `mesh.homes.at(name).channels`. */
+import * as v from 'valibot';
+import { checkCall } from '../../base/checks/arguments.ts';
+import { givenName, orderingArguments, orderingOptions, parseReply } from '../../protocols/store/store.ts';
+import { accepted, batchSize } from '../../work/channels/commands.ts';
+import { unitOfReceiver } from '../../work/channels/rows.ts';
+import { type Reasons, statusesOf, survey } from '../../work/channels/survey.ts';
+import type { Home } from '../../work/homes/homes.ts';
+import type { HomeChannels } from './mesh-homes.ts';
+
+const acknowledgeArguments = v.object({ to: v.string('must be the name of a home'), ...orderingOptions });
+const discardArguments = v.object({ receiver: givenName, ...orderingOptions });
+
+/** `drivers` has the homes that this node validates. */
+export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): HomeChannels => ({
+  async list(options) {
+    checkCall('list', orderingArguments, options);
+    return statusesOf(home.store, await survey(home.store, options), drivers.get(home.name));
+  },
+
+  async acknowledge(to, options) {
+    checkCall('acknowledge', acknowledgeArguments, options, { to });
+    return accepted(await home.store.client.submit({ kind: 'channels.dismiss', to }, options)) === true;
+  },
+
+  async discard(receiver, options) {
+    checkCall('discard', discardArguments, options, { receiver });
+    const command = { kind: 'channels.discard', unit: unitOfReceiver(receiver) };
+    for (let total = 0; ; ) {
+      const count = parseReply(v.number(), accepted(await home.store.client.submit(command, options)));
+      total += count;
+      if (count < batchSize) return total;
+    }
+  },
+});

@@ -1,0 +1,24 @@
+/** The way from one group to the others. Channels know nothing else of the network, or of where agents live. */
+import type { Batch, Lane, Mark } from './commands.ts';
+
+export interface Carrier {
+  /** Resolves with the name of a unit's home, which may be the sender's own. Rejects while that cannot be settled. */
+  homeOf(unit: string, signal: AbortSignal): Promise<string>;
+  /**
+   * Resolves with the group that keeps a home, or with undefined if the home was given up. Rejects while that group
+   * cannot take messages. `origin` is that of the group which has answered before.
+   */
+  reach(home: string, origin: string | undefined, signal: AbortSignal): Promise<Receiver | undefined>;
+}
+
+export interface Receiver {
+  /** Stays the same when the group is restored, and differs if another group has taken over the home's name. */
+  readonly origin: string;
+  /** Resolves with undefined if the group has never heard of the channel. */
+  cursor(lane: Lane): Promise<Mark | undefined>;
+  /**
+   * Resolves with the cursor, which is the batch's end if that was taken. Rejects with the group's refusal. The batch
+   * holds whole values, not references. Batches may be lost, repeated or reordered, which costs only time.
+   */
+  deliver(lane: Lane, batch: Batch): Promise<Mark>;
+}

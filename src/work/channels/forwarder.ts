@@ -1,0 +1,221 @@
+/**
+ * Forwards the rows of one channel. It sends a *window* of batches without waiting, and then tells its own group the
+ * receiver's cursor. The window grows while all is taken. After a failure it is one message, which spares a slow link
+ * or a full receiver, and shows whether that very message is at fault.
+ *
+ * A forwarder keeps nothing that matters, so any validator can take over at any time.
+ */
+import * as v from 'valibot';
+import { ignorePromise, isOneOf } from '../../base/catching.ts';
+import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { Backoff } from '../../base/runtime/backoff.ts';
+import type { Semaphore } from '../../base/runtime/semaphore.ts';
+import { referencesIn } from '../../protocols/store/declare.ts';
+import { isExpected, parseReply, type Sent, type Store } from '../../protocols/store/store.ts';
+import type { Carrier, Receiver } from './carrier.ts';
+import {
+  accepted,
+  type Batch,
+  batchSize,
+  type ChannelKey,
+  type ChannelState,
+  channelState,
+  type Mark,
+  type RowsPage,
+  rowsPage,
+} from './commands.ts';
+import { beginning, isSameMark } from './history.ts';
+
+/** The most batches in flight. At a round trip of 100 ms, that allows 16,000 small messages a second. */
+const maxBatches = 16;
+/**
+ * The time for which a message that cannot be delivered holds up the later ones to its home, such as one that is larger
+ * than that home's quota. Then its caller fails, or health names it. An absent or full home has no such limit.
+ * @limit Storage
+ */
+export const undeliverableMs = 600_000;
+
+const optionalState = v.optional(channelState);
+const optionalPage = v.optional(rowsPage);
+
+export interface ForwarderParts {
+  readonly store: Store;
+  readonly carrier: Carrier;
+  /** A message with large values holds a slot while it is in memory. */
+  readonly large: Semaphore;
+  readonly signal: AbortSignal;
+}
+
+export class Forwarder {
+  /** Why the last attempt has failed. */
+  why: string | undefined;
+  /** When the last attempt ended. */
+  triedAt = Number.NEGATIVE_INFINITY;
+  readonly #parts: ForwarderParts;
+  readonly #channel: ChannelKey;
+  readonly #backoff: Backoff;
+  /** How many messages may be in flight. */
+  #window = batchSize;
+  /** The version of the channel whose first message is at fault, and since when that is known. */
+  #blocked: { readonly version: number; readonly since: number } | undefined;
+  #pausedUntil = Number.NEGATIVE_INFINITY;
+  #isRunning = false;
+  #isDue = false;
+
+  constructor(parts: ForwarderParts, channel: ChannelKey) {
+    this.#parts = parts;
+    this.#channel = channel;
+    this.#backoff = new Backoff(parts.store.rng, 500, 8_000);
+  }
+
+  /** Forwards all that waits. If nothing does, it checks that the receiver still has what it has acknowledged. */
+  wake(): void {
+    this.#isDue = true;
+    if (!this.#isRunning && this.#parts.store.clock.now() >= this.#pausedUntil) void this.#run();
+  }
+
+  async #run(): Promise<void> {
+    const { store } = this.#parts;
+    this.#isRunning = true;
+    try {
+      while (this.#isDue) {
+        this.#isDue = false;
+        await this.#forward();
+      }
+    } catch (error) {
+      this.why = explain(error);
+      // Each refusal costs the receiver a commit. An absent one is tried at each look, so that its return is seen soon.
+      if (!isExpected(error)) this.#pausedUntil = store.clock.now() + this.#backoff.next();
+      if (!isQuorateError(error)) store.onError(error, 'forwarding messages to another home');
+    }
+    this.triedAt = store.clock.now();
+    this.#isRunning = false;
+  }
+
+  /** Goes on until nothing waits, or another validator has changed the channel first, and so goes on itself. */
+  async #forward(): Promise<void> {
+    const { store, carrier, signal } = this.#parts;
+    const [to] = this.#channel;
+    const answer = await store.client.query({ kind: 'channels.get', channel: this.#channel }, { signal });
+    let state = parseReply(optionalState, accepted(answer));
+    while (state !== undefined) {
+      const receiver = await carrier.reach(to, state.origin, signal);
+      const isGone = receiver === undefined || receiver.origin !== (state.origin ?? receiver.origin);
+      state = await (isGone ? this.#tell(state, { kind: 'channels.abandon' }) : this.#exchange(state, receiver));
+      this.why = undefined;
+      this.#backoff.reset();
+    }
+  }
+
+  /** Resolves with the channel's next state if there is more to do. */
+  async #exchange(state: ChannelState, receiver: Receiver): Promise<ChannelState | undefined> {
+    let cursor: Mark;
+    try {
+      cursor = await (state.backlog === 0 ? this.#probe(receiver) : this.#send(state, receiver));
+    } catch (error) {
+      if (state.backlog > 0 && this.#givesUp(state, error)) return this.#tell(state, { kind: 'channels.skip' });
+      throw error;
+    }
+    const { origin } = receiver;
+    if (isSameMark(cursor, state.cursor) && origin === state.origin) return undefined;
+    const next = await this.#tell(state, { kind: 'channels.acknowledge', origin, cursor });
+    return next?.backlog === 0 && isSameMark(cursor, next.cursor) ? undefined : next;
+  }
+
+  /** An empty batch tells a group of a channel that it has never heard of, or has forgotten in a restore. */
+  async #probe(receiver: Receiver): Promise<Mark> {
+    const [, lane] = this.#channel;
+    return (await receiver.cursor(lane)) ?? receiver.deliver(lane, { after: beginning, end: beginning, envelopes: [] });
+  }
+
+  /** Sends one window, and resolves with the cursor. Rejects only if the first batch fails. */
+  async #send(state: ChannelState, receiver: Receiver): Promise<Mark> {
+    const ends: Mark[] = [];
+    const deliveries: Promise<Mark>[] = [];
+    for await (const { end, envelopes } of this.#pages(state)) {
+      const batch = { after: ends.at(-1) ?? state.cursor, end, envelopes };
+      const hasLarge = referencesIn(envelopes).length > 0;
+      const delivery = hasLarge ? this.#deliverLarge(receiver, batch) : receiver.deliver(this.#channel[1], batch);
+      ignorePromise(delivery);
+      deliveries.push(delivery);
+      ends.push(end);
+      // Later batches would overtake one whose values must first be copied.
+      if (hasLarge || ends.length === maxBatches) break;
+    }
+    const outcomes = await Promise.allSettled(deliveries);
+    const isTaken = (end: Mark): boolean =>
+      outcomes.some((outcome) => outcome.status === 'fulfilled' && isSameMark(outcome.value, end));
+    const reached = ends.findLast(isTaken);
+    if (reached === undefined) return deliveries[0] ?? state.cursor;
+    const grown = Math.min(this.#window * 4, maxBatches * batchSize);
+    this.#window = reached === ends.at(-1) ? grown : reached.number - state.acknowledged;
+    return reached;
+  }
+
+  /** Yields the rows of a window. It reads this validator's own copy, unless that is behind. */
+  async *#pages({ channel, version, acknowledged, backlog }: ChannelState): AsyncGenerator<RowsPage> {
+    const { store, signal } = this.#parts;
+    const until = acknowledged + Math.min(backlog, this.#window);
+    const read = async (after: number, consistency: 'local' | 'linearizable'): Promise<RowsPage | undefined> => {
+      const query = { kind: 'channels.read', channel, version, after, until };
+      return parseReply(optionalPage, accepted(await store.client.query(query, { signal, consistency })));
+    };
+    for (let after = acknowledged; after < until; ) {
+      const page: RowsPage | undefined = (await read(after, 'local')) ?? (await read(after, 'linearizable'));
+      if (page === undefined) return;
+      yield page;
+      after = page.end.number;
+    }
+  }
+
+  async #deliverLarge(receiver: Receiver, batch: Batch): Promise<Mark> {
+    const { large, signal } = this.#parts;
+    await large.acquire(signal);
+    try {
+      return await receiver.deliver(this.#channel[1], (await this.#withValues(batch)) as Batch);
+    } finally {
+      large.release();
+    }
+  }
+
+  /** Replaces each reference by its value, because the receiver has a store of its own. */
+  async #withValues(part: unknown): Promise<unknown> {
+    const { store, signal } = this.#parts;
+    if (referencesIn(part).length === 0) return part;
+    if (part instanceof Uint8Array) return store.client.load(part, { signal });
+    if (Array.isArray(part)) return Promise.all(part.map((item) => this.#withValues(item)));
+    return Object.fromEntries((await this.#withValues(Object.entries(part as object))) as [string, unknown][]);
+  }
+
+  /** Notes that a window has failed. Returns true if its first message alone has been at fault for too long. */
+  #givesUp({ version }: ChannelState, error: unknown): boolean {
+    const now = this.#parts.store.clock.now();
+    const since = this.#blocked?.version === version ? this.#blocked.since : now;
+    this.#blocked = this.#window === 1 && isFaultOfMessage(error) ? { version, since } : undefined;
+    this.#window = 1;
+    return this.#blocked !== undefined && now - since >= undeliverableMs;
+  }
+
+  async #tell({ channel, version }: ChannelState, command: Sent): Promise<ChannelState | undefined> {
+    const { store, signal } = this.#parts;
+    return parseReply(optionalState, accepted(await store.client.submit({ ...command, channel, version }, { signal })));
+  }
+}
+
+/** Returns true if waiting is unlikely to help this message, although others would pass. */
+function isFaultOfMessage(error: unknown): boolean {
+  if (!isQuorateError(error)) return false;
+  const { what, wanted, limit, reason } = error.data;
+  if (what === 'storage') return Number(wanted) > Number(limit);
+  // The sender has lost a large value, or the receiver's reducer throws.
+  if (reason === 'value-unavailable' || reason === 'failed') return true;
+  return !isOneOf(error, isExpected, 'WRONG_VERSION');
+}
+
+function explain(error: unknown): string {
+  const text = messageOf(error);
+  if (isFaultOfMessage(error))
+    return `A message cannot be delivered, and is given up after ${duration(undeliverableMs)}. ${text}`;
+  return isQuorateError(error, 'LIMIT_EXCEEDED') ? `The receiver is full. ${text}` : text;
+}
