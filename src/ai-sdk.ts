@@ -38,4 +38,5 @@ export { meshTools } from './integrations/ai-sdk/mesh-tools.ts';
 export { type DurableCallsOptions, durableCalls } from './integrations/ai-sdk/model-steps.ts';
 export { shared } from './integrations/ai-sdk/shared.ts';
 export type { SharedOptions } from './integrations/ai-sdk/shared-options.ts';
+export { type SubAgentOptions, subAgent } from './integrations/ai-sdk/sub-agent.ts';
 export { stepOf, type ToolStepOptions } from './integrations/ai-sdk/tool-steps.ts';

@@ -1,5 +1,6 @@
 /** What a mesh offers beyond its public API: to adapters, to its operations, and to the proxies of code in clients. */
 
+import { agentInIds } from './access/owned-ids.ts';
 import { QuorateError } from './errors.ts';
 import type { LoadControl } from './load/load-control.ts';
 import type { Clock } from './runtime/clock.ts';
@@ -41,7 +42,7 @@ export interface RunControl {
   readonly nextRecorded: { readonly name: string; readonly isAfterGap: boolean } | undefined;
   /** Returns the recorded calls that the code has not made, up to the first one named `last`. They then count as made. */
   recall(last?: string): Promise<RecalledCall[]>;
-  /** Has the step or sleep that `call` begins continue a recalled call without an outcome, with its key and attempts. */
+  /** Has the step or wait that `call` begins continue a recalled call without an outcome, with its key and attempts. */
   inPlaceOf<T>(vacant: RecalledCall | undefined, call: () => T): T;
   /** Otherwise the keys of steps go by position, as in the runs that 0.2.0 began. */
   readonly hasNamedKeys: boolean;
@@ -58,7 +59,17 @@ export interface Addressed {
   readonly method: string;
   readonly message: unknown;
   readonly options?: object | undefined;
+  /** A few letters by which code that recalls its journal finds this message again. */
+  readonly tag?: string | undefined;
 }
+
+/** Returns the name of a message in its sender's journal. */
+export function labelOf(way: 'flow.call' | 'flow.send', { kind, key, method, tag }: Addressed): string {
+  const label = `${way === 'flow.call' ? 'call' : 'send'} ${agentInIds(`${kind}/${key}`)}.${method}`;
+  return tag === undefined ? label : `${label} (${tag})`;
+}
+
+export const tagIn = (label = ''): string | undefined => /^(?:call|send) .+ \((.+)\)$/s.exec(label)?.[1];
 
 /** Does what the function of this name does. It throws at once for a mistake, and only `send` returns no promise. */
 export type Messaging = (way: 'flow.call' | 'flow.send' | 'send', addressed: Addressed) => Promise<unknown> | undefined;

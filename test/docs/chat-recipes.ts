@@ -1,8 +1,8 @@
 // The recipes of docs/guide/chat-recipes.md. Each returns a definition for `mesh.agents.host`.
 import { createMCPClient } from '@ai-sdk/mcp';
-import { generateText, type LanguageModel, type ToolSet, tool } from 'ai';
+import { generateText, type LanguageModel, type ToolSet } from 'ai';
 import * as z from 'zod';
-import { defineChat, durable, stepOf } from '../../src/ai-sdk.ts';
+import { defineChat, durable, subAgent } from '../../src/ai-sdk.ts';
 import { defineAgent } from '../../src/index.ts';
 
 export const withTitle = (model: LanguageModel) =>
@@ -62,10 +62,7 @@ export const withBudget = (model: LanguageModel) =>
       const left = await flow.step('check', () => agents.get(account, userOf(key)).left());
       return left > 0 ? undefined : { refused: 'Your budget is spent.' };
     },
-    async afterTurn({ flow, agents, key, subject }, { usage }) {
-      const { spend } = agents.get(account, userOf(key));
-      await flow.step('spend', ({ key }) => spend(usage.totalTokens, { idempotencyKey: key, subject }));
-    },
+    afterTurn: ({ flow, key }, { usage }) => flow.call(account, userOf(key)).spend(usage.totalTokens),
   });
 
 export const withMcp = (model: LanguageModel, url: string) =>
@@ -81,23 +78,18 @@ export const withMcp = (model: LanguageModel, url: string) =>
 export const researcherWith = (model: LanguageModel) =>
   defineAgent({
     name: 'researcher',
-    actions: { study: async ({ flow }, prompt: string) => (await generateText(durable(flow, { model, prompt }))).text },
+    actions: {
+      async study({ flow }, { topic }: { topic: string }) {
+        return (await generateText(durable(flow, { model, prompt: topic }))).text;
+      },
+    },
   });
 
 export const withResearcher = (model: LanguageModel, researcher: ReturnType<typeof researcherWith>) =>
   defineChat({
     name: 'chat',
-    settings({ agents, key, subject }, turn) {
-      const { study } = agents.get(researcher, `${key}/${turn.id}`);
-      const research = tool({
-        inputSchema: z.object({ topic: z.string() }),
-        async execute({ topic }, options) {
-          const { key, signal } = stepOf(options)!;
-          return (await study.start(topic, { idempotencyKey: key, signal, subject })).result({ signal });
-        },
-      });
+    settings({ key }) {
+      const research = subAgent(researcher, 'study', { key, inputSchema: z.object({ topic: z.string() }) });
       return { model, tools: { research } };
     },
-    afterTurn: ({ flow, agents, key }, turn) =>
-      flow.step('dismiss', () => agents.delete(`researcher/${key}/${turn.id}`)),
   });

@@ -1,6 +1,7 @@
 /** The calls that one tool loop makes in a workflow, and how the SDK's values and errors go into the journal. */
 import { AISDKError, APICallError, StreamProviderError } from 'ai';
-import type { Flow, StepContext, StepOptions } from '../../index.ts';
+import { type Addressed, type Messaging, messaging } from '../../base/forwarding.ts';
+import { type Flow, type FlowCallOptions, isQuorateError, type StepContext, type StepOptions } from '../../index.ts';
 import { FlowSteps } from '../flow-steps.ts';
 import { packing } from '../packing.ts';
 import type { CallParams, ModelPart } from './token-count.ts';
@@ -30,6 +31,12 @@ export interface CallOfTool {
   readonly toolCallId: string;
 }
 
+/** Returns what the action of a sub-agent has thrown, or the reason for the abort of its call. */
+export function causeOfCall(error: Error): unknown {
+  const isWrapped = isQuorateError(error, 'HANDLER_FAILED') || error.name === 'AbortError';
+  return isWrapped ? error.cause : error;
+}
+
 export class Steps extends FlowSteps {
   /** The signal of the latest model call. The SDK does not pass it to the question whether a tool may run. */
   signal: AbortSignal | undefined;
@@ -52,6 +59,16 @@ export class Steps extends FlowSteps {
     options: StepOptions<T>,
   ): Promise<T> {
     return this.run(`tool ${toolName}`, work, options);
+  }
+
+  /** Calls the agent to which the step of a tool has left its work. */
+  async callAgent(_tool: CallOfTool, addressed: Addressed, options: FlowCallOptions): Promise<unknown> {
+    const send: Messaging = Reflect.get(this.flow, messaging);
+    try {
+      return await send('flow.call', { ...addressed, options });
+    } catch (error) {
+      throw causeOfCall(error as Error);
+    }
   }
 
   /** Waits before another attempt of the model call that has failed with this error. */

@@ -1,5 +1,7 @@
 /** Makes each call of a tool a step. */
 import type { ModelMessage, Tool, ToolExecutionOptions } from 'ai';
+import { invalid } from '../../base/checks/arguments.ts';
+import type { Addressed } from '../../base/forwarding.ts';
 import { fieldOf, isError } from '../../base/thrown-fields.ts';
 import type { StepContext, StepOptions } from '../../index.ts';
 import { boundCopy } from '../wrappers.ts';
@@ -18,6 +20,28 @@ type CallOptions = ToolExecutionOptions<unknown>;
  */
 export const stepOf = (options: { readonly toolCallId: string }): StepContext | undefined =>
   (options as { readonly step?: StepContext }).step;
+
+/**
+ * The output of a tool that leaves its work to an agent. A step cannot call one, so it only records whom to call. The
+ * loop then makes that call, also if the tool has been changed or removed meanwhile.
+ */
+export class Delegation {
+  readonly addressed: Addressed;
+
+  constructor(addressed: Addressed) {
+    this.addressed = addressed;
+  }
+}
+
+/** The `execute` of each tool that returns a `Delegation`. */
+export const delegating = new WeakSet<object>();
+
+function checkDelegating(name: string, { retries, backoffMs, undo }: ToolStepOptions): void {
+  if ((retries ?? backoffMs ?? undo) === undefined) return;
+  throw invalid(`The tool '${name}' is a sub-agent`, {
+    options: 'may have only timeoutMs. Give the others to the steps of its action',
+  });
+}
 
 interface Turn {
   readonly before: Promise<void>;
@@ -55,6 +79,7 @@ export class Turns {
 
 /** A failed step keeps only errors, and cuts long messages. Such a failure is stored as a result, so a model reads it whole. */
 type Outcome = { readonly output: unknown } | { readonly thrown: unknown; readonly text?: string };
+type StepOutcome = Outcome | { readonly delegated: Addressed };
 
 /** Marks an outcome or an error that came after the abort of the whole loop. A tool's own time limit ends only its call. */
 const abortMark = ({ signal }: Steps): object => (signal?.aborted ? { endsLoop: true } : {});
@@ -74,17 +99,19 @@ const isIterable = (value: unknown): value is AsyncIterable<unknown> =>
   typeof value === 'object' && value !== null && Symbol.asyncIterator in value;
 
 export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, options: ToolStepOptions = {}): Tool {
-  const { undo, retries = 0 } = options;
+  const { undo, timeoutMs, retries = 0 } = options;
+  if (delegating.has(tool.execute as object)) checkDelegating(name, options);
 
   async function attempt(
     input: unknown,
     given: CallOptions,
     step: StepContext,
     live?: Live<unknown>,
-  ): Promise<Outcome> {
+  ): Promise<StepOutcome> {
     try {
       const inStep = { ...given, abortSignal: signalOf(step, given.abortSignal), step };
       let output: unknown = await tool.execute?.(input, inStep);
+      if (output instanceof Delegation) return { delegated: output.addressed };
       if (isIterable(output)) {
         const outputs = output;
         output = undefined;
@@ -106,20 +133,18 @@ export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, 
     const config = {
       ...options,
       input,
-
       ...(undo && { undo: undoCall }),
-    } as StepOptions<Outcome>;
-    const outcome = await turns.take(given, async () => {
+    } as StepOptions<StepOutcome>;
+    const outcome = await turns.take(given, async (): Promise<Outcome> => {
       using abort = markedSignal(steps, given.abortSignal);
       try {
-        return await steps.runTool(
-          { toolName: name, toolCallId: given.toolCallId },
-          (step) => attempt(input, given, step, live),
-          {
-            ...config,
-            signal: abort.signal,
-          },
-        );
+        const ofTool = { toolName: name, toolCallId: given.toolCallId };
+        const work = (step: StepContext): Promise<StepOutcome> => attempt(input, given, step, live);
+        const done = await steps.runTool(ofTool, work, { ...config, signal: abort.signal });
+        if (!('delegated' in done)) return done;
+        // A run that listens to a signal cannot be parked.
+        const signal = given.abortSignal && abort.signal;
+        return { output: await steps.callAgent(ofTool, done.delegated, { signal, ...(timeoutMs && { timeoutMs }) }) };
       } catch (error) {
         steps.wasAborted ||= endsLoop(error);
         throw error;

@@ -4,6 +4,7 @@ import { MockLanguageModelV4 } from 'ai/test';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import * as z from 'zod';
 import { chatsOf } from '../../../src/ai-sdk.ts';
+import { untilAborted } from '../../../src/base/runtime/waiting.ts';
 import { createMesh } from '../../../src/index.ts';
 import * as recipes from '../../docs/chat-recipes.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';
@@ -96,7 +97,9 @@ it('tools come from an MCP server, whose outage costs one turn', async () => {
 
 it('a sub-agent outlives a crash, but not Stop', async () => {
   let studies = 0;
-  const slow = scripted(() => (++studies === 2 ? says('found') : never()));
+  const slow: MockLanguageModelV4 = scripted(() =>
+    ++studies === 2 ? says('found') : untilAborted(never<never>(), slow.doGenerateCalls.at(-1)!.abortSignal!),
+  );
   const researcher = recipes.researcherWith(slow);
   const model = scripted((_, prompt) =>
     prompt.at(-1)?.role === 'user' ? calls(['research', { topic: 'Rome' }]) : says('ok'),

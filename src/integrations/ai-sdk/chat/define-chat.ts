@@ -86,7 +86,7 @@ const queries = Object.fromEntries(
  * **After a crash**, only the model call or tool that was running starts again, and the new text replaces the old in the
  * page. Finished calls stand, whatever has become of the settings and tools. The SDK's callbacks run again for them. If
  * the settings fail, the answer keeps its recorded text and calls, without any transform. A deploy may add or remove the
- * steps of hooks. Concurrent steps, and calls such as `flow.approve`, need `flow.patched` as in any action.
+ * steps and messages of hooks. Concurrent steps, and waits such as `flow.approve`, need `flow.patched` as in any action.
  *
  * **A failed turn** keeps its question and its finished steps. The page gets a reason, also after a reload, and the log
  * gets the error. Its run is `done`, with the result `{ type: 'error', errorText }`. Until the next turn, `rerun`

@@ -6,11 +6,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { getToolName, isToolUIPart, type UIMessage } from 'ai';
 import { attempt } from '../../../base/catching.ts';
-import type { RecalledCall } from '../../../base/forwarding.ts';
+import { type RecalledCall, tagIn } from '../../../base/forwarding.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { isRefusal } from '../provider-errors.ts';
 import type { Part, Recording } from '../recording.ts';
-import { type CallOfTool, restore, unpack } from '../steps.ts';
+import { type CallOfTool, causeOfCall, restore, unpack } from '../steps.ts';
 import type { Cost } from './meter.ts';
 import { isStop } from './stopping.ts';
 import type { ChatUsage, EndedChatTurn } from './types.ts';
@@ -26,7 +26,12 @@ export interface ToolCall extends CallOfTool {
   /** Set if the journal says that the call has begun. */
   step?: RecalledCall;
   outcome?: RecalledCall['outcome'];
+  /** The outcome of the sub-agent to which the step has left the work. */
+  reply?: RecalledCall['outcome'];
 }
+
+/** The call of a sub-agent names the position of its tool call in the round. */
+export const tagOfTool = (at: number): string => `tool ${at + 1}`;
 
 /** An answer of the model, and all until the next one. The first round has only the calls that the user has approved. */
 export interface Round {
@@ -52,7 +57,7 @@ export class TurnRecord {
   readonly #attempts: Partial<ModelAnswer>[] = [];
 
   constructor(before: UIMessage, recalled: readonly RecalledCall[]) {
-    const steps = recalled.map(unpacked);
+    const steps = recalled.map((call) => (tagIn(call.name) === undefined ? unpacked(call) : withCause(call)));
     this.refusals = steps.filter(isRefused).length;
     this.wasStopped = steps.some((step) => isStop(errorIn(step)));
     for (const step of steps.filter(({ name }) => name === 'model')) {
@@ -68,6 +73,8 @@ export class TurnRecord {
       const answer = given && repaired(given, rest.filter(isRepair));
       const calls = answer === undefined ? approvedIn(before) : callsIn(answer);
       assign(rest, calls);
+      const replies = new Map(rest.map(({ name, outcome }) => [tagIn(name), outcome]));
+      for (const [at, call] of calls.entries()) call.reply = replies.get(tagOfTool(at));
       this.rounds.push({ answer, calls, others: rest.filter((step) => !isOfTool(step) && !isRepair(step)) });
     }
   }
@@ -116,6 +123,12 @@ function unpacked({ outcome, input, ...step }: RecalledCall): RecalledCall {
       ? { ...outcome, reason: restore(outcome.reason.cause ?? outcome.reason) }
       : outcome && { ...outcome, value: unpack(outcome.value) };
   return { ...step, input: unpack(input), outcome: restored };
+}
+
+function withCause(call: RecalledCall): RecalledCall {
+  const { outcome } = call;
+  if (outcome?.status !== 'rejected') return call;
+  return { ...call, outcome: { ...outcome, reason: causeOfCall(outcome.reason) } };
 }
 
 const isOfTool = ({ name = '' }: RecalledCall): boolean => name.startsWith('tool ');

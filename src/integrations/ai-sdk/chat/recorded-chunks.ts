@@ -59,13 +59,13 @@ function toolChunksOf(part: Part): UIMessageChunk[] {
 }
 
 function outputOf(call: ToolCall): UIMessageChunk[] {
-  const result: object = Object(resultIn(call));
+  const result: object = call.reply?.status === 'fulfilled' ? { output: call.reply.value } : Object(resultIn(call));
   if (!('output' in result)) return [];
   return [{ type: 'tool-output-available', toolCallId: call.toolCallId, output: result.output ?? null }];
 }
 
 function failureOf(call: ToolCall, explain: Explain): UIMessageChunk[] {
-  const error: unknown = errorIn(call) ?? fieldOf(resultIn(call), 'thrown');
+  const error: unknown = errorIn({ outcome: call.reply ?? call.outcome }) ?? fieldOf(resultIn(call), 'thrown');
   return error === undefined
     ? []
     : [{ type: 'tool-output-error', toolCallId: call.toolCallId, errorText: explain(error) }];

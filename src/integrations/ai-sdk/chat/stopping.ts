@@ -21,9 +21,12 @@ export class Stop {
   readonly overdue = new AbortController();
 }
 
+export const orStop = (given: AbortSignal | undefined, stop: AbortSignal): AbortSignal =>
+  AbortSignal.any(given ? [given, stop] : [stop]);
+
 /** A stop fails a step at once. The steps named `obedient` do that themselves, so they choose their error. */
 export function stoppable<Given extends Flow>(flow: Given, stop: AbortSignal, obedient?: string): Given {
-  const or = (given: AbortSignal | undefined): AbortSignal => AbortSignal.any(given ? [given, stop] : [stop]);
+  const or = (given: AbortSignal | undefined): AbortSignal => orStop(given, stop);
   const changed: Pick<Flow, 'step' | 'sleep' | 'event' | 'approve'> & { replay(): Promise<void> } = {
     step(name, run, options) {
       const attempt = (step: StepContext) => {

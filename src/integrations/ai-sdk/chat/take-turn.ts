@@ -148,7 +148,7 @@ async function answerOf(current: OpenTurn): Promise<[Answer, TurnRecord]> {
 async function beforeTurn({ chat: { config }, call, turn, journal, stop }: OpenTurn): Promise<void> {
   const { beforeTurn: hook } = config;
   if (hook === undefined) return;
-  const verdict = await journal.inHook('before', () =>
+  const verdict = await journal.inHook('before', stop.asked.signal, () =>
     hook({ ...call, flow: stoppable(call.flow, stop.asked.signal) }, turn),
   );
   if (verdict?.refused !== undefined) throw new Declined(verdict.refused);
@@ -192,7 +192,7 @@ async function afterTurn(
     },
   };
   await untilAborted(
-    journal.inHook('after', () => hook(call, ended)),
+    journal.inHook('after', stop.overdue.signal, () => hook(call, ended)),
     stop.overdue.signal,
   ).catch(report);
   return compacted;

@@ -1,8 +1,17 @@
 /** The journal of a turn. Its calls are read as data, so a deploy that changes them leaves no turn stuck. */
 
 import { ignorePromise } from '../../../base/catching.ts';
-import { forwarded, type RecalledCall, type RunControl } from '../../../base/forwarding.ts';
-import type { Flow, StepContext, StepOptions } from '../../../index.ts';
+import {
+  forwarded,
+  labelOf,
+  type Messaging,
+  messaging,
+  type RecalledCall,
+  type RunControl,
+  tagIn,
+} from '../../../base/forwarding.ts';
+import type { Flow, FlowCallOptions, StepContext, StepOptions } from '../../../index.ts';
+import { orStop } from './stopping.ts';
 
 export const controlOf = (flow: Flow): RunControl => Reflect.get(flow, forwarded);
 
@@ -19,6 +28,8 @@ export function recordedOr<T>(flow: Flow, recorded: RecalledCall | undefined, ca
   return outcome.status === 'fulfilled' ? Promise.resolve(outcome.value as T) : Promise.reject(outcome.reason);
 }
 
+const isOfHook = ({ name = '' }: RecalledCall): boolean => /^(before|after)(: |$)/.test(tagIn(name) ?? name);
+
 export class TurnJournal {
   readonly #flow: Flow;
   readonly #recalled: RecalledCall[] = [];
@@ -32,7 +43,7 @@ export class TurnJournal {
   /** Returns the calls of the tool loop, up to the one named `last`. */
   async callsUpTo(last: string): Promise<RecalledCall[]> {
     await this.#recall(last);
-    return this.#recalled.filter(({ name = '' }) => !/^(before|after): /.test(name));
+    return this.#recalled.filter((call) => !isOfHook(call));
   }
 
   /** A run must not end before it has been through its journal. */
@@ -46,33 +57,45 @@ export class TurnJournal {
   }
 
   /**
-   * Runs a hook. Its calls are replayed in order, as in any action. From the first step that differs from the journal on,
-   * its steps are looked up by name. The flow itself is changed, since alarms and variables make their steps with it.
+   * Runs a hook, whose calls of agents end with `stop`. The flow itself is changed, since alarms and variables make their
+   * steps with it.
    */
-  async inHook<T>(phase: 'before' | 'after', hook: () => T | PromiseLike<T>): Promise<T> {
-    const flow = this.#flow;
-    const { step } = flow;
+  async inHook<T>(phase: 'before' | 'after', stop: AbortSignal, hook: () => T | PromiseLike<T>): Promise<T> {
+    const flow = this.#flow as Flow & { [messaging]: Messaging };
+    const { step, [messaging]: send } = flow;
     flow.step = ((given: string, run: (context: StepContext) => unknown, options?: StepOptions<unknown>) => {
       const name = `${phase}: ${given}`;
-      const call = () => step<unknown>(name, run, options);
-      const next = controlOf(flow).nextRecorded;
-      // A gap before the step of a tool is that of another tool.
-      const fits = next === undefined || (next.isAfterGap ? !next.name.startsWith('tool ') : next.name === name);
-      if (this.#whole === undefined && fits) return call();
-      const found = this.recallAll().then(() =>
-        recordedOr(
-          flow,
-          take(this.#recalled, (one) => one.name === name),
-          call,
-        ),
-      );
-      ignorePromise(found);
-      return found;
+      return this.#replayed(name, () => step<unknown>(name, run, options));
     }) as Flow['step'];
+    flow[messaging] = (way, given) => {
+      if (way === 'send') return send(way, given);
+      const options: FlowCallOptions = given.options ?? {};
+      const stopping = way === 'flow.call' && { signal: orStop(options.signal, stop) };
+      const addressed = { ...given, tag: phase, options: { ...options, ...stopping } };
+      return this.#replayed(labelOf(way, addressed), () => send(way, addressed) as Promise<unknown>);
+    };
     try {
       return await hook();
     } finally {
       flow.step = step;
+      flow[messaging] = send;
     }
+  }
+
+  /**
+   * The calls of a hook are replayed in order, as in any action. From the first that differs from the journal on, they
+   * are looked up by name.
+   */
+  #replayed(name: string, call: () => Promise<unknown>): Promise<unknown> {
+    const next = controlOf(this.#flow).nextRecorded;
+    // A gap before the step of a tool is that of another tool.
+    const fits = next === undefined || (next.isAfterGap ? !next.name.startsWith('tool ') : next.name === name);
+    if (this.#whole === undefined && fits) return call();
+    const found = this.recallAll().then(() => {
+      const recorded = take(this.#recalled, (one) => one.name === name);
+      return recordedOr(this.#flow, recorded, call);
+    });
+    ignorePromise(found);
+    return found;
   }
 }

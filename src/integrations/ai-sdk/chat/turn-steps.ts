@@ -4,19 +4,33 @@
  */
 import { whenSettled } from '../../../base/catching.ts';
 import { isQuorateError, isRateLimited, limitedForMs } from '../../../base/errors.ts';
-import type { RecalledCall } from '../../../base/forwarding.ts';
+import { type Addressed, type RecalledCall, tagIn } from '../../../base/forwarding.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
-import { type Flow, NonRetryableError, type StepContext, type StepOptions } from '../../../index.ts';
+import {
+  type Flow,
+  type FlowCallOptions,
+  NonRetryableError,
+  type StepContext,
+  type StepOptions,
+} from '../../../index.ts';
 import { waitListeners } from '../limit-waits.ts';
 import { isRefusal, statusOf } from '../provider-errors.ts';
 import { type CallOfTool, Steps, storable } from '../steps.ts';
 import type { CallParams, ModelPart } from '../token-count.ts';
 import { Meter } from './meter.ts';
-import { errorIn, isRefused, type ModelAnswer, type Round, type ToolCall, type TurnRecord } from './record.ts';
-import { stoppable } from './stopping.ts';
+import {
+  errorIn,
+  isRefused,
+  type ModelAnswer,
+  type Round,
+  type ToolCall,
+  type TurnRecord,
+  tagOfTool,
+} from './record.ts';
+import { orStop, stoppable } from './stopping.ts';
 import { controlOf, recordedOr, take } from './turn-journal.ts';
 import { idFrom } from './turns.ts';
 import type { ChatWait } from './wait.ts';
@@ -54,6 +68,8 @@ export const isLongWait = (error: unknown): error is Error => fieldOf(error, 'co
 export const stalled = (what: string, ms: number): Error =>
   new DOMException(`${what} for ${ms} ms. If that is expected, raise the chat's stallMs.`, 'TimeoutError');
 
+const notMade = ({ toolName }: CallOfTool): Error => new Error(`The call of '${toolName}' was not made.`);
+
 function reasonOf(error: unknown): ChatWait['reason'] {
   if (isQuorateError(error) && error.data['why'] === 'total-spent') return 'budget';
   return isRateLimited(error) || statusOf(error) === 429 ? 'rate-limit' : 'unavailable';
@@ -63,8 +79,12 @@ export class TurnSteps extends Steps {
   readonly record: TurnRecord;
   readonly #parts: TurnStepsParts;
   readonly #closed: AbortController;
+  /** Aborts when the turn is stopped, or its loop has ended. */
+  readonly #ended: AbortSignal;
   readonly #running: Promise<void>[] = [];
   readonly #begun = new Set<ToolCall | undefined>();
+  /** The position of each tool call in its round. A provider may give several the same id. */
+  readonly #positions = new Map<CallOfTool, number>();
   /** The round that the loop has reached. */
   #at = 0;
   #silence: Alarm | undefined;
@@ -74,7 +94,9 @@ export class TurnSteps extends Steps {
 
   constructor(parts: TurnStepsParts) {
     const closed = new AbortController();
-    super(stoppable(parts.flow, AbortSignal.any([parts.stop, closed.signal]), 'model'));
+    const ended = AbortSignal.any([parts.stop, closed.signal]);
+    super(stoppable(parts.flow, ended, 'model'));
+    this.#ended = ended;
     this.record = parts.record;
     this.#parts = parts;
     this.#closed = closed;
@@ -123,16 +145,18 @@ export class TurnSteps extends Steps {
   }
 
   override async runTool<T extends object>(
-    { toolName, toolCallId }: CallOfTool,
+    tool: CallOfTool,
     work: (step: StepContext) => Promise<T>,
     options: StepOptions<T>,
   ): Promise<T> {
+    const { toolName, toolCallId } = tool;
     const { calls, others } = this.round;
     const at = calls.findIndex((call) => call.toolCallId === toolCallId && !this.#begun.has(call));
     const call = calls[at];
     this.#begun.add(call);
+    this.#positions.set(tool, at);
     const recorded = call?.step ?? take(others, ({ name }) => name === undefined);
-    if (this.isBehind && recorded?.outcome === undefined) throw new Error(`The call of '${toolName}' was not made.`);
+    if (this.isBehind && recorded?.outcome === undefined) throw notMade(tool);
     const twins = calls.slice(0, at).filter((other) => other.toolCallId === toolCallId).length;
     const key = controlOf(this.flow).hasNamedKeys && idFrom(`${this.#parts.seedOf(this.#at)} ${twins} ${toolCallId}`);
     // A failed step has no result, and a rerun no inputs. So both name the call.
@@ -141,6 +165,21 @@ export class TurnSteps extends Steps {
     const running = this.#perform(recorded, `tool ${toolName}`, named, { ...options, input, ...(key && { key }) });
     void this.#track(Promise.allSettled([running]).then(([outcome]) => call && Object.assign(call, { outcome })));
     return running;
+  }
+
+  override async callAgent(tool: CallOfTool, addressed: Addressed, options: FlowCallOptions): Promise<unknown> {
+    const at = this.#positions.get(tool) as number;
+    const { calls, others } = this.round;
+    const tag = tagOfTool(at);
+    const recorded = take(others, ({ name }) => tagIn(name) === tag);
+    if (this.#closed.signal.aborted) throw closedError;
+    if (this.isBehind && recorded?.outcome === undefined) throw notMade(tool);
+    const signal = orStop(options.signal, this.#ended);
+    const calling = recordedOr(this.flow, recorded, () =>
+      super.callAgent(tool, { ...addressed, tag }, { ...options, signal }),
+    );
+    void this.#track(Promise.allSettled([calling]).then(([reply]) => calls[at] && Object.assign(calls[at], { reply })));
+    return calling;
   }
 
   override async pause(ms: number, signal: AbortSignal | undefined, error: unknown): Promise<void> {

@@ -119,7 +119,7 @@ export interface ChatCode<State, Local, Tools extends ToolSet = ToolSet> {
   readonly settings: (context: ChatSettingsContext<State, Local>, turn: ChatTurn) => Awaitable<ChatSettings<Tools>>;
   /**
    * Runs first, as a part of the turn's action. If it returns `{ refused }`, the user reads that text, and the model never
-   * gets the question. If it throws, the turn fails. Stop aborts its steps.
+   * gets the question. If it throws, the turn fails. Stop aborts its steps, and cancels the actions that it calls.
    */
   readonly beforeTurn?: (
     context: ActionContext<State, Local>,

@@ -4,10 +4,9 @@
  */
 
 import * as v from 'valibot';
-import { agentInIds } from '../../../base/access/owned-ids.ts';
 import { checkOptions, invalid } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import type { Addressed } from '../../../base/forwarding.ts';
+import { type Addressed, labelOf } from '../../../base/forwarding.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { handlerFailed } from '../../../protocols/messaging/outcome.ts';
@@ -37,9 +36,6 @@ const callOptions = v.strictObject({
   timeoutMs: v.optional(timeFrom(1)),
 });
 
-const labelOf = (verb: 'call' | 'send', { agent, method }: Outgoing): string =>
-  `${verb} ${agentInIds(agent)}.${method}`;
-
 export class Messenger {
   readonly #execution: Execution;
   readonly #waits: Waits;
@@ -64,7 +60,7 @@ export class Messenger {
     const { delayMs, timeoutMs, signal } = checkOptions('options of flow.call', callOptions, addressed.options ?? {});
     const message = this.#outgoing('flow.call', addressed);
     this.#refuseOvertaking('flow.call', message);
-    const label = labelOf('call', message);
+    const label = labelOf('flow.call', addressed);
     const wait = this.#waits.begin({
       label,
       timeoutMs,
@@ -90,7 +86,7 @@ export class Messenger {
     const { delayMs } = checkOptions('options of flow.send', sendOptions, addressed.options ?? {});
     const message = this.#outgoing('flow.send', addressed, delayMs);
     this.#refuseOvertaking('flow.send', message);
-    const name = labelOf('send', message);
+    const name = labelOf('flow.send', addressed);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const begin = (call: number): void => this.#write({ kind: 'done', call, name, message });
     this.#execution.register(name, { begin, resolve: () => resolve(), reject });

@@ -4,7 +4,8 @@
  */
 
 import type { RecalledCall } from '../../../base/forwarding.ts';
-import { decoded } from '../failures.ts';
+import { reviveThrown, type Thrown } from '../../../base/thrown.ts';
+import { decoded, stepFailed, waitedTooLong } from '../failures.ts';
 import type { Entry } from '../journal/commands.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Tenure } from './tenure.ts';
@@ -25,10 +26,18 @@ export function recall(tenure: Tenure, journal: OwnJournal, last: string | undef
   const { calls, entries } = tenure.state;
   const notes = new Map(notesIn(entries));
 
+  /** A wait that ended without an answer has the same error as in the execution that waited. */
+  function errorOf(failure: Thrown, { call, name = '', at, tries, value }: Entry): Error {
+    const { id } = tenure.run;
+    const wait = entries.find((entry) => entry.kind === 'waits' && entry.call === call);
+    if (wait === undefined || tries !== undefined) return stepFailed(id, name, failure);
+    return value === undefined ? waitedTooLong(id, name, at - wait.at) : reviveThrown(failure);
+  }
+
   async function read(number: number): Promise<RecalledCall> {
     const { name, stage } = calls.ahead.get(number) ?? {};
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-    tenure.tell({ type: 'recall', call: { begin() {}, resolve, reject } });
+    tenure.tell({ type: 'recall', call: { begin() {}, resolve, reject, errorOf } });
     const [outcome] = await Promise.allSettled(stage === 'settled' ? [promise] : []);
     const shown = await shownAt(journal, notes.get(number));
     return { number, name, input: shown?.input, outcome };
