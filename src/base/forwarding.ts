@@ -38,6 +38,8 @@ export interface RunControl {
   handOver(): Promise<void>;
   /** Gives the run back at once, and counts that as the loss of its process. */
   abandon(): Promise<void>;
+  /** Makes a message stuck, because the code does not take its input. Returns false if the run is no message. */
+  refuseInput(why: string): boolean;
   /** The first recorded call that the code has not made. Before it may be steps that had not been noted yet. */
   readonly nextRecorded: { readonly name: string; readonly isAfterGap: boolean } | undefined;
   /** Returns the recorded calls that the code has not made, up to the first one named `last`. They then count as made. */

@@ -270,6 +270,6 @@ async function startStandby(options: ResolvedOptions): Promise<SecondNode> {
   const ended = new Promise<QuorateError | undefined>((resolve) => {
     for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));
   });
-  const stuckWork = () => node.health().findings.filter(({ check }) => check === 'runs' || check === 'alarms');
+  const stuckWork = () => node.health().findings.filter(({ check }) => ['runs', 'messages', 'alarms'].includes(check));
   return { ended, stuckWork, stepDown: () => node.stepDown(), stop: () => node.stop() };
 }

@@ -67,7 +67,7 @@ export class DurableAgents {
     const { homes, messaging, workflows } = parts;
     this.#parts = parts;
     this.runs = new HomeWorkflows(homes, (home) => workflows.at(home).worker.store);
-    const durable = new DurableHost(homes, this.runs);
+    const durable = new DurableHost(homes, this.runs, messaging);
     messaging.dispatcher.durable = durable;
     messaging.watchCall = new CallCycles({ ...parts, workflows: this.runs }).watch;
     this.attachRunner = (...instance) => durable.attach(...instance);

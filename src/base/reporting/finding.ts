@@ -25,6 +25,8 @@ export interface Finding {
    * The validators of a home that sends messages to others have `channels` (a message has waited for 30 s) and `losses`
    * (messages were lost, or forgotten in a restore). The latter stays until an operator acknowledges it.
    *
+   * Validators have `messages` while a one-way message has failed, and was neither run again nor deleted.
+   *
    * The checks of work never affect readiness. Validators have `alarms` (an alarm fails) and `runs` (a run has been
    * stuck for 10 s, or without its code for a minute). All nodes have `wakes`: a sleeping agent was wanted, and its
    * factory or `migrate` has thrown, its state is too new for every host, or no host has taken it for a minute. That

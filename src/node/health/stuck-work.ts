@@ -1,5 +1,5 @@
 /**
- * Finds the runs that cannot go on and the agents that cannot wake, for health, and logs each cause once.
+ * Finds the runs that cannot go on, failed messages and the agents that cannot wake, for health, and logs each cause once.
  *
  * Only a validator looks for runs. It reads its own copy of the state, and only if that has changed, so no message is
  * sent. Every node knows the agents from the shared entries.
@@ -15,14 +15,16 @@ import { kindOfId } from '../../crdt/registry/record.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';
+import { failureIn } from '../../work/workflows/failures.ts';
 import type { RunReader } from '../../work/workflows/handles/run-reader.ts';
+import type { FailedMessages } from '../../work/workflows/journal/commands.ts';
 import type { WorkflowStatus } from '../../work/workflows/workflows.ts';
 
 export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {
   readonly clock: Clock;
   readonly logger: Pick<Logger, 'warn' | 'info'>;
   readonly status: () => Pick<OrderingStatus, 'validators' | 'replica'>;
-  readonly runs: Pick<RunReader, 'list'>;
+  readonly runs: Pick<RunReader, 'list' | 'failedMessages'>;
   readonly unwakeable: () => Unwakeable;
 }
 
@@ -31,6 +33,7 @@ const lookMs = 10_000;
 const reportedAfterMs = { stuck: lookMs, waiting: 60_000 } as const;
 /** The newest runs of each state that are read. */
 const maxRuns = 500;
+const maxErrorLength = 300;
 
 export class StuckWork {
   readonly #parts: StuckWorkParts;
@@ -38,6 +41,7 @@ export class StuckWork {
   /** When each run was first seen in need of repair. */
   #seenAt = new Map<string, number>();
   #runs: readonly WorkflowStatus[] = [];
+  #failed: FailedMessages;
   /** The replica's progress at the last look, if that found no run without an owner. */
   #clearAt: number | undefined;
   #logged: ReadonlySet<string> = new Set();
@@ -61,6 +65,7 @@ export class StuckWork {
       const advice = `Deploy code that can run it, or delete the agent. The last error: ${agent.why}`;
       findings.push(warn('wakes', `${someOf('agent', agent.id, count)} cannot wake`, printable(advice)));
     }
+    if (this.#failed !== undefined) findings.push(ofFailedMessages(this.#failed));
     return findings;
   }
 
@@ -77,7 +82,7 @@ export class StuckWork {
   }
 
   async #readRuns(): Promise<void> {
-    const { self, clock, status, runs } = this.#parts;
+    const { self, clock, logger, status, runs } = this.#parts;
     const { validators, replica } = status();
     if (replica !== undefined && replica.executed === this.#clearAt) return;
     const list = (state: keyof typeof reportedAfterMs) => runs.list({ state, limit: maxRuns, consistency: 'local' });
@@ -85,6 +90,12 @@ export class StuckWork {
     const halted = validators.includes(self)
       ? [...(await list('stuck')).reverse(), ...(await list('waiting')).reverse()]
       : [];
+    const hadFailed = this.#failed !== undefined;
+    this.#failed = validators.includes(self) ? await runs.failedMessages({ consistency: 'local' }) : undefined;
+    if (this.#failed !== undefined && !hadFailed) {
+      const { found, advice } = ofFailedMessages(this.#failed);
+      logger.warn(`The ${found}. ${advice}`);
+    }
     const broken = halted.filter(({ delay }) => delay?.needsRepair);
     const now = clock.now();
     const seenAt = new Map(broken.map(({ id }) => [id, this.#seenAt.get(id) ?? now]));
@@ -111,6 +122,16 @@ export class StuckWork {
     this.#logged = new Set(lines.keys());
   }
 }
+
+function ofFailedMessages({ id, error, count, hasMore }: NonNullable<FailedMessages>): Finding {
+  const others = count > 1 ? ` and ${hasMore ? 'at least ' : ''}${count - 1} more have` : ' has';
+  const commands = `Run it again with: quorate workflows rerun ${quoted(id)}. Or dismiss it with: quorate workflows delete ${quoted(id)}.`;
+  const why = failureIn(error).message.slice(0, maxErrorLength).toWellFormed();
+  return warn('messages', printable(`message '${id}'${others} failed`), printable(`${commands} Its error: ${why}`));
+}
+
+/** A user may have chosen the key of an agent, so a command must quote its id for the shell. */
+const quoted = (id: string): string => `'${id.replaceAll("'", "'\\''")}'`;
 
 export function ofAlarms({ count, final, key, error }: FailingCalls): Finding {
   const [fail, are] = count === 1 ? ['an alarm fails', 'is'] : [`${count} alarms fail`, 'are'];

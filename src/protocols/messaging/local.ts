@@ -177,6 +177,10 @@ export class LocalMessaging implements Messaging {
     this.router.policy = policy;
   }
 
+  get policy(): CallPolicy | undefined {
+    return this.router.policy;
+  }
+
   /** Returns the number of calls in flight from this node to that remote agent. */
   pendingCalls(_agent: AgentId): number {
     return 0;

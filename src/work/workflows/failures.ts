@@ -62,6 +62,8 @@ export interface StuckReason {
   readonly hasOtherItem?: true;
   /** The code runs in a client, so advice must not be in JavaScript. */
   readonly isServed?: true;
+  /** Why the code does not take the input of a message. */
+  readonly misfit?: string;
   /** The message of what the code threw before it made this call. */
   readonly threw?: string;
   /** A patch that the run has taken, and that the code does not ask for. Or that of the `conflict`. */
@@ -244,7 +246,7 @@ export function resultOf(head: Ended, outcome: Value): Value {
 }
 
 export function stuckError({ id, workflow, state }: Ended, reason: Value): QuorateError {
-  const { call, was, is, asksOther, hasOtherItem, isServed, threw, patch, conflict, losses, cause } = {
+  const { call, was, is, asksOther, hasOtherItem, isServed, threw, misfit, patch, conflict, losses, cause } = {
     ...(reason as object),
   } as Partial<StuckReason>;
   if (cause !== undefined) {
@@ -264,6 +266,10 @@ export function stuckError({ id, workflow, state }: Ended, reason: Value): Quora
   if (conflict !== undefined) {
     const text = `Run '${id}' cannot continue: ${describeConflict({ ...conflict })} The run then goes on by itself.`;
     return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, patch });
+  }
+  if (misfit !== undefined) {
+    const text = `Run '${id}' cannot begin. Deploy code that takes its message, and it goes on. Or cancel it. ${misfit}`;
+    return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, reason: 'invalid-message' });
   }
   if (call === 0) {
     const text = `Run '${id}' cannot continue: its agent has no durable method '${was}' any more. Bring that back, and the run goes on. Or cancel it.`;

@@ -22,9 +22,10 @@ import type { WorkflowWorker } from '../../../work/workflows/worker/workflow-wor
 import { type Commit, drafts, type Memory } from '../../shared/instance/memory.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { type FencedStore, resentUntil } from '../../shared/states/fenced-store.ts';
+import { admit, type Receiver } from './admission.ts';
 import { type Begun, BriefCalls } from './brief-calls.ts';
 import { changesIn, newDraft, withCheckedSteps } from './drafts.ts';
-import { type Arrival, Intake, startOf } from './intake.ts';
+import { type Arrival, Intake, startOf, termsOf } from './intake.ts';
 import { type InvitedInput, invitationFor } from './invited.ts';
 
 /** By `KIND.ACTION`: what its last call on this node was like. An action that has needed its token keeps that mark. */
@@ -40,6 +41,7 @@ interface RunnerParts {
   readonly memory: Memory;
   readonly record: FencedStore;
   readonly habits: Habits;
+  readonly policy: () => Receiver['policy'];
   readonly onCallEnding: () => void;
 }
 
@@ -283,8 +285,8 @@ export class AgentRunner {
   }
 
   #prepare(assignment: Assignment, after: Commit | undefined, untilReady?: () => Promise<void>): Begun {
-    const { worker, owned, context, config, handler, memory, habits } = this.#parts;
-    const { workflow } = assignment;
+    const { worker, owned, context, config, handler, memory, habits, record, policy } = this.#parts;
+    const { workflow, isMessage } = assignment;
     const { clock, client } = worker.store;
     const method = this.#methodOf(workflow);
     const found = findMethod(handler, method);
@@ -293,7 +295,9 @@ export class AgentRunner {
     const draft = newDraft(memory, () => execution, after);
     const rested = Promise.withResolvers<Written | undefined>();
     const hasBriefCalls = client.isKnownToSupport('briefCalls');
-    const execution: Execution = worker.executionOf(assignment, owned, {
+    const versioned = assignment.version === 0 ? { ...assignment, version: config.stateVersion } : assignment;
+    const execution: Execution = worker.executionOf(versioned, owned, {
+      terms: isMessage && termsOf(config),
       slots: this.#slots,
       patches: config.patches,
       optimistic: traits?.optimistic === true,
@@ -304,9 +308,11 @@ export class AgentRunner {
         this.events += 1;
         this.#offsetMs = Math.max(this.#offsetMs, at - clock.now());
       },
-      code: async (flow, input: Value) => {
+      code: async (flow, stored: Value) => {
         if (code === undefined) return execution.lacksCode(method);
         await untilReady?.();
+        const receiver = isMessage && { config, agent: record.id, method, policy: policy() };
+        const input = receiver ? await admit(receiver, execution, flow, stored) : stored;
         return code.call(handler, withCheckedSteps(flow, draft, execution), input);
       },
       onFirstRest: (end) => {

@@ -9,6 +9,7 @@ import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { DurableCall, DurableRuns, StoredCall } from '../../../protocols/messaging/durable-calls.ts';
+import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { AgentHandler } from '../../../protocols/messaging/messaging.ts';
 import { hasDurableMethods } from '../../../protocols/messaging/methods.ts';
 import { handlerFailed, rejected, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
@@ -20,6 +21,7 @@ import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { Assignment } from '../../../work/workflows/worker/owned-runs.ts';
 import type { Memory } from '../../shared/instance/memory.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
+import type { Receiver } from './admission.ts';
 import { AgentRunner, type Ending, type Habits } from './agent-runner.ts';
 
 /** The most early assignments that are kept. The periodic check of `OwnedRuns` brings the others again. */
@@ -32,6 +34,7 @@ export class DurableHost implements DurableRuns {
   onCallEnding: ((agent: AgentId) => void) | undefined;
   readonly #homes: Homes;
   readonly #workflows: HomeWorkflows;
+  readonly #messaging: Pick<LocalMessaging, 'policy'>;
   readonly #context = new OwnContext();
   readonly #runners = new Map<AgentId, AgentRunner>();
   /** The runs that were assigned before their agent's factory had returned. */
@@ -47,10 +50,17 @@ export class DurableHost implements DurableRuns {
     }),
   );
 
-  constructor(homes: Homes, workflows: HomeWorkflows) {
+  constructor(homes: Homes, workflows: HomeWorkflows, messaging: Pick<LocalMessaging, 'policy'>) {
     this.#homes = homes;
     this.#workflows = workflows;
+    this.#messaging = messaging;
   }
+
+  /** The commands and timers of a limit are no effects of the run that meets it, so they get this host's context. */
+  readonly #policy = (): Receiver['policy'] => {
+    const { policy } = this.#messaging;
+    return policy && { admit: (attempt) => this.#context.run(policy.admit, policy, attempt) };
+  };
 
   runnerOf(agent: AgentId): AgentRunner | undefined {
     return this.#runners.get(agent);
@@ -82,6 +92,7 @@ export class DurableHost implements DurableRuns {
       memory,
       record,
       habits: this.#habits,
+      policy: this.#policy,
       onCallEnding: () => this.onCallEnding?.(id),
     });
     this.#runners.set(id, runner);

@@ -8,6 +8,7 @@ import type { DurableCall } from '../../../protocols/messaging/durable-calls.ts'
 import type { Sent } from '../../../protocols/store/store.ts';
 import type { RunEnd } from '../../../work/workflows/failures.ts';
 import { forEver } from '../../../work/workflows/journal/commands.ts';
+import type { Terms } from '../../../work/workflows/journal/messages/message.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
 
@@ -58,6 +59,12 @@ export function startOf(
   };
   return command;
 }
+
+export const termsOf = ({ stateVersion, keepMs, order }: KindConfig): Terms => ({
+  version: stateVersion,
+  ...(keepMs !== undefined && { keepMs: Math.min(keepMs, forEver) }),
+  takesTurns: order === 'turns',
+});
 
 /** The most calls in one array. Taking from the front of a longer one is slow. */
 const maxJoined = 1_024;

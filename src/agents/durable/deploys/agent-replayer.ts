@@ -29,6 +29,7 @@ import type { AgentContext } from '../../api/factory.ts';
 import { drafts, Memory } from '../../shared/instance/memory.ts';
 import type { AgentFeatures, PlainContext } from '../../shared/kinds/context.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
+import { admit } from '../calls/admission.ts';
 import { changesIn, newDraft } from '../calls/drafts.ts';
 import { ReadOnlyRecord } from './read-only-record.ts';
 
@@ -102,16 +103,22 @@ export class AgentReplayer implements Replayer {
       const method = run.workflow.slice(name.length + 1);
       const code = durableCodeOf(findMethod(handler, method));
       if (code === undefined) return { problem: problemIn(run, { differs: { call: 0, was: method } }) };
-      // The calls that are queued before this one will have changed the state.
-      if (!run.hasBegun) return {};
+      // The calls that are queued before this one will have changed the state, so only a message's input can be tried.
+      if (!run.hasBegun && !run.isMessage) return {};
       let execution: Execution | undefined;
       const draft = newDraft(memory, () => execution);
       const context = drafts.run(draft, () => new OwnContext());
-      const call = (flow: never, input: never, self: Execution): unknown => {
+      const call = async (flow: never, stored: never, self: Execution): Promise<unknown> => {
         execution = self;
-        return code.call(handler, flow, input);
+        const input = run.isMessage
+          ? await admit({ config: kind.config, agent: id, method }, self, flow, stored)
+          : stored;
+        // Code in a client checks its input itself.
+        return run.hasBegun || this.isForwarded(run) ? code.call(handler, flow, input) : undefined;
       };
-      const replayed = await dryRun(store, run, { code: call as never, patches, context }, options);
+      const versioned = { ...run, version: run.version || kind.config.stateVersion };
+      const replayed = await dryRun(store, versioned, { code: call as never, patches, context }, options);
+      if (!run.hasBegun && replayed.differs === undefined) return {};
       return options.isFinished ? { ...replayed, changes: changesIn(draft) } : replayed;
     } finally {
       over.abort(new QuorateError('STOPPED', 'The dry run is over.'));

@@ -7,6 +7,7 @@ import { parseReply, type Store } from '../../../protocols/store/store.ts';
 import { decoded, failureIn, stuckError } from '../failures.ts';
 import { type Activity, activitiesSchema } from '../journal/activity.ts';
 import { definedSchema, foundSchema, type Head, maxActivities, versionsSchema } from '../journal/commands.ts';
+import { isMessageId } from '../journal/messages/message.ts';
 import { accepted } from '../journal/refusals.ts';
 import { isApproval } from '../journal/rows/questions.ts';
 import * as delays from './delays.ts';
@@ -71,9 +72,9 @@ export class DelayReader {
     const { id, workflow } = head;
     // Only the run itself says whether a name like KIND.METHOD is that of a durable method.
     if (!workflow.includes('.')) return this.#ofUnserved(head);
-    // The calls of one agent have one queue, so one of them speaks for all.
+    // The calls of one agent have one queue, so one of them speaks for all. A message may wait outside of that.
     const ask = () => this.#find(id);
-    const shared = await this.#once(`queue ${workflow} ${agentOfRun(id) ?? id}`, ask);
+    const shared = isMessageId(id) ? undefined : await this.#once(`queue ${workflow} ${agentOfRun(id) ?? id}`, ask);
     const found = shared?.head.state === 'waiting' && shared.outcome !== undefined ? shared : await ask();
     if (found?.head.state !== 'waiting') return undefined;
     if (found.outcome === undefined) return this.#ofUnserved(head);
@@ -102,7 +103,8 @@ export class DelayReader {
   }
 
   async #ofRunning({ id, waits }: Head, depth: number): Promise<Delay> {
-    const { retry, sleep, child, doubted, isWorking = false } = (await this.#activityOf(id)) ?? {};
+    const { retry, sleep, child, doubted, heldUntil, isWorking = false } = (await this.#activityOf(id)) ?? {};
+    if (heldUntil !== undefined) return delays.heldBack(heldUntil);
     if (doubted !== undefined) return delays.doubted(doubted);
     const ofChild = child === undefined ? undefined : delays.child(child, await this.#ofOther(child, depth));
     if (ofChild?.needsRepair) return ofChild;

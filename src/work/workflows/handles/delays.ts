@@ -75,6 +75,9 @@ export function retrying({ name, tries, at }: { name: string; tries: number; at:
   return delay('limit', `A limit holds its step '${name}' back: ${why}`, { until: timeOf(at + limitedMs) });
 }
 
+export const heldBack = (until: number): Delay =>
+  delay('limit', 'A rate limit, a budget or a breaker of its agent holds this message back.', { until: timeOf(until) });
+
 export const cannotWake = (why: string): Delay => delay('agent', sentence(`Its agent cannot wake: ${why}`), broken);
 
 export const waking = (whyOthersFail: string | undefined): Delay =>

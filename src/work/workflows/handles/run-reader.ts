@@ -6,7 +6,15 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { OrderingOptions, ReadOptions } from '../../../protocols/store/options.ts';
 import { type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
 import { decoded } from '../failures.ts';
-import { definedSchema, foundSchema, type Head, listSchema, questionSchema } from '../journal/commands.ts';
+import {
+  definedSchema,
+  type FailedMessages,
+  failedMessagesSchema,
+  foundSchema,
+  type Head,
+  listSchema,
+  questionSchema,
+} from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from '../workflows.ts';
 import { DelayReader, type ReaderStore } from './delay-reader.ts';
@@ -66,6 +74,12 @@ export class RunReader {
       if (found.length === limit) break;
     }
     return found;
+  }
+
+  async failedMessages(options: ReadOptions): Promise<FailedMessages> {
+    const { client } = this.#store;
+    if (!(await client.supports('messages', options))) return undefined;
+    return parseReply(failedMessagesSchema, accepted(await client.query({ kind: 'journal.failedMessages' }, options)));
   }
 
   async defined(options: OrderingOptions | undefined): Promise<readonly string[]> {

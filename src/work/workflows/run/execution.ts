@@ -63,6 +63,7 @@ export interface HostedRun extends ParentRun {
 
 /** Time for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take time. */
 export const defaultStallMs = 30_000;
+const maxMisfitLength = 1_000;
 
 export class Execution implements RunControl, Tenure {
   readonly id: string;
@@ -257,7 +258,10 @@ export class Execution implements RunControl, Tenure {
     const why: StuckReason = this.#client === undefined ? found : { ...found, isServed: true };
     if (this.run.isDry) return this.run.onVerdict?.({ differs: why });
     const holds = why.cause?.what === 'storage' && { holds: true as const };
-    await this.#journal.write({ kind: 'refused', value: encodeValue(why), ...holds });
+    // A replay needs the state that the first execution saw, so a message that has begun keeps its place.
+    const hasBegun = holds || this.state.entries.some(({ call }) => call !== undefined);
+    const aside = this.run.terms !== undefined && !hasBegun && { stepsAside: true as const };
+    await this.#journal.write({ kind: 'refused', value: encodeValue(why), ...holds, ...aside });
     this.stop(new Error('This run is stuck.'));
   }
 
@@ -351,6 +355,12 @@ export class Execution implements RunControl, Tenure {
   park(): Promise<void> {
     const dueAt = Math.min(this.clock.nextTimerAt, this.#attempts?.nextAttemptAt ?? Infinity);
     return this.#leave(parkingEntry(this.state, this.#activity, this.clock.date, dueAt));
+  }
+
+  /** Parks a message that has not begun, outside of its agent's queue. */
+  stepAside(ms: number): Promise<void> {
+    const parks = { length: this.state.entries.length, until: Math.ceil(this.clock.date + ms), children: [] };
+    return this.#leave({ kind: 'left', parks, stepsAside: true });
   }
 
   async abandon(): Promise<void> {
@@ -553,6 +563,12 @@ export class Execution implements RunControl, Tenure {
   lacksCode(method: string): Promise<never> {
     this.tell({ type: 'refuse', why: { call: 0, was: method } });
     return new Promise(() => undefined);
+  }
+
+  refuseInput(why: string): boolean {
+    if (this.run.terms === undefined) return false;
+    this.tell({ type: 'refuse', why: { call: 0, was: '', misfit: why.slice(0, maxMisfitLength).toWellFormed() } });
+    return true;
   }
 
   warn(error: unknown): void {

@@ -251,9 +251,9 @@ export class OwnJournal {
 
   async #append(entries: readonly Written[]): Promise<void> {
     const { run, over, clock } = this.#tenure;
-    const { store, id, token, sendEnd, onNext } = run;
+    const { store, id, token, sendEnd, onNext, terms } = run;
     const claim = onNext !== undefined && entries.some(({ kind }) => kind === 'ended');
-    const command = { kind: 'journal.append', id, token, entries, ...(claim && { claim }) };
+    const command = { kind: 'journal.append', id, token, entries, ...(claim && { claim }), ...(terms && { terms }) };
     const sentAt = store.clock.now();
     let answer = sendEnd && entries.some(endsWell) ? await sendEnd(command) : undefined;
     try {

@@ -16,6 +16,7 @@ import type { StepContext, StepOptions } from '../calls.ts';
 import { notOwner } from '../failures.ts';
 import type { FlowServices } from '../flow-services.ts';
 import type { Entry, Head, NextCall, Written } from '../journal/commands.ts';
+import type { Terms } from '../journal/messages/message.ts';
 import type { CallTerms } from './core/calls.ts';
 import type { Input, Verdict } from './core/messages.ts';
 import type { Gate, RunState, RunTerms } from './core/state.ts';
@@ -67,6 +68,8 @@ export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {
   readonly store: RunStore;
   readonly token: number;
   readonly subject?: string | undefined;
+  /** Set if the run's input is a message. Each append brings them to the validators. */
+  readonly terms?: Terms | undefined;
   /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Semaphore;
   /** Makes the runs of this node yield to the event loop. */

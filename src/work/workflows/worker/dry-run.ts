@@ -23,7 +23,7 @@ import { SlowSteps } from '../run/jobs.ts';
 import { dryToken } from '../run/tenure.ts';
 
 export type OpenRun = v.InferOutput<typeof openRunsSchema>['runs'][number];
-export type RunToReplay = Pick<OpenRun, 'id' | 'workflow' | 'version' | 'subject' | 'agent' | 'hasBegun'>;
+export type RunToReplay = Pick<OpenRun, 'id' | 'workflow' | 'version' | 'subject' | 'agent' | 'hasBegun' | 'isMessage'>;
 
 export interface DryRunOptions {
   readonly reader: StateReader;
@@ -105,6 +105,7 @@ export async function dryRun(
     id: run.id,
     workflow: run.workflow,
     token: dryToken,
+    terms: run.isMessage && { version: run.version },
     mark: undefined,
     hasNamedKeys: true,
     slots: new Semaphore(1),

@@ -42,7 +42,10 @@ export interface WorkerParts {
 
 /** What differs between the runs of workflows and those of durable methods. */
 type Hosting = Pick<Definition, 'code' | 'slots' | 'optimistic' | 'patches'> &
-  Pick<HostedRun, 'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead' | 'onFirstRest' | 'onNext'> & {
+  Pick<
+    HostedRun,
+    'context' | 'agreedNow' | 'onEntry' | 'sendEnd' | 'mayLookAhead' | 'onFirstRest' | 'onNext' | 'terms'
+  > & {
     /** Called when the code has returned or continues as new. If it throws, the run fails. */
     readonly beforeEnd?: () => void;
     /** Returns what a durable call would commit. */
@@ -306,7 +309,7 @@ export class WorkflowWorker {
   }
 
   executionOf(
-    { id, workflow, version, token, mark, hasNamedKeys, subject, agent }: Assignment,
+    { id, workflow, version, token, mark, hasNamedKeys, subject, agent, isMessage }: Assignment,
     owned: OwnedRuns,
     hosting: Hosting,
   ): Execution {
@@ -315,7 +318,7 @@ export class WorkflowWorker {
     const beforeEnd = (end: Written): Promise<void> | undefined => {
       hosting.beforeEnd?.();
       const { audit } = this.#parts.beside ?? this;
-      const run = audit && { id, workflow, version, subject, agent: agent?.id, hasBegun: true };
+      const run = audit && { id, workflow, version, subject, agent: agent?.id, hasBegun: true, isMessage };
       return run && audit?.(execution, run, { end, changes: hosting.changes?.() });
     };
     const execution: Execution = new Execution({
@@ -352,6 +355,7 @@ export class WorkflowWorker {
       sendEnd,
       onFirstRest: hosting.onFirstRest,
       onNext: hosting.onNext,
+      terms: hosting.terms,
     });
     return execution;
   }

@@ -59,6 +59,8 @@ export type MessageOf<Kind extends Message['kind']> = Extract<Message, { kind: K
 export const messageIdOf = (agent: string, method: string, origin: readonly (string | number)[]): string =>
   `${runIdOf(agent, method, JSON.stringify(origin))}~m`;
 
+export const isMessageId = (id: string): boolean => id.endsWith('~m');
+
 const route = v.strictObject({
   /** The home that posts the message. A group does not know its own name. */
   from: homeName,
