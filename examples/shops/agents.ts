@@ -13,9 +13,10 @@ export const ledger = defineAgent({
   name: 'ledger',
   state: { shops: {} as Record<string, { sales: number; takings: number }> },
   actions: {
-    count({ state }, { shop, price }: Sale) {
+    count({ state, send }, { shop, price }: Sale) {
       const { sales, takings } = state.shops[shop] ?? { sales: 0, takings: 0 };
       state.shops[shop] = { sales: sales + 1, takings: takings + price };
+      send(till, shop).confirm();
     },
   },
   publish: ({ shops }) => shops,
@@ -25,33 +26,18 @@ export const ledger = defineAgent({
 export const till = defineAgent({
   name: 'till',
   home: 'byKey',
-  state: { sales: 0 },
+  state: { sold: 0, counted: 0 },
   actions: {
-    async sell({ state, flow, agents, key: shop }, item: string) {
+    sell({ state, send, key: shop }, item: string) {
       if (!Object.hasOwn(prices, item)) throw new Error(`We do not sell ${item}.`);
-      const sale = { shop, price: prices[item] as number };
-      // `start` resolves when the shop has stored the call. So a sale never waits for the office.
-      await flow.step('hand over', async ({ key }) => {
-        await agents.get(courier, shop).report.start(sale, { idempotencyKey: key });
-      });
-      state.sales += 1;
+      state.sold += 1;
+      // The shop stores the message with its state, so a sale never waits for the office.
+      send(ledger, 'all').count({ shop, price: prices[item] as number });
+    },
+    confirm({ state }) {
+      state.counted += 1;
     },
   },
   clients: ['sell'],
-  publish: ({ sales }) => sales,
-});
-
-/** An agent runs one action at a time. So this one waits for the office, and the till stays free. */
-export const courier = defineAgent({
-  name: 'courier',
-  home: 'byKey',
-  state: { reported: 0 },
-  actions: {
-    async report({ state, flow, agents }, sale: Sale) {
-      // The call waits for as long as the link is down. With the step's key, it takes effect once.
-      await flow.step('report', ({ key }) => agents.get(ledger, 'all').count(sale, { idempotencyKey: key }));
-      state.reported += 1;
-    },
-  },
-  publish: ({ reported }) => reported,
+  publish: ({ sold, counted }) => ({ sold, counted }),
 });

@@ -30,7 +30,7 @@ for (const [item, price] of Object.entries(prices)) {
   get('items').append(button);
 }
 
-async function show(kind: string): Promise<void> {
-  for await (const count of client.agents.watch<number>(`${kind}/${shop}`)) get(kind).textContent = `${count}`;
+for await (const { sold, counted } of client.agents.watch<{ sold: number; counted: number }>(`till/${shop}`)) {
+  get('sold').textContent = `${sold}`;
+  get('counted').textContent = `${counted}`;
 }
-await Promise.all([show('till'), show('courier')]);

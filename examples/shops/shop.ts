@@ -6,13 +6,12 @@ import { join } from 'node:path';
 import { build } from 'esbuild';
 import { createMesh, isQuorateError } from 'quorate';
 import { serveClients } from 'quorate/http';
-import { courier, prices, till } from './agents.ts';
+import { prices, till } from './agents.ts';
 import { common, office } from './mesh.ts';
 
 const [shop = 'north', port = '8001'] = process.argv.slice(2);
 const mesh = await createMesh({ ...common, mode: 'hybrid', name: shop, zone: shop, bootstrap: [office] });
 mesh.agents.host(till);
-mesh.agents.host(courier);
 
 const here = (name: string) => join(import.meta.dirname, name);
 const bundle = () => build({ entryPoints: [here('page.ts')], bundle: true, format: 'esm', write: false });
@@ -20,11 +19,8 @@ const routes: Record<string, () => Promise<[type: string, content: string | unde
   'GET /': async () => ['text/html', await readFile(here('index.html'), 'utf8')],
   'GET /page.js': async () => ['text/javascript', (await bundle()).outputFiles[0]?.text],
   'GET /shop.json': async () => ['application/json', JSON.stringify({ shop, prices })],
-  // Put your login in front of this. Both names are the shop's own, so it needs no link to grant them.
-  'POST /token': async () => [
-    'text/plain',
-    await mesh.access.grant({ subject: 'cashier', agents: [`till/${shop}`, `courier/${shop}`] }),
-  ],
+  // Put your login in front of this. The till is the shop's own, so it needs no link to grant it.
+  'POST /token': async () => ['text/plain', await mesh.access.grant({ subject: 'cashier', agents: [`till/${shop}`] })],
 };
 
 const server = createServer(async ({ method, url }, response) => {

@@ -24,12 +24,11 @@ export function hostChats(mesh: Mesh, model: LanguageModel): Chats {
       ui: { messageMetadata: showProcess },
     }),
     state: { isListed: false },
-    async beforeTurn({ state, flow, agents, key, subject }, { text }) {
+    async beforeTurn({ state, flow, key }, { text }) {
       if (state.isListed) return;
       const entry = { key, title: text.slice(0, 60).toWellFormed() || 'A file' };
-      const list = agents.get(chatList, ownerOf(key));
-      // What has the user's name and subject is exported and erased with them.
-      await flow.step('list', () => list.add(entry, { subject }));
+      // The message carries the user's subject, so the list is exported and erased with them.
+      await flow.send(chatList, ownerOf(key)).add(entry);
       state.isListed = true;
     },
   });

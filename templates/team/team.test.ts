@@ -29,6 +29,18 @@ test('the review goes on when the node of a voter crashes', async (t) => {
   assert.doesNotMatch(JSON.stringify(model.doGenerateCalls), /Summarize/); // Nobody paid for the summary twice.
 });
 
+test('ten documents are reviewed at once, however slow the model is', async (t) => {
+  const sim = await simulateMesh({ nodes: 1 });
+  t.after(() => sim.stop());
+  const model = scriptedModel(() => sim.advance(20_000));
+  const review = await hostTeam(sim.nodes[0], model);
+
+  const runs = await Promise.all(Array.from({ length: 10 }, () => review.start(document)));
+  await Promise.all(runs.map((run) => run.result()));
+
+  assert.equal(JSON.stringify(model.doGenerateCalls).match(/Summarize/g)?.length, 10);
+});
+
 test('the work goes round, and the team learns to avoid a temperature at which it rambles', async (t) => {
   const sim = await simulateMesh({ nodes: 1 });
   t.after(() => sim.stop());

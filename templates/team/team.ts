@@ -66,13 +66,8 @@ export async function hostTeam(mesh: Mesh, provider: Model) {
     const terms = { bidders: team, resource: 'a summary', mechanism: 'sealedBidSecondPrice', bidMs: 60_000 } as const;
     const { winner, price = 0 } = await flow.auction('job', terms);
     if (winner === undefined) throw new Error('No reviewer has bid.');
-    const verdict = await flow.step('summarize', async ({ key }) => {
-      const { summarize } = mesh.agents.get(reviewer, winner);
-      return (await summarize.start({ document, team, price }, { idempotencyKey: key })).result();
-    });
-    await flow.map(team, (member) =>
-      flow.step('settle', ({ key }) => mesh.agents.get(reviewer, member).settle(team, { idempotencyKey: key })),
-    );
+    const verdict = await flow.call(reviewer, winner).summarize({ document, team, price });
+    await flow.map(team, (member) => flow.call(reviewer, member).settle(team));
     return { author: winner.agent, price, ...verdict };
   }
   return mesh.workflows.define('review', review, { patches: [] });

@@ -3,7 +3,7 @@ import { defineAgent, type Mesh } from '../../../index.ts';
 import type { Services } from './services.ts';
 
 export type Till = typeof till;
-export type Courier = typeof courier;
+type Ledger = ReturnType<typeof ledgerWith>;
 
 const ledgerWith = (services: Services) =>
   defineAgent({
@@ -16,30 +16,12 @@ const till = defineAgent({
   home: 'byKey',
   state: { sold: 0 },
   actions: {
-    async sell({ state, flow, agents, key: shop }, item: string) {
-      await flow.step('hand over', async ({ key }) => {
-        await agents.get(courier, shop).report.start(item, { idempotencyKey: key });
-      });
+    sell({ state, send }, item: string) {
+      send<Ledger>('ledger', 'all').count(item);
       return ++state.sold;
     },
   },
   clients: ['sell'],
-});
-
-/** It waits for the office, so that the till need not. */
-const courier = defineAgent({
-  name: 'courier',
-  home: 'byKey',
-  state: { reported: 0 },
-  actions: {
-    async report({ state, flow, agents }, item: string) {
-      const ledger = agents.get<ReturnType<typeof ledgerWith>>('ledger', 'all');
-      await flow.step('report', ({ key }) => ledger.count(item, { idempotencyKey: key }));
-      state.reported += 1;
-    },
-  },
-  queries: { reported: ({ state }) => state.reported },
-  clients: ['reported'],
 });
 
 export function hostOffice(mesh: Mesh, services: Services): void {
@@ -48,5 +30,4 @@ export function hostOffice(mesh: Mesh, services: Services): void {
 
 export function hostShop(mesh: Mesh): void {
   mesh.agents.host(till);
-  mesh.agents.host(courier);
 }

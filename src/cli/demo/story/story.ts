@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, type ClientAgent, connect } from '../../../client.ts';
 import { paint } from '../../../control/text.ts';
-import type { Courier, Till } from './chain.ts';
+import type { Till } from './chain.ts';
 import type { Hosts } from './hosts.ts';
 import type { Narrator } from './narrator.ts';
 import { bestTemperature, type ServedServices, type Services, worth } from './services.ts';
@@ -146,17 +146,17 @@ async function publish({ services, narrator }: Stage, app: Client, waiting: read
 async function sellOffline({ hosts: { shop }, services, narrator }: Stage): Promise<void> {
   const open = async (isCut: boolean): Promise<Client> => {
     const url = await shop.start({ isCut });
-    return connect(url, { token: await shop.grant({ subject: 'cashier', agents: ['till/shop', 'courier/shop'] }) });
+    return connect(url, { token: await shop.grant({ subject: 'cashier', agents: ['till/shop'] }) });
   };
   const sell = (page: Client, item: string): Promise<number> => page.agents.get<Till>('till', 'shop').sell(item);
-  const reported = async (page: Client, count: number): Promise<void> => {
-    while ((await page.agents.get<Courier>('courier', 'shop').reported()) < count) await sleep(pollMs);
-  };
   const booked = (): string[] => services.requests.flatMap(({ service, agent }) => (service === 'book' ? [agent] : []));
+  const untilBooked = async (item: string): Promise<void> => {
+    while (!booked().includes(item)) await sleep(pollMs);
+  };
 
   using page = await open(false);
   await sell(page, 'tea');
-  await reported(page, 1);
+  await untilBooked('tea');
   narrator.say('A shop joins, and sells tea. The three hosts are its office.');
   await shop.setCable({ isCut: true });
   await sell(page, 'coffee');
@@ -168,7 +168,7 @@ async function sellOffline({ hosts: { shop }, services, narrator }: Stage): Prom
   narrator.say('It starts again without a link, grants a token, and sells cake.');
   const whileCut = booked();
   await shop.setCable({ isCut: false });
-  await reported(later, 3);
+  await untilBooked('cake');
   narrator.check(
     'With the link back, the office has counted each sale once.',
     { sold, whileCut, afterwards: booked() },
