@@ -107,17 +107,7 @@ async function stop({ child }: Program): Promise<void> {
 }
 
 /** Programs that need others beside them, or arguments: each has a test of its own. */
-const withOthers = [
-  'agent.mjs',
-  'support.ts',
-  'host.ts',
-  'request.ts',
-  'approve.ts',
-  'hybrid.ts',
-  'office.ts',
-  'till.ts',
-  'node.ts',
-];
+const withOthers = ['agent.mjs', 'support.ts', 'host.ts', 'request.ts', 'approve.ts', 'hybrid.ts', 'node.ts'];
 
 test('no program hides another of the same name, and each in Python has a name', () => {
   expect(whole.map(({ name }) => name)).toEqual([...programs.keys()]);
@@ -167,13 +157,6 @@ describe('a program', () => {
   test('a node of a shop decides alone', async () => {
     const shop = run('hybrid.ts', [], { QUORATE_STATE_DIR: join(directory, 'shop') });
     expect(await shop.rest()).toBe(printed.get('hybrid.ts'));
-  });
-
-  test('a till tells the office what it has sold', async () => {
-    const office = run('office.ts', [], { QUORATE_STATE_DIR: join(directory, 'office') });
-    const till = run('till.ts', [(await office.line()) as string], { QUORATE_STATE_DIR: join(directory, 'till') });
-    expect(await till.rest()).toBe(printed.get('till.ts'));
-    await stop(office);
   });
 
   test('a node for real use starts, and stops when asked to', async () => {

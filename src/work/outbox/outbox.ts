@@ -2,8 +2,7 @@
  * Messages that this node sends as soon as it can. They stay on disk while the link to the rest of the mesh is down,
  * even across restarts, and are applied once.
  *
- * The outbox is for devices that must not lose work done offline, such as a till that reports sales or a robot that
- * submits results.
+ * The outbox is for devices that report to registered agents or to task queues. Durable agents use `send`.
  */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -14,7 +13,9 @@ import type { NewTask, Task } from '../../protocols/coordination/primitives/task
 /**
  * Stores messages on disk, and sends them when their receiver can be reached. A stored message is applied, or else
  * reported by the event `undelivered`. Messages from one node to one receiver keep their order, and an unreachable
- * receiver does not delay the others.
+ * receiver does not delay the others. `quorate outbox` lists what is waiting.
+ *
+ * Between durable agents, use an action's `send` instead: it commits with the state, runs once, and never expires.
  *
  * @remarks
  * When a handler ends, its node stores a receipt, by which it recognises a repeated message. A handler can still run
@@ -25,9 +26,12 @@ import type { NewTask, Task } from '../../protocols/coordination/primitives/task
  * - a node that forwards the messages of a lost device crashes, is cut off, or takes more than 10 s to finish those in
  *   flight when it stops or the device returns. This affects one message to each receiver.
  *
+ * Where a repeat matters, give each message an id. If one must never run late, put a deadline into it.
+ *
  * An open circuit breaker or a rate limit on the sender delays a message. It never goes to a fallback agent.
  *
- * When a device has been away for ten minutes, another node of its zone forwards its messages. The receiver then sees
+ * The messages are stored in the device's home, which has only one copy if it has one validator. When a device has been
+ * away for ten minutes, and its home has a quorum, another node there forwards its messages. The receiver then sees
  * `via <id of that node>` as `callerNode`, and tasks have that node as `addedBy`. The forwarder holds the zone's lock
  * `outbox/<id of the device>`. A device that returns or restarts waits until that lock is free, whoever holds it.
  */
