@@ -63,7 +63,7 @@ const orders = {
     ['worker', 'proxies'],
     ['flow'],
     ['handles'],
-    ['run'],
+    ['run', 'deadlocks'],
     ['failures.ts', 'flow-services.ts'],
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],

@@ -154,6 +154,11 @@ const runFields = {
           'event',
           'sleep',
           'child',
+          'call',
+          'lock',
+          'vote',
+          'auction',
+          'barrier',
           'retry',
           'limit',
           'home',
@@ -191,6 +196,8 @@ const runFields = {
   continued: whole,
   rerunOf: maybeText,
   rerunAs: maybeText,
+  caller: maybeText,
+  sent: v.optional(list(text)),
 };
 export const run = named('Run', v.object(runFields));
 export const startedRun = named('StartedRun', v.object({ ...runFields, defined: v.optional(list(text)) }));
@@ -209,7 +216,7 @@ export const step = named(
   'Step',
   v.object({
     number: whole,
-    kind: v.picklist(['step', 'sleep', 'event', 'approval', 'child']),
+    kind: v.picklist(['step', 'sleep', 'event', 'approval', 'child', 'call', 'send']),
     name: text,
     state: v.picklist(['running', 'retrying', 'waiting', 'done', 'failed', 'withdrawn', 'undone', 'notUndone']),
     startedAt: time,

@@ -45,10 +45,13 @@ import { ScheduleDriver } from '../work/schedules/driver.ts';
 import { HomeSchedules } from '../work/schedules/home-schedules.ts';
 import { confirmAlarm } from '../work/schedules/ringing.ts';
 import { HomeStreams } from '../work/streams/home-streams.ts';
+import { Deadlocks } from '../work/workflows/deadlocks/deadlocks.ts';
 import type { FlowServices } from '../work/workflows/flow-services.ts';
+import type { ReaderStore } from '../work/workflows/handles/delay-reader.ts';
 import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import { defineStandIn } from '../work/workflows/proxies/stand-in.ts';
 import { StandInReconciler } from '../work/workflows/proxies/stand-in-reconciler.ts';
+import type { RunStore } from '../work/workflows/run/tenure.ts';
 import { ShardWork } from '../work/workflows/shard-work.ts';
 import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
@@ -237,13 +240,21 @@ export async function assemble<Custom>(
   keepCapacityFresh(of('capacity'), membership);
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const streams = streamsOver(of('coordination'), homes);
+  const deadlocks = new Deadlocks(homes, { registry: agents, messaging });
   const services: FlowServices = {
     homes,
+    deadlocks,
     workflows: () => workflows,
     observe: variables.observe,
     find: (...search) => supervised.find(...search),
   };
-  const runStoreOf = ({ store }: Home) => ({ ...store, agents: agentFactsIn(entries, store.home), services });
+  const runStoreOf = ({ store }: Home): RunStore & ReaderStore => ({
+    ...store,
+    agents: agentFactsIn(entries, store.home),
+    services,
+    deadlocks,
+    storeOfRun: async (id, within) => runStoreOf(await homes.find(id, within)),
+  });
   const workflows: HomeWorkflows = new HomeWorkflows(homes, runStoreOf, (text) =>
     of('coordination').options.logger.warn(text),
   );
@@ -271,6 +282,7 @@ export async function assemble<Custom>(
           warn: warnOfAgents,
           streams,
           documents: updateLog.resources,
+          deadlocks,
           workflows,
           entries,
           registry: agents,

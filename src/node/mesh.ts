@@ -270,6 +270,7 @@ async function startStandby(options: ResolvedOptions): Promise<SecondNode> {
   const ended = new Promise<QuorateError | undefined>((resolve) => {
     for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));
   });
-  const stuckWork = () => node.health().findings.filter(({ check }) => ['runs', 'messages', 'alarms'].includes(check));
+  const stuckWork = () =>
+    node.health().findings.filter(({ check }) => ['runs', 'messages', 'alarms', 'deadlocks'].includes(check));
   return { ended, stuckWork, stepDown: () => node.stepDown(), stop: () => node.stop() };
 }

@@ -41,7 +41,9 @@ function Summary(run: RunPage) {
   const { state, node, startedAt, endedAt, now, version, continued, trouble, delay, waits, acts } = run;
   const relatives = {
     'queued behind': run.behind,
+    'waits for': run.awaited,
     'child of': run.parent,
+    'called by': run.caller,
     'rerun of': run.rerunOf,
     'run again as': run.rerunAs,
   };
@@ -68,6 +70,11 @@ function Summary(run: RunPage) {
             ),
         )}
       </p>
+      {run.sent?.map((message) => (
+        <p key={message} class="soft">
+          Sent <a href={linkTo('run', message)}>{message}</a>
+        </p>
+      ))}
       {delay !== undefined && <p>{delay}</p>}
       {acts.length > 0 && <Acts acts={acts} />}
       {(first !== undefined || waits.length > 0) && (

@@ -18,7 +18,7 @@ const tones: Readonly<Record<string, Tone>> = {
   undone: 'quiet',
 };
 const toneOf = ({ state }: StepRow): Tone => tones[state] ?? 'doubtful';
-const isWait = ({ kind }: StepRow): boolean => kind !== 'step' && kind !== 'child';
+const isWait = ({ kind }: StepRow): boolean => !['step', 'child', 'call', 'send'].includes(kind);
 const percent = (part: number): string => `${(part * 100).toFixed(3)}%`;
 
 function placed(axis: Axis, { from, to }: Span): { readonly left: string; readonly width: string } {

@@ -16,6 +16,7 @@ import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { CommandClient } from '../../protocols/store/store.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import { rootName } from '../../work/homes/names.ts';
+import type { Deadlocks } from '../../work/workflows/deadlocks/deadlocks.ts';
 import { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import type { AgentDetails, AgentStatus, Agents, KindCount } from '../api/agents.ts';
 import type { StartOptions } from '../api/starting.ts';
@@ -39,6 +40,7 @@ import { ViewWatches } from './views/view-watches.ts';
 export interface DurableAgentsParts extends Omit<SleepParts, 'durable' | 'attachRunner'> {
   readonly client: CommandClient;
   readonly features: AgentFeatures;
+  readonly deadlocks: Deadlocks;
   readonly workflows: HomeWorkflows;
   readonly kinds: ReadonlyMap<string, HostedKind>;
   /** As `Agents.move`, which also moves an agent that runs under a spec. */

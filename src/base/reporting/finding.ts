@@ -20,6 +20,8 @@ export interface Finding {
    * `margin` says that one more failure would stop a group of validators that once survived one. `changes` says that
    * a group has used three quarters of the 1,024 changes of validators that it can make. The node stays ready.
    *
+   * `deadlocks`, on validators, names runs that wait for each other until one is cancelled. The node stays ready.
+   *
    * `load` says that hundreds of new durable calls have been waiting for seconds. The node stays ready.
    *
    * The validators of a home that sends messages to others have `channels` (a message has waited for 30 s) and `losses`

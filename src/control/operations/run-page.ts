@@ -1,5 +1,7 @@
 /** The reads behind the dashboard's details of a run and of a task. They have no commands, and bounded replies. */
+
 import { ignoring } from '../../base/catching.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
@@ -25,6 +27,8 @@ import { id, oneStep, type Step } from './runs.ts';
 const maxSteps = 100;
 /** The number of open children whose state is read. */
 const maxChildren = 16;
+/** How long the page waits for the state of one, in milliseconds. */
+const childMs = 2_000;
 
 export const runPage: readonly Operation[] = [
   operation({
@@ -93,6 +97,7 @@ async function readPage(
     ...facts,
     state: shownState(status),
     behind: queuedBehind(status),
+    awaited: delay?.kind === 'queued' ? undefined : delay?.run,
     trouble: failure === undefined ? (delay?.needsRepair && reason ? [reason] : []) : errorLines(failure),
     delay: delay?.needsRepair ? undefined : reason,
     waits: waitsFor.map((wait) => waitOf(of, wait)),
@@ -114,9 +119,9 @@ async function haltedChildren(
     open.slice(0, maxChildren).map((child) =>
       all
         .get(child)
-        .status({ largeValues: false, ...waitOptions })
-        // The parent notes a child before it starts it.
-        .catch(ignoring('NOT_FOUND')),
+        .status({ largeValues: false, ...waitOptions, timeoutMs: childMs })
+        // The parent notes a child before it starts it, and the home of a callee may be away.
+        .catch(ignoring(isQuorateError)),
     ),
   );
   return new Map(found.flatMap((child) => (child?.delay?.needsRepair ? [[child.id, `${child.delay.message}`]] : [])));

@@ -56,11 +56,25 @@ function askedIn(run: string, { question, omittedBytes }: Wait): string {
 }
 
 export function describeRun(status: Status & { readonly error?: Thrown | undefined }, { nameOf }: Reader): string {
-  const { id: run, workflow, steps, node, waitsFor, error, parent, continued, rerunOf, rerunAs } = status;
+  const {
+    id: run,
+    workflow,
+    steps,
+    node,
+    waitsFor,
+    error,
+    parent,
+    continued,
+    rerunOf,
+    rerunAs,
+    caller,
+    sent = [],
+  } = status;
   const reason = delayOf(status);
   const where = node === undefined ? '' : ` on ${nameOf(node)}`;
   const relatives = [
     parent && `child of ${parent}`,
+    caller && `called by ${caller}`,
     continued > 0 && `continued as new ${plural(continued, 'time')}`,
     rerunOf && `rerun of ${rerunOf}`,
     rerunAs && `run again as ${rerunAs}`,
@@ -68,6 +82,7 @@ export function describeRun(status: Status & { readonly error?: Thrown | undefin
   const lines = [
     `${paint.bold(run)} (${workflow}) is ${paintState(shownState(status))}${where}, ${plural(steps, 'step')} done`,
     ...(relatives.length === 0 ? [] : [`  ${relatives.join(', ')}`]),
+    ...sent.map((message) => `  sent ${message}`),
     ...(reason === undefined
       ? []
       : [`  ${status.delay?.needsRepair === false ? printable(reason) : paint.yellow(printable(reason))}`]),

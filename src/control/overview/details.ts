@@ -27,6 +27,11 @@ export interface RunPage extends Pick<RunRow, 'workflow' | 'state' | 'node' | 's
   readonly parent: string | undefined;
   readonly rerunOf: string | undefined;
   readonly rerunAs: string | undefined;
+  /** As in its status. */
+  readonly caller?: string;
+  readonly sent?: readonly string[];
+  /** The child, callee or holder of a lock for which it waits. */
+  readonly awaited: string | undefined;
   /** The run of the same agent behind which it is queued. */
   readonly behind: string | undefined;
   /** How often the run has continued as new. */

@@ -1,8 +1,8 @@
 /**
  * Finds the runs that cannot go on, failed messages and the agents that cannot wake, for health, and logs each cause once.
  *
- * Only a validator looks for runs. It reads its own copy of the state, and only if that has changed, so no message is
- * sent. Every node knows the agents from the shared entries.
+ * Only a validator looks for runs. It reads its own copy of the state, and only if that has changed. It asks other nodes
+ * only to follow a wait that leads there. Every node knows the agents from the shared entries.
  */
 
 import type { Unwakeable } from '../../agents/durable/sleep/wake-failures.ts';
@@ -15,7 +15,10 @@ import { kindOfId } from '../../crdt/registry/record.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';
+import type { Sweep } from '../../work/workflows/deadlocks/deadlocks.ts';
+import type { Deadlock } from '../../work/workflows/deadlocks/graph.ts';
 import { failureIn } from '../../work/workflows/failures.ts';
+import { inDeadlock } from '../../work/workflows/handles/delays.ts';
 import type { RunReader } from '../../work/workflows/handles/run-reader.ts';
 import type { FailedMessages } from '../../work/workflows/journal/commands.ts';
 import type { WorkflowStatus } from '../../work/workflows/workflows.ts';
@@ -25,6 +28,7 @@ export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {
   readonly logger: Pick<Logger, 'warn' | 'info'>;
   readonly status: () => Pick<OrderingStatus, 'validators' | 'replica'>;
   readonly runs: Pick<RunReader, 'list' | 'failedMessages'>;
+  readonly sweep: Sweep | undefined;
   readonly unwakeable: () => Unwakeable;
 }
 
@@ -45,6 +49,7 @@ export class StuckWork {
   /** The replica's progress at the last look, if that found no run without an owner. */
   #clearAt: number | undefined;
   #logged: ReadonlySet<string> = new Set();
+  #deadlocks: readonly Deadlock[] = [];
   #isLooking = false;
 
   constructor(parts: StuckWorkParts) {
@@ -57,6 +62,11 @@ export class StuckWork {
     const { count, some } = this.#parts.unwakeable();
     const [[run], [agent]] = [this.#runs, some];
     const findings: Finding[] = [];
+    const [deadlock] = this.#deadlocks;
+    if (deadlock !== undefined) {
+      const found = `${someOf('run', deadlock.run, this.#deadlocks.length)} cannot go on, because of a deadlock`;
+      findings.push(warn('deadlocks', found, printable(inDeadlock(deadlock))));
+    }
     if (run !== undefined) {
       const found = `${someOf('run', run.id, this.#runs.length)} cannot go on`;
       findings.push(warn('runs', found, printable(`${run.delay?.message}`)));
@@ -77,8 +87,15 @@ export class StuckWork {
     if (this.#isLooking) return;
     this.#isLooking = true;
     await this.#readRuns().catch(reportUnless(this.#parts.onError, 'looking for runs that cannot go on', isExpected));
+    await this.#sweep().catch(reportUnless(this.#parts.onError, 'looking for deadlocks', isExpected));
     this.#isLooking = false;
     this.#log();
+  }
+
+  /** A deadlock may begin or end in another home, so this looks even if the state has not changed. */
+  async #sweep(): Promise<void> {
+    const { self, status, sweep } = this.#parts;
+    this.#deadlocks = sweep !== undefined && status().validators.includes(self) ? await sweep.look() : [];
   }
 
   async #readRuns(): Promise<void> {
@@ -114,6 +131,7 @@ export class StuckWork {
       const { id, delay } = all[0] as WorkflowStatus;
       lines.set(`runs of '${workflow}'`, `${someOf('Run', id, all.length)} cannot go on. ${delay?.message}`);
     }
+    for (const deadlock of this.#deadlocks) lines.set('runs in a cycle', inDeadlock(deadlock));
     for (const { id, why } of unwakeable().some.toReversed()) {
       lines.set(`agents of the kind '${kindOfId(id)}'`, `Agent '${id}' cannot wake: ${why}`);
     }

@@ -7,6 +7,7 @@ import { fieldOf } from '../../base/thrown-fields.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { rootName } from '../../work/homes/names.ts';
+import { Sweep } from '../../work/workflows/deadlocks/deadlocks.ts';
 import type { AgentFacts, ReaderStore } from '../../work/workflows/handles/delay-reader.ts';
 import { RunReader } from '../../work/workflows/handles/run-reader.ts';
 import { StuckWork, type StuckWorkParts } from '../health/stuck-work.ts';
@@ -35,7 +36,8 @@ export function watchStuckWork<Custom>(
   const runs = new RunReader(store, (text) => logger.warn(text));
   // The root's watch reports the agents of all homes that cannot wake.
   const agents = () => (store.home === rootName ? unwakeable(entries) : { count: 0, some: [] });
-  const watch = new StuckWork({ self, clock, logger, onError, status, runs, unwakeable: agents });
+  const sweep = store.deadlocks && new Sweep(store.deadlocks, store);
+  const watch = new StuckWork({ self, clock, logger, onError, status, runs, sweep, unwakeable: agents });
   lifecycle.add('stuck work', () => watch.stop());
   return watch;
 }

@@ -23,6 +23,7 @@ import { describeConflict, type PatchConflict } from './patches.ts';
 export const failureIn = (value: Uint8Array | undefined): Thrown => failureOf(decoded(value));
 
 /** The validators write these failures themselves, and their state holds no sentences. */
+const deadlockSchema = v.strictObject({ deadlock: v.array(v.string()) });
 const lostLockSchema = v.object({ lostLock: v.string() });
 const lostCalleeSchema = v.object({ callee: v.string(), state: v.picklist(['cancelled', 'deleted', 'forgotten']) });
 
@@ -33,7 +34,15 @@ function lostCallee({ callee: id, state }: v.InferOutput<typeof lostCalleeSchema
   return new QuorateError('NOT_FOUND', text, { id, reason: `${what}-${state}` });
 }
 
-function failureOf(value: Value): Thrown {
+export function callCycle(cycle: readonly string[], advice: string): QuorateError {
+  const text = `These calls wait for each other in a cycle: ${cycle.join(' → ')}. Each agent runs one of them at a time. ${advice}`;
+  return new QuorateError('CONFLICT', text, { reason: 'call-cycle', cycle });
+}
+
+const wayOutOfCycle = 'Use send or flow.send for one of them, and hold no lock that the callee needs.';
+
+export function failureOf(value: Value): Thrown {
+  if (v.is(deadlockSchema, value)) return describeThrown(callCycle(value.deadlock, wayOutOfCycle));
   if (v.is(lostCalleeSchema, value)) return describeThrown(lostCallee(value));
   if (!v.is(lostLockSchema, value)) return thrownIn(value);
   const text = `The run has lost the lock '${value.lostLock}', as in a restore, and cannot take it again. Rerun it.`;

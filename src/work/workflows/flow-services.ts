@@ -4,9 +4,33 @@ import type { ObservedVariable } from '../../protocols/variables/variables.ts';
 import type { Homes } from '../homes/homes.ts';
 import type { Workflows } from './workflows.ts';
 
+/** An execution, as the search for deadlocks sees it. */
+export interface WaitingRun {
+  readonly id: string;
+  readonly over: { readonly aborted: boolean; listen(listener: () => void): void };
+  /** Set while the code has received its whole journal, and only the end of an open call lets it go on. */
+  readonly rest:
+    | {
+        readonly length: number;
+        readonly open: ReadonlyMap<number, unknown>;
+        readonly children: ReadonlySet<string>;
+        /** An abort signal may end one of the calls. */
+        readonly isListening: boolean;
+      }
+    | undefined;
+}
+
+export interface DeadlockWatch {
+  /** Lets searches pass through a run that waits for another. */
+  onWait(run: WaitingRun): void;
+  /** Like `onWait`, for a wait that may have closed a cycle. A search begins from the run if it lasts. */
+  suspect(run: WaitingRun): void;
+}
+
 /** What flows need of their node besides the store: `execution.run.store.services`. */
 export interface FlowServices {
   readonly homes: Homes;
+  readonly deadlocks: DeadlockWatch;
   workflows(): Workflows;
   find(criteria: Criteria, options: FindOptions): Promise<FoundAgents>;
   observe(variable: string): Promise<ObservedVariable>;

@@ -9,7 +9,7 @@ import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome } from '../homes/homes.ts';
 import { homesUnder, merged } from '../homes/listing.ts';
 import { isUnstorable } from './failures.ts';
-import { standInWorkflow } from './flow/stand-in-requests.ts';
+import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import { listArguments, MeshWorkflows, startArguments } from './mesh-workflows.ts';
 import { noRoomFor, PatientSteps, stuckMessageIn } from './patient-steps.ts';

@@ -16,8 +16,8 @@ export interface StepsOptions extends OrderingOptions {
 export interface WorkflowStep {
   /** Counts from 1, in the order in which the code made its calls. */
   readonly number: number;
-  readonly kind: 'step' | 'sleep' | 'event' | 'approval' | 'child';
-  /** The name of the step, event or approval, or the workflow of the child. */
+  readonly kind: 'step' | 'sleep' | 'event' | 'approval' | 'child' | 'call' | 'send';
+  /** The name of the step, event or approval, the workflow of the child, or the agent and method of a message. */
   readonly name: string;
   /**
    * `retrying`: an attempt has failed, or a rate limit or budget holds the step back; `error` says which. `withdrawn`: it
@@ -34,7 +34,7 @@ export interface WorkflowStep {
   readonly result: Value;
   /** The error of the last attempt that failed, or the reason why the step was not undone. */
   readonly error: Thrown | undefined;
-  /** The id of the child run. */
+  /** The id of the child run, or of the run that a message becomes when it arrives. */
   readonly child: string | undefined;
   /** The encoded size of the values that were left out. */
   readonly omittedBytes?: number;

@@ -343,6 +343,13 @@ export interface WorkflowStatus {
   readonly rerunOf: string | undefined;
   /** The id of this run's latest rerun. */
   readonly rerunAs: string | undefined;
+  /** The id of the run that has called or sent this one, in any home. A client with a grant does not get it. */
+  readonly caller?: string;
+  /**
+   * The ids of the runs of the first 16 messages that the action has committed with `send`. `steps` lists those of
+   * `flow.call` and `flow.send`. A client with a grant does not get them.
+   */
+  readonly sent?: readonly string[];
 }
 
 /**
@@ -355,7 +362,9 @@ export interface WorkflowStatus {
 export interface RunDelay {
   /**
    * - `approval`, `event`: `waitsFor` has the details.
-   * - `lock`, `vote`, `auction`, `barrier`: `message` names it. A semaphore counts as a lock.
+   * - `lock`, `vote`, `auction`, `barrier`: `message` names it. A semaphore counts as a lock. `run` holds it.
+   * - `call`: `run` is the callee of its oldest `flow.call`. In a deadlock, `call` and `lock` have `needsRepair`, and
+   *   `message` names the cycle.
    * - `sleep`, `child`: `until` and `run` have them.
    * - `retry`: a step has failed, and is tried again. `limit`: a rate limit, a budget or a breaker holds it back.
    * - `home`: a step calls an agent whose home cannot be reached, or cannot wake it, or `flow.find` waits for a
@@ -374,6 +383,7 @@ export interface RunDelay {
     | 'barrier'
     | 'sleep'
     | 'child'
+    | 'call'
     | 'retry'
     | 'limit'
     | 'home'

@@ -10,10 +10,10 @@ import { failureIn } from '../failures.ts';
 import type { FlowServices } from '../flow-services.ts';
 import { heldUp } from '../handles/delays.ts';
 import { refusalError } from '../journal/refusals.ts';
-import { delegationReply } from '../journal/stand-in-commands.ts';
+import { delegationReply, standInWorkflow } from '../journal/stand-in-commands.ts';
 import { inRun, type Tenure } from '../run/tenure.ts';
 import type { Claim } from './claims.ts';
-import { outcomeOf, type StandInRequest, standInWorkflow } from './stand-in-requests.ts';
+import { outcomeOf, type StandInRequest } from './stand-in-requests.ts';
 import type { Wait, WaitSpec } from './waits.ts';
 
 /** The time for one attempt to reach the root, and the pause before the next. Milliseconds. */

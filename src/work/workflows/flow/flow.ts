@@ -267,6 +267,7 @@ function child(execution: Execution, workflow: string, given: unknown, options: 
     shown: shownOf,
     begin(number) {
       const id = idOf(number);
+      execution.run.store.services?.deadlocks.onWait(execution);
       const started = { id, isGenerated: chosenId === undefined, workflow, input, isUndoable: undo === true };
       const run = ({ signal }: StepContext): Promise<Value> => execution.children.run(started, signal);
       execution.perform(number, { name, run, options: {}, isChild: true, shown: shownOf(number) });

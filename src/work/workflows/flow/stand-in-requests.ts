@@ -5,8 +5,6 @@ import type { Value } from '../../../base/value.ts';
 import { encodeFailure } from '../failures.ts';
 import type { Workflows } from '../workflows.ts';
 
-export const standInWorkflow = 'quorate.standIn';
-
 export interface StandInRequest {
   /** The home of the run that asks. */
   readonly home: string;

@@ -166,6 +166,8 @@ export class Wait {
       );
     }
     if (signal !== undefined) failOnAbort(execution, { call, name }, signal, this.signal);
+    const mayDeadlock = timeoutMs === undefined && (send !== undefined || name.startsWith('lock '));
+    if (mayDeadlock) execution.run.store.services?.deadlocks.suspect(execution);
     if (timeoutMs === undefined) return;
     void Promise.resolve(written).then(() => {
       const since = execution.state.calls.waitingSince(call);

@@ -1,9 +1,13 @@
 /** Finds the delays of the runs in one status or one page of a list. It asks nothing twice, and reads no journal. */
 
 import { agentOfRun } from '../../../base/access/owned-ids.ts';
+import { ignoring } from '../../../base/catching.ts';
+import { isQuorateError } from '../../../base/errors.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store } from '../../../protocols/store/store.ts';
+import type { Deadlocks } from '../deadlocks/deadlocks.ts';
+import { askMs, stored, type WaitGraph } from '../deadlocks/graph.ts';
 import { decoded, failureIn, stuckError } from '../failures.ts';
 import { type Activity, activitiesSchema } from '../journal/activity.ts';
 import { definedSchema, foundSchema, type Head, maxActivities, versionsSchema } from '../journal/commands.ts';
@@ -22,8 +26,12 @@ export interface AgentFacts {
   whyOthersFail(kind: string): string | undefined;
 }
 
-/** The store of a node that has agents also knows why their calls wait. */
-export type ReaderStore = Store & { readonly agents?: AgentFacts };
+/** The store of a node also knows why the calls of agents wait, and can follow a wait out of its home. */
+export interface ReaderStore extends Store {
+  readonly agents?: AgentFacts;
+  readonly deadlocks?: Deadlocks;
+  readonly storeOfRun?: (id: string, options: ReadOptions) => Promise<ReaderStore>;
+}
 
 type Delay = delays.Delay | undefined;
 type Found = { readonly head: Head; readonly outcome?: Uint8Array | undefined };
@@ -37,6 +45,7 @@ export class DelayReader {
   readonly #heads: ReadonlyMap<string, Head>;
   readonly #running: readonly string[];
   readonly #answers = new Map<string, Promise<unknown>>();
+  #sharedGraph: WaitGraph | undefined;
 
   /** `heads` are those that the caller has read. */
   constructor(store: ReaderStore, heads: readonly Head[], options: ReadOptions | undefined) {
@@ -109,10 +118,52 @@ export class DelayReader {
     const ofChild = child === undefined ? undefined : delays.child(child, await this.#ofOther(child, depth));
     if (ofChild?.needsRepair) return ofChild;
     if (retry !== undefined) return delays.retrying(retry, failureIn(await this.#load(retry.error)));
+    const [firstLabel = '', , callee] = waits[0] ?? [];
+    const ofCall = firstLabel.startsWith('call ') ? await this.#ofCall(id, `${decoded(callee)}`, depth) : undefined;
+    const ofFirst = firstLabel.startsWith('lock ') ? await this.#ofLock(id, firstLabel) : ofCall;
+    if (ofFirst?.needsRepair) return ofFirst;
     const [label] = waits.find(([name]) => isApproval(name)) ?? (isWorking ? [] : waits[0]) ?? [];
+    if (label === firstLabel && ofFirst !== undefined) return ofFirst;
     if (label !== undefined) return delays.asking(label);
     if (isWorking) return undefined;
     return ofChild ?? (sleep && delays.sleeping(fieldOf(decoded(await this.#load(sleep)), 'until') as number));
+  }
+
+  get #graph(): WaitGraph | undefined {
+    this.#sharedGraph ??= this.#store.deadlocks?.graph(this.#options?.signal);
+    return this.#sharedGraph;
+  }
+
+  async #ofLock(id: string, label: string): Promise<Delay> {
+    const found = await this.#graph?.lockAwaitedBy(stored({ of: 'run', id, home: this.#store.home }));
+    const delay = delays.locked(label, found?.inWay ?? []);
+    // All waiters of a lock share this search, and it usually settles the matter.
+    return found && (await this.#graph?.deadlockOf(found.lock)) ? this.#orDeadlock(id, delay) : delay;
+  }
+
+  async #ofCall(id: string, callee: string, depth: number): Promise<Delay> {
+    const follow = async (): Promise<Delay> => {
+      const reader = await this.#readerOf(callee);
+      if ((await reader.#find(callee)) === undefined) return delays.callOnItsWay(callee);
+      const its = await reader.#ofOther(callee, depth);
+      const delay = delays.calling(callee, its);
+      return its === undefined ? delay : this.#orDeadlock(id, delay);
+    };
+    return (await follow().catch(ignoring(isQuorateError))) ?? delays.calleeAway(callee);
+  }
+
+  /** A status does not depend on another home, so it gives that little time. */
+  async #readerOf(id: string): Promise<DelayReader> {
+    const options = { ...this.#options, timeoutMs: askMs };
+    const store = await this.#store.storeOfRun?.(id, options);
+    if (store === undefined || store.home === this.#store.home) return this;
+    return this.#once(`home ${store.home}`, async () => new DelayReader(store, [], options));
+  }
+
+  /** A deadlock with a victim is about to be cut, and needs no repair. */
+  async #orDeadlock(id: string, delay: delays.Delay): Promise<Delay> {
+    const deadlock = await this.#graph?.deadlockOf(stored({ of: 'run', id, home: this.#store.home }));
+    return deadlock === undefined || deadlock.victim !== undefined ? delay : delays.deadlocked(delay, deadlock);
   }
 
   /** The runs that the caller has read share their queries. */

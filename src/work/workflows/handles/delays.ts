@@ -1,8 +1,10 @@
 /** Why an open run makes no progress. Its status, health, `doctor` and the dashboard all take their words from here. */
+import { agentBehind } from '../../../base/access/owned-ids.ts';
 import { didYouMean } from '../../../base/checks/known-names.ts';
 import { limitedForMs } from '../../../base/errors.ts';
 import { explainThrown, reviveThrown, type Thrown } from '../../../base/thrown.ts';
 import { rootName } from '../../homes/names.ts';
+import { type Deadlock, nameOfRun, type Stored } from '../deadlocks/graph.ts';
 import type { RunDelay } from '../workflows.ts';
 
 export type Delay = RunDelay & { readonly message: string };
@@ -34,6 +36,23 @@ export function asking(label: string): Delay {
   return delay(kind, `It waits for the ${kind} '${label.slice(kind.length + 1)}'.`);
 }
 
+const maxNamed = 3;
+
+/** `inWay` are the runs that hold the lock, or that must get their permits first. */
+export function locked(label: string, inWay: readonly Stored[]): Delay {
+  const [first] = inWay;
+  if (first === undefined) return asking(label);
+  const names = inWay.slice(0, maxNamed).map(({ id, agent }) => agent ?? agentBehind(id) ?? `run '${id}'`);
+  const more = inWay.length > maxNamed ? ' and others' : '';
+  return delay('lock', `${asking(label).message} Ahead of it: ${names.join(', ')}${more}.`, { run: first.id });
+}
+
+export const inDeadlock = ({ cycle, run }: Deadlock): string =>
+  `These wait for each other in a cycle: ${cycle.join(' → ')}. Cancel one of them, such as run '${run}'. Then let the code take locks in one order, and wait for no call that needs a lock or an agent that it holds.`;
+
+export const deadlocked = ({ kind, run }: Delay, deadlock: Deadlock): Delay =>
+  delay(kind, `A deadlock holds it up. ${inDeadlock(deadlock)}`, { run, ...broken });
+
 export const doubted = (lock: string): Delay =>
   delay('lock', `It goes on when it has the lock '${lock}' again, which may have another holder since a restore.`);
 
@@ -50,6 +69,18 @@ export const queued = (run: string, its: Delay | undefined): Delay => behind('qu
 
 export const child = (run: string, its: Delay | undefined): Delay =>
   behind('child', `It waits for its child '${run}'.`, run, its);
+
+const waitsForCall = (run: string): string => `It waits for its call of ${nameOfRun(run)}.`;
+
+export const calling = (run: string, its: Delay | undefined): Delay => behind('call', waitsForCall(run), run, its);
+
+export const callOnItsWay = (run: string): Delay =>
+  delay('call', `${waitsForCall(run)} That has not arrived yet.`, { run });
+
+export const calleeAway = (run: string): Delay =>
+  delay('call', `${waitsForCall(run)} The home of that agent does not answer. The call goes on when it is back.`, {
+    run,
+  });
 
 /** Any member may have written `until`, and the journals of 0.2.0 have none. */
 export function sleeping(until: unknown): Delay {

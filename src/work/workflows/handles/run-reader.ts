@@ -44,8 +44,15 @@ export class RunReader {
   }
 
   async find(id: string, options: OrderingOptions | undefined): Promise<Found> {
-    const answer = await this.#store.client.query({ kind: 'journal.get', id, details: true }, options);
+    const query = { kind: 'journal.get', id, ...(await this.#details(options)) };
+    const answer = await this.#store.client.query(query, options);
     return parseReply(foundSchema, accepted(answer, messages));
+  }
+
+  async #details(options: ReadOptions | undefined): Promise<{ readonly details: true; readonly links?: true }> {
+    const { client } = this.#store;
+    const hasLinks = client.isKnownToSupport('messages') || (await client.supports('messages', options));
+    return hasLinks ? { details: true, links: true } : { details: true };
   }
 
   async statusOf(found: Found, largeValues: boolean, options: OrderingOptions | undefined): Promise<WorkflowStatus> {
@@ -63,7 +70,7 @@ export class RunReader {
       ...(subject !== undefined && { subject }),
       ...(seenBy !== undefined && { seenBy }),
       ...(open !== undefined && { open }),
-      details: true,
+      ...(await this.#details(options)),
       state,
     };
     const found: WorkflowStatus[] = [];
@@ -158,5 +165,7 @@ function statusOf(head: Head, delay: Delay | undefined): WorkflowStatus {
     continued,
     rerunOf,
     rerunAs,
+    ...(head.caller && { caller: head.caller }),
+    ...(head.sent && { sent: head.sent }),
   };
 }

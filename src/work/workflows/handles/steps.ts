@@ -2,11 +2,10 @@
 import * as v from 'valibot';
 import { wholeFrom } from '../../../base/checks/arguments.ts';
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
-import { thrownIn } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import type { CommandClient } from '../../../protocols/store/store.ts';
 import { orderingOptions } from '../../../protocols/store/store.ts';
-import { decoded } from '../failures.ts';
+import { decoded, failureOf } from '../failures.ts';
 import { type Entry, isLargeValue } from '../journal/commands.ts';
 import type { Shown } from '../run/jobs.ts';
 import type { WorkflowStep } from '../step.ts';
@@ -105,7 +104,7 @@ function note(drafts: Map<number, Draft>, entry: Entry, index: number): void {
   }
 }
 
-const kinds = { event: 'event', approval: 'approval', run: 'child' } as const;
+const kinds = { event: 'event', approval: 'approval', run: 'child', call: 'call', send: 'send' } as const;
 
 function stepOf(call: number, draft: Draft, values: Map<Role, Uint8Array | number | undefined>): WorkflowStep {
   const { label, isWait, endedAt, tries } = draft;
@@ -114,16 +113,18 @@ function stepOf(call: number, draft: Draft, values: Map<Role, Uint8Array | numbe
     return typeof value === 'number' ? undefined : decoded(value);
   };
   const omittedBytes = [...values.values()].reduce<number>((sum, one) => sum + (typeof one === 'number' ? one : 0), 0);
-  const { input = read('question'), child, agoMs } = { ...(read('shown') as object) } as Partial<Shown>;
+  const { input = read('question'), child, agoMs, until } = { ...(read('shown') as object) } as Partial<Shown>;
   const notedAt = draft.values.get('shown')?.[1].at ?? draft.startedAt;
   const failure = read('error');
-  const error = failure === undefined ? undefined : thrownIn(failure);
+  const error = failure === undefined ? undefined : failureOf(failure);
   const isWithdrawn = isWait && error?.data?.['reason'] === 'withdrawn';
-  const [, prefix, rest = label] = /^(event|approval|run) (.+)$/s.exec(label) ?? [];
+  const [, prefix, rest = label] = /^(event|approval|run|call|send) (.+)$/s.exec(label) ?? [];
   // A step may have such a name, too: 'run tests'.
-  const isStep = child === undefined && !isWait && (tries !== undefined || endedAt === undefined);
+  const isStep = (child ?? until) === undefined && !isWait && (tries !== undefined || endedAt === undefined);
   const other = label === 'sleep' && tries === undefined ? 'sleep' : 'step';
   const kind = (isStep ? undefined : kinds[prefix as keyof typeof kinds]) ?? other;
+  // The validators store the id of a message as the question of a call, and as the result of a send.
+  const run = kind === 'call' ? input : kind === 'send' ? read('result') : child;
   return {
     number: call + 1,
     kind,
@@ -132,10 +133,10 @@ function stepOf(call: number, draft: Draft, values: Map<Role, Uint8Array | numbe
     startedAt: Math.min(draft.startedAt, notedAt - (typeof agoMs === 'number' ? agoMs : 0)),
     endedAt,
     tries,
-    input,
-    result: read('result'),
+    input: kind === 'call' ? undefined : input,
+    result: kind === 'send' ? undefined : read('result'),
     error: isWithdrawn ? undefined : error,
-    child: typeof child === 'string' ? child : undefined,
+    child: typeof run === 'string' ? run : undefined,
     ...(omittedBytes > 0 && { omittedBytes }),
   };
 }

@@ -158,6 +158,11 @@ export const alwaysFits = (entry: Written): boolean =>
     (isNote(entry) && entry.value === undefined) ||
     ('frees' in entry && (entry.value?.length ?? 0) <= 1));
 
+/** What waits in a home (`wait-for.ts`). A `standIn` waits for its lock, and its `principal` is the run for which it acts. */
+export const waiterSorts = ['run', 'lock', 'standIn', 'principal'] as const;
+/** The most names with which a cycle is described. */
+export const maxCycleNames = 24;
+
 const controls = ['signal', 'approve', 'cancel', 'pause', 'resume', 'undo'] as const;
 export type Control = (typeof controls)[number];
 
@@ -303,6 +308,14 @@ export const journalCommands = v.variant('kind', [
     /** A run of the subject sends this, so its limits do not refuse it. */
     hasBegun: since(8, flag),
   }),
+  /** Fails a `flow.call` that lies on this cycle of a deadlock, if it still waits for the run `callee`. */
+  v.strictObject({
+    kind: since(9, v.literal('journal.cut')),
+    id: name,
+    call,
+    callee: name,
+    cycle: v.pipe(v.array(label), v.maxLength(maxCycleNames)),
+  }),
   /** Cancels a run only if it has never had an owner, and is no message. Answers whether it did. */
   v.strictObject({ kind: since(8, v.literal('journal.withdraw')), id: name }),
   v.strictObject({ kind: v.literal('journal.delete'), id: name }),
@@ -327,8 +340,11 @@ const reading = {
   token: v.optional(whole(1)),
 };
 
+/** Asks for `caller` and `sent` in each head. */
+const links = since(9, flag);
+
 export const journalQueries = v.variant('kind', [
-  v.strictObject({ kind: v.literal('journal.get'), id: name, details: flag }),
+  v.strictObject({ kind: v.literal('journal.get'), id: name, details: flag, links }),
   v.strictObject({ kind: v.literal('journal.read'), ...reading }),
   /** Like `journal.read`, but gives only the size of all but the shortest values. */
   v.strictObject({ kind: v.literal('journal.outline'), ...reading }),
@@ -354,6 +370,7 @@ export const journalQueries = v.variant('kind', [
     state: v.optional(v.picklist(states)),
     after: v.optional(whole()),
     details: flag,
+    links,
   }),
   /** The open runs, for dry runs. */
   v.strictObject({
@@ -368,6 +385,17 @@ export const journalQueries = v.variant('kind', [
   v.strictObject({
     kind: since(8, v.literal('journal.callers')),
     ids: v.pipe(v.array(name), v.maxLength(maxActivities)),
+  }),
+  v.strictObject({
+    kind: since(9, v.literal('journal.waits')),
+    of: v.picklist(waiterSorts),
+    id: name,
+    after: v.optional(v.strictTuple([whole(), whole()])),
+  }),
+  v.strictObject({
+    kind: since(9, v.literal('journal.contended')),
+    of: v.picklist(['lock', 'run']),
+    after: v.optional(v.union([name, whole()])),
   }),
   v.strictObject({ kind: v.literal('journal.defined') }),
   v.strictObject({ kind: since(9, v.literal('journal.failedMessages')) }),
@@ -478,6 +506,9 @@ export const headSchema = v.strictObject({
   continued: v.optional(integer),
   rerunOf: v.optional(v.string()),
   rerunAs: v.optional(v.string()),
+  // These come only with `links`.
+  caller: v.optional(v.string()),
+  sent: v.optional(v.array(v.string())),
 });
 export type Head = v.InferOutput<typeof headSchema>;
 

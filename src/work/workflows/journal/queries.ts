@@ -37,6 +37,7 @@ import {
   waits,
 } from './rows/tables.ts';
 import { readWorker } from './rows/workers.ts';
+import { pageOfContended, waitsOf } from './wait-for.ts';
 
 /** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
 const maxPageBytes = 64 * 1024;
@@ -52,6 +53,8 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
   if (query.kind === 'journal.open') return done(pageOfOpenRuns(rows, query));
   if (query.kind === 'journal.activity') return done(activitiesOf(rows, query.ids));
+  if (query.kind === 'journal.waits') return done(waitsOf(rows, query));
+  if (query.kind === 'journal.contended') return done(pageOfContended(rows, query));
   if (query.kind === 'journal.callers')
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));
   if (query.kind === 'journal.failedMessages') return done(failedMessages(rows));
@@ -72,7 +75,7 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   }
   const last = run.ended === undefined ? run.refusal : run.length - 1;
   const outcome = last === undefined ? firstInQueue(rows, run) : entryAt(rows, run, last).value;
-  return done({ head: headOf(rows, run, query.details), ...(outcome !== undefined && { outcome }) });
+  return done({ head: headOf(rows, run, query), ...(outcome !== undefined && { outcome }) });
 }
 
 /** Returns whether the run and its ancestors are open, up to a durable call. */
@@ -88,7 +91,7 @@ function firstInQueue(rows: RowReader, run: Run): Uint8Array | undefined {
   return first === undefined ? undefined : encodeValue(readRun(rows, first)?.id);
 }
 
-function headOf(rows: RowReader, run: Run, details: boolean | undefined): Head {
+function headOf(rows: RowReader, run: Run, { details, links }: Pick<Listing, 'details' | 'links'>): Head {
   const { id, workflow, version, owner, startedAt, lastAt, settled, ended } = run;
   const first = firstWaits(rows, run);
   const parent = details && run.parent !== undefined ? readRun(rows, run.parent) : undefined;
@@ -114,6 +117,8 @@ function headOf(rows: RowReader, run: Run, details: boolean | undefined): Head {
       rerunOf: run.rerunOf,
       rerunAs: run.rerunAs,
     }),
+    ...(links && run.sender && { caller: run.sender.run }),
+    ...(links && run.sent && { sent: run.sent }),
   };
 }
 
@@ -163,7 +168,7 @@ function pageOfRuns(rows: RowReader, query: Listing): Value {
     visited = number;
     rowsLeft -= run === undefined ? 1 : 2;
     if (!isWanted) continue;
-    const head = headOf(rows, run, query.details);
+    const head = headOf(rows, run, query);
     runs.push(head);
     next = number;
     room -= encodeValue(head).length;

@@ -5,9 +5,9 @@
 import { noNode } from '../../../base/identity/node-id.ts';
 import { grace, graceMs, graceTopic } from '../../../protocols/coordination/primitives/locks/grace.ts';
 import { idOfCall } from '../../../protocols/coordination/primitives/locks/rules.ts';
-import { LockReader } from '../../../protocols/coordination/primitives/locks/store.ts';
+import { type LockEntry, LockReader } from '../../../protocols/coordination/primitives/locks/store.ts';
 import { type RowContext, type RowReader, table } from '../../../protocols/store/declare.ts';
-import { findRun } from './rows/run.ts';
+import { findRun, type Run } from './rows/run.ts';
 import { doubts } from './rows/tables.ts';
 import type { Standing } from './stand-in-commands.ts';
 
@@ -62,13 +62,16 @@ export function reclaim(id: string, { rows, forward }: RowContext): void {
   if (run !== undefined) forward({ kind: 'grant.reclaim' }, noNode, { call: [run.number, lockCall], run: id });
 }
 
+export const lockOfStandIn = (rows: RowReader, { number }: Run): LockEntry | undefined =>
+  new LockReader(rows).lock(noNode, idOfCall([number, lockCall]));
+
 export function standingOf(rows: RowReader, id: string): Standing {
   const run = findRun(rows, id);
   if (run === undefined) return 'missing';
   if (run.undoing !== undefined) return 'failed';
   if (run.inOrder > 0) return 'freed';
   if (run.ended !== undefined) return 'done';
-  const token = new LockReader(rows).lock(noNode, idOfCall([run.number, lockCall]))?.token;
+  const token = lockOfStandIn(rows, run)?.token;
   if (token === undefined) return 'open';
   if (token === 0) return 'queued';
   return rows.has(doubts, [run.number, lockCall]) ? 'unconfirmed' : token;

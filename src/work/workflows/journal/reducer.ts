@@ -13,6 +13,7 @@
  * - No command, query or deadline touches more rows because there are more runs, or because a run is longer.
  */
 
+import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import {
@@ -86,7 +87,7 @@ import { noteTerms, stepAside } from './rows/inboxes.ts';
 import { takesLarge } from './rows/large-runs.ts';
 import { linePrefix } from './rows/lines.ts';
 import { findRun, payerOf, type Run, readRun } from './rows/run.ts';
-import { spent } from './rows/tables.ts';
+import { callees, calls, part, spent } from './rows/tables.ts';
 import { firstOpenOf } from './rows/turns.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
@@ -261,7 +262,7 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
 function performOnRun(
   change: Change,
   node: NodeId,
-  command: Command<'append' | 'hold' | 'delete' | 'rerun' | 'tell' | 'withdraw'>,
+  command: Command<'append' | 'hold' | 'cut' | 'delete' | 'rerun' | 'tell' | 'withdraw'>,
 ): Answer {
   const { id } = command;
   const run = change.runs.find(id);
@@ -269,6 +270,7 @@ function performOnRun(
   if (command.kind === 'journal.append') return append(change, node, run, command);
   if (command.kind === 'journal.hold')
     return notOwnedBy(change, node, run, command) ?? hold(change, node, run, command);
+  if (command.kind === 'journal.cut') return cut(change, node, run, command);
   if (command.kind === 'journal.delete') return remove(change, run);
   if (command.kind === 'journal.withdraw') return withdraw(change, node, run);
   if (command.kind === 'journal.rerun') return rerun(change, node, run, command);
@@ -393,6 +395,18 @@ function timeOut(change: Change, run: Run): void {
   if (run.length === length) return;
   tellOwner(change, run);
   context.emit(runTopic(run.id), true);
+}
+
+/** Cuts a deadlock. The callee is cancelled, because it could begin the cycle again. */
+function cut(change: Change, node: NodeId, run: Run, { call, callee, cycle }: Command<'cut'>): Answer {
+  const { rows, date } = change;
+  const wait = rows.get(calls, [run.number, part.call, call]);
+  const isOpen = run.ended === undefined && rows.get(callees, [run.number, call])?.id === callee;
+  if (!isOpen || typeof wait !== 'object') return done();
+  add(rows, run, { kind: 'failed', at: date, node, call, name: wait[1], value: encodeValue({ deadlock: cycle }) });
+  free(change, run, call);
+  watchTimeouts(change, run);
+  return announce(change, run);
 }
 
 function applyControl(

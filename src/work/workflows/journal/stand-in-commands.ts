@@ -2,6 +2,8 @@
 import * as v from 'valibot';
 import { bytes, name, since, storedValue, whole } from '../../../protocols/store/declare.ts';
 
+export const standInWorkflow = 'quorate.standIn';
+
 /** Has an event, whose key is the id of the stand-in, when a holding is freed. */
 export const freedTopic = 'standIns/freed';
 /** Has an event when a holding has a new stand-in, which no run will start. */

@@ -7,7 +7,7 @@ import { type Finding, fail } from '../../../base/reporting/finding.ts';
 import { graceTopic } from '../../../protocols/coordination/primitives/locks/grace.ts';
 import { type Following, isExpected, isReleased, parseReply, unwrap } from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../homes/homes.ts';
-import { type StandInRequest, standInWorkflow } from '../flow/stand-in-requests.ts';
+import type { StandInRequest } from '../flow/stand-in-requests.ts';
 import {
   awaitedPage,
   type Belief,
@@ -15,6 +15,7 @@ import {
   delegationReply,
   pageSize,
   replacedTopic,
+  standInWorkflow,
   standingsReply,
 } from '../journal/stand-in-commands.ts';
 import type { Workflows } from '../workflows.ts';

@@ -16,8 +16,8 @@ import { encodeFailure } from '../failures.ts';
 import { resendForever } from '../flow/claims.ts';
 import type { Coordinator } from '../flow/coordinating.ts';
 import { partsOfFlow } from '../flow/flow.ts';
-import { type StandInOutcome, type StandInRequest, standInWorkflow } from '../flow/stand-in-requests.ts';
-import { freedTopic } from '../journal/stand-in-commands.ts';
+import type { StandInOutcome, StandInRequest } from '../flow/stand-in-requests.ts';
+import { freedTopic, standInWorkflow } from '../journal/stand-in-commands.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import type { Workflows } from '../workflows.ts';
 

@@ -427,6 +427,14 @@ export class Execution implements RunControl, Tenure {
     return occupationOf(this.state, this.#activity);
   }
 
+  get rest(): Tenure['rest'] {
+    const { state } = this;
+    const isBusy = this.isDelivering || this.written() !== undefined;
+    if (isBusy || !isLevel(state) || state.phase !== 'running') return undefined;
+    const { awaited: children, isListening } = this.#activity;
+    return { length: state.delivered, open: state.calls.open, children, isListening };
+  }
+
   get #activity(): Activity {
     return {
       isBusy: this.isDelivering || this.#journal.written() !== undefined || this.#jobs?.owesNote === true,

@@ -14,7 +14,7 @@ import { zoneIn } from '../../homes/names.ts';
 import { kindAbove } from '../../host-rules.ts';
 import type { StepContext, StepOptions } from '../calls.ts';
 import { notOwner } from '../failures.ts';
-import type { FlowServices } from '../flow-services.ts';
+import type { FlowServices, WaitingRun } from '../flow-services.ts';
 import type { Entry, Head, NextCall, Written } from '../journal/commands.ts';
 import type { Terms } from '../journal/messages/message.ts';
 import type { CallTerms } from './core/calls.ts';
@@ -98,7 +98,7 @@ export interface Outcomes {
   delete(key: string): void;
 }
 
-export interface Tenure {
+export interface Tenure extends Pick<WaitingRun, 'rest'> {
   readonly id: string;
   readonly run: OwnedRun;
   readonly state: Readonly<RunState>;

@@ -10,7 +10,7 @@ import type { WholeEntry, Written } from '../commands.ts';
 import type { Change } from '../rows/change.ts';
 import { add, entryAt } from '../rows/entries.ts';
 import { payerOf, payerWith, type Run } from '../rows/run.ts';
-import { callees, releases, staged } from '../rows/tables.ts';
+import { callees, type Letter, releases, staged } from '../rows/tables.ts';
 import { type MessageOf, maxReleased, messageIdOf, type Outgoing, type Sends } from './message.ts';
 import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
 
@@ -37,10 +37,25 @@ export function sendNow(change: Change, run: Run, entry: WholeEntry, outgoing: O
   run.callees += 1;
 }
 
+/** A head links to so many of the messages that left with its end. */
+const maxSentShown = 16;
+
+const idsShown = (letters: IteratorObject<Pick<Letter, 'message'>>): string[] =>
+  Array.from(letters.take(maxSentShown), ({ message }) => message.id);
+
 export function sendAtEnd(change: Change, run: Run, sends: Sends): void {
-  if (typeof sends !== 'number')
-    for (const [index, one] of sends.entries()) post(change, run, callOf(change, run, one, `end ${index}`), one.route);
-  else if (run.hasStaged) releaseStaged(change, run, sends);
+  if (typeof sends !== 'number') {
+    const letters = sends.map((one, index) => ({
+      message: callOf(change, run, one, `end ${index}`),
+      route: one.route,
+    }));
+    run.sent = idsShown(letters.values());
+    for (const { message, route } of letters) post(change, run, message, route);
+  } else if (run.hasStaged) {
+    const letters = change.rows.range(staged, [run.number]).take(sends);
+    run.sent = idsShown(letters.map(([, letter]) => letter));
+    releaseStaged(change, run, sends);
+  }
 }
 
 /** Each owner stages all messages anew, over those of the owner before it. */

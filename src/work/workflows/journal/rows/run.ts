@@ -127,6 +127,8 @@ export interface Run {
   home: string | undefined;
   /** It has rows in `staged` that are not being released yet. */
   hasStaged: boolean;
+  /** The ids of the first messages that left with the end, for which there are no entries. */
+  sent: string[] | undefined;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -195,6 +197,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   sender: undefined,
   home: undefined,
   hasStaged: false,
+  sent: undefined,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -209,7 +212,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
-  run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged,
+  run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged, run.sent,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -240,6 +243,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   isSuspended: at[55] ?? false, parkedDate: at[56],
   isKeyless: at[57] ?? false, isInLine: at[58] ?? false, place: at[59],
   callees: at[60] ?? 0, sender: at[61], home: at[62], hasStaged: at[63] ?? false,
+  sent: at[64],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));

@@ -1,0 +1,124 @@
+/**
+ * Decides when a node searches for deadlocks, and cuts those that have a `flow.call`.
+ *
+ * The wait that closes a cycle begins on a run's owner, so the owner searches from there a few times. Validators find
+ * what that misses, as after a crash, under load, or while all involved sleep: they sweep what has a queue.
+ */
+
+import { reportUnless } from '../../../base/catching.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import { OwnContext } from '../../../base/runtime/own-context.ts';
+import { isExpected, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
+import type { Homes } from '../../homes/homes.ts';
+import type { DeadlockWatch, WaitingRun } from '../flow-services.ts';
+import { contendedPage } from '../journal/wait-for.ts';
+import { type Deadlock, type Stored, stored, WaitGraph } from './graph.ts';
+import { type LiveParts, LiveWaits } from './live-waits.ts';
+
+/** The pauses before the searches from one run, in milliseconds. The later ones find a message that was on its way. */
+const pausesMs = [200, 800, 3_000];
+/** A node begins at most so many of these searches in a second, so that a backlog of waiting runs costs little. */
+const maxSearchesPerSecond = 50;
+/** The most deadlocks that a sweep keeps in sight. */
+const maxKept = 50;
+
+export class Deadlocks implements DeadlockWatch {
+  readonly live: LiveWaits;
+  readonly #homes: Homes;
+  /** A search must not count as a call or a command of the code that has begun to wait. */
+  readonly #context = new OwnContext();
+  readonly #suspects = new Map<WaitingRun, { readonly alarm: Alarm; searches: number }>();
+  #budget = { until: 0, left: 0 };
+
+  constructor(homes: Homes, parts: LiveParts) {
+    this.#homes = homes;
+    this.live = new LiveWaits(parts);
+  }
+
+  graph(signal?: AbortSignal): WaitGraph {
+    return new WaitGraph(this.#homes, this.live, signal);
+  }
+
+  onWait(run: WaitingRun): void {
+    this.live.addRun(run);
+  }
+
+  suspect(run: WaitingRun): void {
+    if (run.over.aborted) return;
+    this.live.addRun(run);
+    if (!this.#suspects.has(run)) {
+      const alarm = new Alarm(this.#homes.root.store.clock, () => this.#context.run(this.#searchFrom, this, run));
+      this.#suspects.set(run, { alarm, searches: 0 });
+      run.over.listen(() => {
+        alarm.cancel();
+        this.#suspects.delete(run);
+      });
+    }
+    this.#searchLater(run, 0);
+  }
+
+  #searchLater(run: WaitingRun, searches: number): void {
+    const suspect = this.#suspects.get(run);
+    if (suspect === undefined) return;
+    suspect.searches = searches;
+    suspect.alarm.set(this.#homes.root.store.clock.now() + (pausesMs[searches] ?? Number.POSITIVE_INFINITY));
+  }
+
+  #searchFrom(run: WaitingRun): void {
+    const { clock, onError } = this.#homes.root.store;
+    this.#searchLater(run, (this.#suspects.get(run)?.searches ?? 0) + 1);
+    if (clock.now() >= this.#budget.until) this.#budget = { until: clock.now() + 1_000, left: maxSearchesPerSecond };
+    if (this.#budget.left === 0 || run.rest === undefined) return;
+    this.#budget.left -= 1;
+    const cutting = this.findUncut(this.graph(), stored({ of: 'run', id: run.id }));
+    void cutting.catch(reportUnless(onError, `looking for a deadlock of run '${run.id}'`, isExpected));
+  }
+
+  /** Cuts the deadlock that holds up a waiter, or returns it if this node cannot. */
+  async findUncut(graph: WaitGraph, start: Stored): Promise<Deadlock | undefined> {
+    const deadlock = await graph.deadlockOf(start);
+    if (deadlock?.victim === undefined) return deadlock;
+    const { caller, number: call, callee } = deadlock.victim;
+    const command = { kind: 'journal.cut', id: caller.id, call, callee, cycle: deadlock.cycle };
+    // Only its hosts and validators may act for a kind that names its hosts.
+    const answer = await this.#homes.at(caller.home).store.client.submit(command);
+    return answer.ok ? undefined : deadlock;
+  }
+}
+
+/** Goes round the contended locks and queues of one home, a page of each at a time. It reads this validator's own state. */
+export class Sweep {
+  readonly #deadlocks: Deadlocks;
+  readonly #store: Store;
+  readonly #cursors = new Map<'lock' | 'run', string | number | undefined>();
+  /** Where the last look has found deadlocks. */
+  #kept: readonly Stored[] = [];
+
+  constructor(deadlocks: Deadlocks, store: Store) {
+    this.#deadlocks = deadlocks;
+    this.#store = store;
+  }
+
+  /** Returns the deadlocks that need an operator: those of earlier looks that still exist, and new ones. */
+  async look(): Promise<Deadlock[]> {
+    const starts = [...this.#kept, ...(await this.#nextPage('lock')), ...(await this.#nextPage('run'))];
+    const graph = this.#deadlocks.graph();
+    const found = new Map<string, { readonly start: Stored; readonly deadlock: Deadlock }>();
+    for (const start of starts) {
+      const deadlock = await this.#deadlocks.findUncut(graph, start);
+      if (deadlock !== undefined && found.size < maxKept) found.set(deadlock.run, { start, deadlock });
+    }
+    this.#kept = Array.from(found.values(), ({ start }) => start);
+    return Array.from(found.values(), ({ deadlock }) => deadlock);
+  }
+
+  async #nextPage(of: 'lock' | 'run'): Promise<Stored[]> {
+    const { client, home } = this.#store;
+    const local = { consistency: 'local' } as const;
+    if (!(await client.supports('deadlocks', local))) return [];
+    const answer = await client.query({ kind: 'journal.contended', of, after: this.#cursors.get(of) }, local);
+    const { ids, next } = parseReply(contendedPage, unwrap(answer));
+    this.#cursors.set(of, next);
+    return ids.map((id) => stored({ of, id, home }));
+  }
+}
