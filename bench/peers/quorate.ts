@@ -37,6 +37,7 @@ export const quorateRemote: System<Counters> = {
 };
 
 async function connect(address: string): Promise<Client> {
+  const { playersOn } = await import('./quorate-players.ts');
   const { createMesh } = await import('../../src/index.ts');
   const { counter } = await import('./quorate-counter.ts');
   const mesh = await createMesh({ mode: 'cluster', ...JSON.parse(address) });
@@ -60,6 +61,7 @@ async function connect(address: string): Promise<Client> {
       const counters = mesh.agents.host(counter);
       return (key) => counters.get(key)[method]();
     },
+    players: (onLastHit) => playersOn(mesh, onLastHit),
     runOptimistic: async (steps) => (await optimistic.start(steps)).result(),
     run: async (steps) => (await workflow.start(steps)).result(),
   };

@@ -2,7 +2,7 @@
  * One Restate server with one partition. Restate pushes work, and has no queue to take from. So a queue is as many
  * virtual objects as the concurrency, each held up by a first call until the work begins.
  */
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer, connect as dial } from 'node:http2';
 import type { AddressInfo } from 'node:net';
@@ -12,13 +12,15 @@ import { freePort } from '../harness.ts';
 import { firstMissing, folderOf, load } from './installed.ts';
 import { hasOnlyLoopback } from './loopback.ts';
 import { inParallel, until } from './loops.ts';
-import type { Client, Input, System } from './system.ts';
+import type { Ball, Client, Input, System } from './system.ts';
 
 interface Context {
   readonly key: string;
   get<Value>(name: string): Promise<Value | null>;
   set(name: string, value: unknown): void;
   run<Result>(name: string, code: () => Result): Promise<Result>;
+  objectClient(definition: object, key: string): { relay(hops: number): Promise<number> };
+  objectSendClient(definition: object, key: string): { hit(ball: Ball): void };
 }
 
 interface Library {
@@ -68,6 +70,22 @@ export const restate: System = {
   connect,
 };
 
+const rallies = new EventEmitter<{ lastHit: [] }>();
+const hits = async (context: Context): Promise<number> => (await context.get<number>('hits')) ?? 0;
+const player = {
+  name: 'player',
+  handlers: {
+    async hit(context: Context, { partner, left }: Ball): Promise<void> {
+      context.set('hits', (await hits(context)) + 1);
+      if (left === 0) rallies.emit('lastHit');
+      else context.objectSendClient(player, partner).hit({ partner: context.key, left: left - 1 });
+    },
+    relay: async (context: Context, hops: number): Promise<number> =>
+      hops === 0 ? 0 : 1 + (await context.objectClient(player, `link-${hops}`).relay(hops - 1)),
+    hits,
+  },
+};
+
 /** Serves the handlers, and tells Restate where they are. */
 async function deploy(admin: string, queues: ReadonlyMap<string, Lanes>): Promise<void> {
   process.env['RESTATE_LOGGING'] = 'ERROR';
@@ -101,6 +119,7 @@ async function deploy(admin: string, queues: ReadonlyMap<string, Lanes>): Promis
   };
   const services = [
     object({ name: 'counter', handlers: { add, addPlain } }),
+    object(player),
     object({ name: 'lane', handlers }),
     workflow({ name: 'steps', handlers: { run } }),
   ];
@@ -140,6 +159,14 @@ async function connect(urls: string): Promise<Client> {
           await inParallel(count, count, (n) => post(`/lane/${name}-${n}/end`));
           return lanes.begun;
         },
+      };
+    },
+    players(onLastHit) {
+      rallies.on('lastHit', onLastHit);
+      return {
+        hit: (key, ball) => post(`/player/${key}/hit`, ball),
+        hits: async (key) => Number(await post(`/player/${key}/hits`)),
+        relay: async (hops) => Number(await post('/player/first/relay', hops)),
       };
     },
     counters: (method) => async (key) => Number(await post(`/counter/${key}/${method}`)),

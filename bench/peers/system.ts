@@ -15,6 +15,23 @@ export interface Client extends Counters {
   run(steps: number): Promise<number>;
   /** The same, but a step goes on before its result is stored. */
   readonly runOptimistic?: Client['run'];
+  players?(onLastHit: () => void): Players;
+}
+
+export interface Ball {
+  readonly partner: string;
+  /** How many messages are still to be sent. */
+  readonly left: number;
+}
+
+/** Objects that send each other durable messages. */
+export interface Players {
+  /** A player counts the hit in its state, and sends the ball to its partner without waiting. */
+  hit(key: string, ball: Ball): Promise<unknown>;
+  /** Resolves with a player's count, once its earlier calls are stored. */
+  hits(key: string): Promise<number>;
+  /** Each player of a chain calls the next, and adds 1 to the result. */
+  relay(hops: number): Promise<number>;
 }
 
 /** `add` runs one step, if the system has steps. `addPlain` runs none. */

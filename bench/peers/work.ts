@@ -1,4 +1,4 @@
-/** The work of `bench/peers.ts` and `bench/chat.ts`. It is the same for all systems. */
+/** The work of the benchmarks `peers`, `chat` and `messages`. It is the same for all systems. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { quantile } from '../harness.ts';
 import { inParallel, until } from './loops.ts';
@@ -21,6 +21,8 @@ export interface Figures {
   readonly workflowsPerSec?: number;
   readonly callsPerSec?: number;
   readonly callMs?: number;
+  readonly sendsPerSec?: number;
+  readonly hopMs?: number;
 }
 
 export const parts = {
@@ -48,6 +50,7 @@ export const parts = {
   },
   objects: (client: Counters, { seconds }: Sizes): Promise<Figures> => callFigures(client, 'add', seconds),
   plainObjects: (client: Counters, { seconds }: Sizes): Promise<Figures> => callFigures(client, 'addPlain', seconds),
+  messages: (client: Client, _sizes: Sizes): Promise<Figures> => messageFigures(client),
 };
 export type Part = keyof typeof parts;
 
@@ -116,6 +119,38 @@ async function callsPerSec(
     }
   });
   return (calls * 1_000) / (performance.now() - began);
+}
+
+const pairs = 64;
+const sendsPerRally = 79;
+const hopsPerChain = 10;
+const chains = 20;
+
+/** Each pair has one message under way at a time, and so has the chain. */
+async function messageFigures(client: Client): Promise<Figures> {
+  let rallies = 0;
+  let lastHits = 0;
+  const players = client.players?.(() => lastHits++);
+  if (players === undefined) return {};
+  const rally = async (): Promise<void> => {
+    rallies += 1;
+    await inParallel(pairs, pairs, (n) => players.hit(`a-${n}`, { partner: `b-${n}`, left: sendsPerRally }));
+    await until('The last hit', () => lastHits >= rallies * pairs, 5);
+    await inParallel(pairs, pairs, async (n) => {
+      const hits = await players.hits(`b-${n}`);
+      if (2 * hits !== rallies * (sendsPerRally + 1))
+        throw new Error(`After ${rallies} rallies, a player has ${hits}.`);
+    });
+  };
+  const relay = (): Promise<void> =>
+    inParallel(chains, 1, async () => {
+      const hops = await players.relay(hopsPerChain);
+      if (hops !== hopsPerChain) throw new Error(`A chain of ${hopsPerChain} calls returned ${hops}.`);
+    });
+  await rally();
+  const sendsPerSec = (pairs * sendsPerRally * 1_000) / (await medianMs(rally));
+  await relay();
+  return { sendsPerSec, hopMs: (await medianMs(relay)) / (chains * hopsPerChain) };
 }
 
 async function medianMs(work: () => Promise<void>): Promise<number> {
