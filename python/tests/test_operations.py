@@ -18,6 +18,7 @@ from quorate._line import Line
 LEFT_OUT = {
     "They run the mesh, which the command does.": """
         status outbox members members/end homes/close homes/open homes/forget homes/unset
+        channels/list channels/acknowledge channels/discard
         watch storage monitors limits/resume
         validators/list validators/add validators/remove validators/replace
         tasks/pause tasks/resume tasks/groups tasks/limit""",

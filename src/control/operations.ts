@@ -15,6 +15,7 @@ import { barrier } from './operations/barrier.ts';
 import { barriers } from './operations/barriers.ts';
 import { breakers } from './operations/breakers.ts';
 import { call, calls } from './operations/call.ts';
+import { channels } from './operations/channels.ts';
 import { claims } from './operations/claims.ts';
 import { doctor } from './operations/doctor.ts';
 import { documents } from './operations/documents.ts';
@@ -53,6 +54,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     members,
     endMember,
     ...homes,
+    ...channels,
     ...access,
     ...forGranted(operationNamed),
     agents,
@@ -90,6 +92,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
 export const groups: Readonly<Record<string, string>> = {
   access: 'grant and revoke access, and rotate keys',
   homes: 'show the sites, regions and shards in which agents live',
+  channels: 'show the messages that wait between homes',
   tasks: 'add, inspect and manage tasks and their queues',
   validators: 'show and change the validators',
   map: 'read and write shared key-value maps',

@@ -1,6 +1,7 @@
 /** The dashboard page, which shows the state of a node's mesh. */
 import { render } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { Channels } from './channels.tsx';
 import { Decisions } from './decisions.tsx';
 import { Homes } from './homes.tsx';
 import type { LinkState } from './link.ts';
@@ -93,6 +94,7 @@ function App() {
               <Now isLost={link === 'lost'} />
               <Nodes />
               <Homes />
+              <Channels />
               <Held />
               <Decisions />
               <Work />

@@ -11,9 +11,15 @@ import { runtimeFolder } from './runtime-folder.ts';
 it('show a home, change its validators, and say what to do when it is gone', async () => {
   const [runtime, folder] = [runtimeFolder('quorate-homes-'), await directory()];
   onTestFinished(() => runtime.remove());
-  const till = defineAgent({ name: 'till', home: 'zone', actions: { sell: () => 1 } });
+  const ledger = defineAgent({ name: 'ledger', actions: { count: () => 1 } });
+  const till = defineAgent({
+    name: 'till',
+    home: 'zone',
+    actions: { sell: ({ send }) => send(ledger, 'all').count() },
+  });
   const at = (name: string) => ({ name, dataDir: join(folder, name) });
   const office = await node({ ...at('office'), coordination: { validators: ['self'] } });
+  office.agents.host(ledger);
   const paris = await beside([office], { ...at('paris'), home: 'eu' });
   await paris.agents.host(till).get('eu/1').sell();
   const rome = await beside([office], { ...at('rome'), home: 'eu' });
@@ -23,6 +29,9 @@ it('show a home, change its validators, and say what to do when it is gone', asy
   const out = async (line: string, name?: string) => (await quorate(line, name)).out;
 
   expect(await out('homes')).toMatch(/^eu +up +paris +1 .* of .*till \(1\)$/m);
+  await expect.poll(() => out('channels --home eu')).toMatch(/^eu → \(root\) +0 /m);
+  expect(await out('channels acknowledge eu')).toBe('The channel to eu has no losses.\n');
+  expect(await out('channels discard till/ue/1')).toBe('Discarded 0 messages.\n');
   expect(await out('homes close eu')).toBe('New keys no longer go to eu.\n');
   expect(await out('homes')).toMatch(/^eu +up, closed /m);
   expect((await quorate('homes close ue')).err).toContain("no shard 'ue'");

@@ -36,6 +36,9 @@ export interface ChannelLoss {
   readonly receiver?: string | undefined;
 }
 
+/** Returns false for a young backlog, which may only be a burst, or a restart of its receiver. */
+export const isLate = ({ ageMs }: ChannelStatus): boolean => ageMs >= 30_000;
+
 const messages = (count: number): string => (count === 1 ? '1 message' : `${count} messages`);
 
 const targetOf = ({ to }: ChannelStatus): string =>
@@ -55,4 +58,14 @@ export function detailsOfLoss({ since, until, receiver }: ChannelLoss): string {
   const text = (date: number): string => new Date(date).toJSON();
   const span = since === 0 ? `up to ${text(until)}` : `from ${text(since)} to ${text(until)}`;
   return `They were sent ${span}${receiver === undefined ? '' : `, the first to '${receiver}'`}.`;
+}
+
+/** Returns sentences on why a channel waits, and on what it has lost. */
+export function notesOn(status: ChannelStatus): string[] {
+  const { receiver, why, losses } = status;
+  return [
+    ...(receiver === undefined ? [] : [`The oldest message is for '${receiver}'.`]),
+    ...(why === undefined ? [] : [why]),
+    ...losses.map((loss) => `Not acknowledged: ${lossInWords(status, loss)}. ${detailsOfLoss(loss)}`),
+  ];
 }

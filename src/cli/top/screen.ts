@@ -4,7 +4,9 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
 import {
+  backlogOfChannel,
   censusOf,
+  channelInWords,
   holderInWords,
   homeInWords,
   kindInWords,
@@ -12,6 +14,7 @@ import {
   stateOfHome,
   ticksInWords,
   toneOf,
+  toneOfChannel,
   toneOfHome,
   toneOfSchedule,
 } from '../../control/overview/words.ts';
@@ -192,7 +195,7 @@ function runRow(
 }
 
 function aside(
-  { events, agreement, members, storage = [], homes = [] }: Overview,
+  { events, agreement, members, storage = [], homes = [], channels = [] }: Overview,
   width: number,
   now: number,
 ): string[] {
@@ -226,6 +229,9 @@ function aside(
           },
           width,
         ),
+    ),
+    ...few('Channels', channels, (one) =>
+      row({ tone: toneOfChannel(one), name: channelInWords(one), about: backlogOfChannel(one) }, width),
     ),
     ...storage.flatMap((usage) =>
       section(`Storage${usage.scope === 'cluster' ? '' : ` of this ${usage.scope}`}: ${inUse(usage)}`, [

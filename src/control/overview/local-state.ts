@@ -91,6 +91,11 @@ export function homesOf({ homes }: Mesh): Overview['homes'] {
   return all.length > 1 ? all : [];
 }
 
+export function channelsOf(mesh: Mesh): Overview['channels'] {
+  const { channels = [] } = mesh.health();
+  return channels.toSorted((a, b) => b.losses.length - a.losses.length || b.ageMs - a.ageMs);
+}
+
 export function storageOf({ coordination, mode }: Status): Overview['storage'] {
   const own = mode === 'hybrid' ? 'zone' : 'home';
   return Object.entries({ cluster: coordination, [own]: coordination.zone }).flatMap(([scope, group]) => {

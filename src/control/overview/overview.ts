@@ -2,6 +2,7 @@
  * The reply of the `top` operation, which the dashboard page and `quorate top` display. Nodes are identified by id, and
  * `members` has their names.
  */
+import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { Value } from '../../base/value.ts';
 
 /** All parts of the overview. The first reply has every part, and later replies have only the changed ones. */
@@ -17,6 +18,8 @@ export interface Overview {
   readonly members: readonly MemberRow[];
   /** The root first. Empty if there is no other. */
   readonly homes: readonly HomeRow[];
+  /** The channels from the homes that the queried node validates, worst first. */
+  readonly channels: readonly ChannelStatus[];
   /** The homes that did not answer, and so are missing from `kinds`, `runs` and `decisions`. */
   readonly absent: readonly string[];
   readonly agents: readonly AgentRow[];

@@ -21,6 +21,7 @@ import {
   agentsOf,
   breakersOf,
   callsOf,
+  channelsOf,
   homesOf,
   limitsOf,
   membersOf,
@@ -173,6 +174,7 @@ class OverviewPoller {
     this.#set('node', nodeOf(status));
     this.#set('members', membersOf(this.#mesh, this.#value('members') ?? [], this.#value('agreement')));
     this.#set('homes', homesOf(this.#mesh));
+    this.#set('channels', channelsOf(this.#mesh));
     // Agent records are slow to read in large meshes and rarely change, so they are read only after a change.
     if (this.#agentsChanged) this.#set('agents', agentsOf(this.#mesh));
     this.#agentsChanged = this.#mesh.agents.list().some(({ state }) => state !== 'running' && state !== 'ended');

@@ -1,5 +1,6 @@
 /** Phrases and colours that the command line and the dashboard share. Pure. */
 
+import { type ChannelStatus, isLate } from '../../base/reporting/channel-status.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import type { AgentRow, GroupLimits, Hold, HomeRow, KindRow, Overview, RunRow, ScheduleRow } from './overview.ts';
 
@@ -43,6 +44,15 @@ export const kindInWords = ({ agents, awake }: KindRow): string =>
   `${awake.toLocaleString('en-US')} awake, ${(agents - awake).toLocaleString('en-US')} asleep`;
 
 export const homeInWords = (name: string): string => (name === '' ? '(root)' : name);
+
+export const channelInWords = ({ from, to }: ChannelStatus): string =>
+  `${homeInWords(from)} → ${to === undefined ? '(unknown)' : homeInWords(to)}`;
+
+export const backlogOfChannel = ({ backlog, ageMs }: ChannelStatus): string =>
+  backlog === 0 ? 'nothing waits' : `${backlog} waiting, up to ${duration(ageMs)}`;
+
+export const toneOfChannel = (channel: ChannelStatus): Tone =>
+  channel.losses.length > 0 ? 'bad' : isLate(channel) || channel.why !== undefined ? 'doubtful' : 'good';
 
 /** Says which homes a list lacks. Returns undefined if it is whole. */
 export function absenceInWords(absent: readonly string[] = []): string | undefined {

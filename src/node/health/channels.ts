@@ -1,17 +1,20 @@
 /** What health says about the channels of one group. The findings are warnings, because a restart would not help. Pure. */
-import { backlogInWords, type ChannelStatus, detailsOfLoss, lossInWords } from '../../base/reporting/channel-status.ts';
+import {
+  backlogInWords,
+  type ChannelStatus,
+  detailsOfLoss,
+  isLate,
+  lossInWords,
+} from '../../base/reporting/channel-status.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { rootName } from '../../work/homes/names.ts';
-
-/** A younger backlog may only be a burst, or a restart of its receiver. */
-const reportedAfterMs = 30_000;
+import { asWord } from './storage.ts';
 
 const andMore = (count: number): string => (count > 1 ? `; 'quorate channels' shows ${count - 1} more` : '');
 
-/** A key may come from a client, and an operator may paste the command into a shell. */
 function commandFor({ from }: ChannelStatus, verb: string, name = ''): string {
-  return `quorate channels ${verb} '${name.replaceAll("'", "'\\''")}'${from === rootName ? '' : ` --home ${from}`}`;
+  return `quorate channels ${verb} ${name === rootName ? "''" : asWord(name)}${from === rootName ? '' : ` --home ${from}`}`;
 }
 
 export const channelFindings = (statuses: readonly ChannelStatus[]): Finding[] => [
@@ -21,7 +24,7 @@ export const channelFindings = (statuses: readonly ChannelStatus[]): Finding[] =
 
 /** Only the advice names an agent, because `found` also goes to the other homes. */
 function ofBacklogs(statuses: readonly ChannelStatus[]): Finding[] {
-  const late = statuses.filter(({ ageMs }) => ageMs >= reportedAfterMs).sort((a, b) => b.ageMs - a.ageMs);
+  const late = statuses.filter(isLate).sort((a, b) => b.ageMs - a.ageMs);
   const [oldest] = late;
   if (oldest === undefined) return [];
   const { to, receiver, why = 'They are being sent.' } = oldest;

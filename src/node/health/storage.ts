@@ -34,16 +34,18 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
   locks: () => "Release locks and claims that are no longer needed ('quorate lock list' shows them)",
   counters: () => 'Stop creating counters, which cannot be deleted: keep short-lived numbers in a map',
   sequences: () => 'Stop creating sequences, which cannot be deleted: let many uses share one',
+  channels: () =>
+    "Bring back the homes for which messages wait ('quorate channels' shows them), or delay fewer messages",
   uploads: () => 'Wait for the uploads to finish or expire',
 };
 
 /** Any member chooses names, and advice is pasted into a shell. */
-const asWord = (name: string): string => (/^\w[\w./:-]*$/.test(name) ? name : 'NAME');
+export const asWord = (name: string): string => (/^\w[\w./:-]*$/.test(name) ? name : 'NAME');
 
 const named = (nodes: readonly string[], nameOf: NameOf): string => nodes.map(nameOf).sort().join(', ');
 
 /** These are not counted by name. */
-const unnamedKinds = ['uploads', 'schedules', 'proposals', 'locks', 'counters', 'sequences'];
+const unnamedKinds = ['uploads', 'schedules', 'proposals', 'locks', 'counters', 'sequences', 'channels'];
 
 function describeUser({ kind, name, bytes }: StorageUser): string {
   return `${unnamedKinds.includes(kind) ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;

@@ -2,6 +2,7 @@
  * The metrics that a node exports: one table for OpenTelemetry, Prometheus and docs/reference/metrics.md.
  * Names follow the OpenTelemetry semantic conventions where one exists, and otherwise begin with `quorate`.
  */
+import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { NodeHealth } from '../../base/reporting/finding.ts';
 import type { Facts, Telemetry } from '../../base/reporting/telemetry.ts';
 import type { StorageUsage } from '../../protocols/store/quota/usage.ts';
@@ -78,6 +79,17 @@ const ofArchive = ({ coordination }: Now, of: (archive: ArchiveHealth) => number
     const value = archive && of(archive);
     return value === undefined ? [] : [[value, { 'quorate.scope': scope }] as const];
   });
+
+/** A label's value must not be empty, and no home has a name in brackets. */
+const labelOf = (home: string | undefined): string => (home === undefined ? '(unknown)' : home || '(root)');
+const ofChannels = (name: string, unit: Figure['unit'], description: string, of: (one: ChannelStatus) => number) =>
+  endingAtZero(
+    gauge(name, unit, description, ({ health }) =>
+      health.channels?.map(
+        (one): Reading => [of(one), { 'quorate.home': labelOf(one.from), 'quorate.to': labelOf(one.to) }],
+      ),
+    ),
+  );
 
 /**
  * A node reports these metrics to your OpenTelemetry SDK, or serves them to Prometheus with
@@ -203,6 +215,24 @@ export const figures: readonly Figure[] = [
       all
         .filter(({ isOwn, quorum }) => isOwn && quorum > 0)
         .map(({ name, present, quorum }): Reading => [present.length - quorum, { 'quorate.home': name }]),
+  ),
+  ofChannels(
+    'quorate.channel.backlog',
+    '{message}',
+    'Messages that wait for another home, as a validator of their sender sees them',
+    ({ backlog }) => backlog,
+  ),
+  ofChannels(
+    'quorate.channel.age',
+    's',
+    'Age of the oldest message that waits for another home',
+    ({ ageMs }) => ageMs / 1_000,
+  ),
+  ofChannels(
+    'quorate.channel.losses',
+    '{message}',
+    'Messages to another home that were lost or forgotten, until an operator acknowledges that',
+    ({ losses }) => sum(losses, ({ count }) => count),
   ),
 
   // Storage and archive

@@ -41,6 +41,7 @@ const kinds = new Map<string, StorageUser['kind']>([
   ['grant', 'locks'],
   ['counter', 'counters'],
   ['sequence', 'sequences'],
+  ['channels', 'channels'],
   ['values', 'uploads'],
 ]);
 

@@ -55,7 +55,7 @@ export interface StorageUsage {
 export interface StorageUser {
   /**
    * `agents` are the saved states of one kind of agent. `streams` are those whose names are alike up to the first slash.
-   * So are `documents`.
+   * So are `documents`. `channels` has the messages that are delayed, or for other homes.
    * `uploads` are large values that nothing refers to yet. `locks` include permits, leaderships and claims.
    */
   readonly kind:
@@ -71,6 +71,7 @@ export interface StorageUser {
     | 'locks'
     | 'counters'
     | 'sequences'
+    | 'channels'
     | 'uploads';
   readonly name: string;
   readonly bytes: number;

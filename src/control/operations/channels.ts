@@ -1,0 +1,57 @@
+/** The channels that carry messages between homes. */
+import { type ChannelStatus, notesOn } from '../../base/reporting/channel-status.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import { argument, option, text, timeout } from '../field.ts';
+import { type Operation, operation } from '../operation.ts';
+import { channelInWords, homeInWords } from '../overview/words.ts';
+import { plural, table } from '../text.ts';
+
+const ofSender = {
+  home: option('--home <name>', 'the home that sends the messages (default: the root)', text),
+  timeoutMs: timeout(),
+};
+
+export const channels: readonly Operation[] = [
+  operation({
+    name: 'channels list',
+    access: 'administration',
+    isReading: true,
+    isDefault: true,
+    summary: 'show how many messages wait for each other home, and which were lost',
+    help: '\nA validator of the sending home also shows why they wait.',
+    input: ofSender,
+    run: (mesh, { home = '', ...options }, { signal }) => mesh.homes.at(home).channels.list({ ...options, signal }),
+    text: describeChannels,
+  }),
+  operation({
+    name: 'channels acknowledge',
+    access: 'administration',
+    summary: 'end the warning about lost or forgotten messages to a home',
+    input: { to: argument('<to>', "the name of the receiving home, or '' for the root", text), ...ofSender },
+    async run(mesh, { to, home = '', ...options }, { signal }) {
+      return { to, acknowledged: await mesh.homes.at(home).channels.acknowledge(to, { ...options, signal }) };
+    },
+    text: ({ to, acknowledged }) =>
+      `The channel to ${homeInWords(to)} ${acknowledged ? 'no longer reports its' : 'has no'} losses.\n`,
+  }),
+  operation({
+    name: 'channels discard',
+    access: 'administration',
+    summary: 'give up the messages to an agent whose home is not known',
+    help: '\nThis covers all agents of the kind whose keys have the same first segment. Their callers fail.',
+    input: { receiver: argument('<agent>', 'the id of the agent', text), ...ofSender },
+    async run(mesh, { receiver, home = '', ...options }, { signal }) {
+      return { discarded: await mesh.homes.at(home).channels.discard(receiver, { ...options, signal }) };
+    },
+    text: ({ discarded }) => `Discarded ${plural(discarded, 'message')}.\n`,
+  }),
+];
+
+function describeChannels(all: readonly ChannelStatus[]): string {
+  if (all.length === 0) return 'That home has no channels. --home NAME shows those of another.\n';
+  const rows = all.map((one) => [channelInWords(one), String(one.backlog), one.backlog ? duration(one.ageMs) : '–']);
+  const notes = all.flatMap((one) => notesOn(one).map((note) => `${channelInWords(one)}: ${printable(note)}\n`));
+  const drawn = table(['CHANNEL', 'BACKLOG', 'AGE'], rows);
+  return notes.length === 0 ? drawn : `${drawn}\n${notes.join('')}`;
+}
