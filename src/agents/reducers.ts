@@ -23,7 +23,7 @@ import { hasDocument } from './shared/documents/store.ts';
 import { guard } from './shared/guard/guard.ts';
 import { HostsReducer } from './shared/guard/reducer.ts';
 import { HomesReducer } from './shared/homes/reducer.ts';
-import { hasNameWith, homeRules, isElsewhere, listings } from './shared/homes/rows.ts';
+import { hasNameWith, homeRules, listings } from './shared/homes/rows.ts';
 import { type OwnsRows, StatesReducer } from './shared/states/reducer.ts';
 import { exists, savesOf } from './shared/states/saves.ts';
 import { isFenced } from './shared/states/version-vector.ts';
@@ -63,6 +63,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new StandInsReducer(homesIn),
     new HomesReducer(),
     new InviteesReducer(),
-    new ChannelsReducer(isElsewhere),
+    new ChannelsReducer(),
   ];
 }

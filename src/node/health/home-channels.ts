@@ -25,7 +25,7 @@ export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): H
 
   async discard(receiver, options) {
     checkCall('discard', discardArguments, options, { receiver });
-    const command = { kind: 'channels.discard', unit: unitOfReceiver(receiver) };
+    const command = { kind: 'channels.discard', unit: unitOfReceiver(receiver), from: home.name };
     for (let total = 0; ; ) {
       const count = parseReply(v.number(), accepted(await home.store.client.submit(command, options)));
       total += count;

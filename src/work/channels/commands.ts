@@ -63,6 +63,7 @@ export type Batch = v.InferOutput<typeof batch>;
 /** A forwarder names the version that it has read, so what it learnt before another one acted has no effect. */
 const asRead = { channel: channelKey, version: whole() };
 
+/** A group does not know the name of its home, so a command states it as `from`, or as `to` at the receiver. */
 export const commands = v.variant('kind', [
   /** Only the journal gives this command. */
   v.strictObject({
@@ -78,15 +79,15 @@ export const commands = v.variant('kind', [
   /** Passes on messages that are held back, to this group itself if `to` is `from`. Answers whether more are left. */
   v.strictObject({ kind: v.literal('channels.route'), unit: name, from: home, to: home }),
   /** Gives up messages that are held back. Answers with their number. */
-  v.strictObject({ kind: v.literal('channels.discard'), unit: name }),
+  v.strictObject({ kind: v.literal('channels.discard'), unit: name, from: home }),
   /** Takes a batch that begins at the cursor, and answers with the cursor. */
   v.strictObject({ kind: v.literal('channels.deliver'), source, to: home, ...batch.entries }),
   /** Tells the sender the receiver's cursor. This and the next two answer like `channels.get`, unless they are stale. */
-  v.strictObject({ kind: v.literal('channels.acknowledge'), ...asRead, origin: name, cursor: mark }),
+  v.strictObject({ kind: v.literal('channels.acknowledge'), ...asRead, from: home, origin: name, cursor: mark }),
   /** Gives up the first message that waits. */
-  v.strictObject({ kind: v.literal('channels.skip'), ...asRead }),
+  v.strictObject({ kind: v.literal('channels.skip'), ...asRead, from: home }),
   /** Gives up a part of a channel whose receiver is gone for good, and in the end the channel. */
-  v.strictObject({ kind: v.literal('channels.abandon'), ...asRead }),
+  v.strictObject({ kind: v.literal('channels.abandon'), ...asRead, from: home }),
   /** Deletes the losses of the channels to a home. Answers whether there were any. */
   v.strictObject({ kind: v.literal('channels.dismiss'), to: home }),
 ]);
@@ -136,6 +137,7 @@ export const loss = v.object({
 });
 export type Loss = v.InferOutput<typeof loss>;
 
-/** Why a message comes back to the journal. */
-export const bounceReasons = ['home-forgotten', 'home-restored', 'undeliverable', 'discarded'] as const;
-export type BounceReason = (typeof bounceReasons)[number];
+/** Why a message comes back to the journal: its home was `forgotten`, or `restored` with a gap, or it was given up. */
+export const bounceReasons = ['forgotten', 'restored', 'undeliverable', 'discarded'] as const;
+export const bounceSchema = v.strictObject({ reason: v.picklist(bounceReasons), from: home, to: v.optional(home) });
+export type Bounce = v.InferOutput<typeof bounceSchema>;

@@ -199,7 +199,8 @@ export class Forwarder {
 
   async #tell({ channel, version }: ChannelState, command: Sent): Promise<ChannelState | undefined> {
     const { store, signal } = this.#parts;
-    return parseReply(optionalState, accepted(await store.client.submit({ ...command, channel, version }, { signal })));
+    const answer = await store.client.submit({ ...command, channel, version, from: store.home }, { signal });
+    return parseReply(optionalState, accepted(answer));
   }
 }
 

@@ -36,9 +36,9 @@ export interface Location {
 /** `own` is the sender's place with the cursor's number, if it keeps that. */
 export function locate(head: Head, cursor: Mark, own: Place | undefined): Location {
   const { epochs, acknowledged, base } = head;
-  const isOwn =
-    cursor.number < base.number ? epochOf(head, cursor.number) === cursor.epoch : own?.digest === cursor.digest;
-  if (isOwn) return { shared: cursor.number, isForked: false };
+  const hasOwnEpoch = epochOf(head, cursor.number) === cursor.epoch;
+  const hasOwnRows = cursor.number < base.number ? hasOwnEpoch : own?.digest === cursor.digest;
+  if (hasOwnRows) return { shared: cursor.number, isForked: !hasOwnEpoch };
 
   const next = epochs.find(({ id }) => id > cursor.epoch);
   if (next === undefined) return { shared: acknowledged, isForked: true };

@@ -9,7 +9,8 @@ import {
   shareOf,
   timeOfDate,
 } from '../../protocols/store/declare.ts';
-import { batchSize, type CommandOf, channelsTopic, type Envelope } from './commands.ts';
+import { kindAbove } from '../host-rules.ts';
+import { batchSize, type CommandOf, channelsTopic, type Envelope, refused } from './commands.ts';
 import {
   awaited,
   held,
@@ -21,9 +22,10 @@ import {
   ofGroup,
   payerOf,
   stopAwaiting,
+  takeLetter,
   unitOfReceiver,
 } from './rows.ts';
-import { append, bounce, forget } from './sending.ts';
+import { append, bounce } from './sending.ts';
 
 export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>): void {
   const { rows, date, client } = context;
@@ -85,12 +87,15 @@ function takeHeld(rows: Rows, unit: string): number[] {
 
 export function route(context: RowCommandContext, { unit, from, to }: CommandOf<'route'>): Answer {
   const { rows } = context;
+  // The node that has searched may not know the rule of the kind yet.
+  if (to === from && context.isElsewhere(unit))
+    return refused('NOT_PERMITTED', { reason: 'other-home', kind: kindAbove(unit) });
   const local: Letter[] = [];
   for (const id of takeHeld(rows, unit)) {
     const letter = rows.get(letters, [id]);
     if (letter === undefined) continue;
     if (to === from) {
-      forget(context, id, letter);
+      takeLetter(rows, id);
       local.push(letter);
     } else append(context, to, id, letter);
   }
@@ -98,9 +103,9 @@ export function route(context: RowCommandContext, { unit, from, to }: CommandOf<
   return answer.ok ? done(isHeldBack(rows, unit)) : answer;
 }
 
-export function discard(context: RowContext, unit: string): number {
+export function discard(context: RowContext, { unit, from }: CommandOf<'discard'>): number {
   const ids = takeHeld(context.rows, unit);
-  for (const id of ids) bounce(context, id, 'discarded');
+  for (const id of ids) bounce(context, id, { reason: 'discarded', from });
   return ids.length;
 }
 

@@ -21,7 +21,6 @@ import {
   type Rows,
   since,
 } from '../../protocols/store/declare.ts';
-import { kindAbove } from '../host-rules.ts';
 import {
   type ChannelCommand,
   type ChannelQuery,
@@ -34,21 +33,13 @@ import {
 import { beginning, isSameMark } from './history.ts';
 import { checkDelay, discard, handOver, post, route } from './posting.ts';
 import { answerTo, stateOf } from './queries.ts';
-import { cursors, heads, isHeldBack, losses, ofGroup } from './rows.ts';
+import { cursors, heads, losses, mustBeHeld, ofGroup } from './rows.ts';
 import { abandon, acknowledge, beginEpochs, open, skip, trim } from './sending.ts';
-
-/** Returns true if this group is the root, and must not create anything under the name. */
-export type IsElsewhere = (rows: RowReader, name: string) => boolean;
 
 export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery> {
   readonly name = 'channels';
   readonly commands = since(9, commands);
   readonly queries = since(9, queries);
-  readonly #isElsewhere: IsElsewhere;
-
-  constructor(isElsewhere: IsElsewhere) {
-    this.#isElsewhere = isElsewhere;
-  }
 
   quotaClassOf(command: ChannelCommand): QuotaClass {
     if (command.kind !== 'channels.deliver') return command.kind === 'channels.route' ? 'open' : 'end';
@@ -62,16 +53,16 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
         post(context, command);
         return done();
       case 'channels.deliver':
-        return this.#deliver(command, context);
+        return deliver(command, context);
       case 'channels.discard':
-        return done(discard(context, command.unit));
+        return done(discard(context, command));
       case 'channels.dismiss':
         return done(dismiss(context.rows, command.to));
       default:
         // These commands state what another group has said, which the reducer cannot check.
         if (!context.validators.includes(context.client))
           return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
-        return command.kind === 'channels.route' ? this.#route(command, context) : advance(command, context);
+        return command.kind === 'channels.route' ? route(context, command) : advance(command, context);
     }
   }
 
@@ -92,32 +83,24 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
   recovered(context: RowContext): void {
     beginEpochs(context);
   }
+}
 
-  #route(command: CommandOf<'route'>, context: RowCommandContext): Answer {
-    const { unit, from, to } = command;
-    if (to !== from || !this.#isElsewhere(context.rows, unit)) return route(context, command);
-    return refused('NOT_PERMITTED', { reason: 'other-home', kind: kindAbove(unit) });
+function deliver({ source, to, after, end, envelopes }: CommandOf<'deliver'>, context: RowCommandContext): Answer {
+  const { rows } = context;
+  const cursor = rows.get(cursors, source) ?? beginning;
+  if (!isSameMark(cursor, after)) return done(cursor);
+  rows.put(cursors, source, end, ofGroup);
+  // Channels come in pairs. So a group whose backup is older than a channel still learns what it has forgotten.
+  const [from, lane] = source;
+  open(context, [from, lane]);
+
+  const local: Envelope[] = [];
+  for (const envelope of envelopes) {
+    if (lane === 'calls' && mustBeHeld(context, envelope.receiver)) post(context, { ...envelope, lane });
+    else local.push(envelope);
   }
-
-  #deliver({ source, to, after, end, envelopes }: CommandOf<'deliver'>, context: RowCommandContext): Answer {
-    const { rows } = context;
-    const cursor = rows.get(cursors, source) ?? beginning;
-    if (!isSameMark(cursor, after)) return done(cursor);
-    rows.put(cursors, source, end, ofGroup);
-    // Channels come in pairs. So a group whose backup is older than a channel still learns what it has forgotten.
-    const [from, lane] = source;
-    open(context, [from, lane]);
-
-    const local: Envelope[] = [];
-    for (const envelope of envelopes) {
-      const { receiver } = envelope;
-      const mustWait = lane === 'calls' && (this.#isElsewhere(rows, receiver) || isHeldBack(rows, receiver));
-      if (mustWait) post(context, { ...envelope, lane });
-      else local.push(envelope);
-    }
-    const answer = handOver(context, to, local);
-    return answer.ok ? done(end) : answer;
-  }
+  const answer = handOver(context, to, local);
+  return answer.ok ? done(end) : answer;
 }
 
 function advance(command: CommandOf<'acknowledge' | 'skip' | 'abandon'>, context: RowContext): Answer {
@@ -125,8 +108,8 @@ function advance(command: CommandOf<'acknowledge' | 'skip' | 'abandon'>, context
   const head = context.rows.get(heads, channel);
   if (head?.version !== version) return done();
   if (command.kind === 'channels.acknowledge') acknowledge(context, head, command);
-  else if (command.kind === 'channels.skip') skip(context, channel, head);
-  else abandon(context, channel, head);
+  else if (command.kind === 'channels.skip') skip(context, head, command);
+  else abandon(context, head, command);
   return done(stateOf(context.rows, channel));
 }
 

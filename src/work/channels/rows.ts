@@ -1,6 +1,6 @@
 /** The tables of channels, and what other reducers may do with them. */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Payer, type RowReader, type Rows, table } from '../../protocols/store/declare.ts';
+import { type Payer, type RowContext, type RowReader, type Rows, table } from '../../protocols/store/declare.ts';
 import { unitOf } from '../homes/names.ts';
 import type { ChannelKey, Envelope, Lane, Loss, Mark, Source } from './commands.ts';
 
@@ -53,7 +53,7 @@ export const heldCount = table<[], number>('channels.heldCount');
 
 /** The letters for which a sender waits. Such a letter outlives its row, so that it can still come back. */
 export const awaited = table<[key: string], readonly [letter: number, row?: RowKey]>('channels.awaited');
-export const awaitedRows = table<RowKey, string>('channels.awaitedRow');
+export const awaitedRows = table<RowKey, number>('channels.awaitedRow');
 
 export const payerOf = ({ node }: Pick<Letter, 'node'>): Payer => ({ node, name: 'messages' });
 /** All senders depend on the head of a channel, so none of them pays. */
@@ -66,6 +66,10 @@ export const unitOfReceiver = (receiver: string): string => unitOf(receiver).toW
 export const isHeldBack = (rows: RowReader, agent: string): boolean =>
   rows.first(held, [unitOfReceiver(agent)]) !== undefined;
 
+/** Returns true if a message that was meant for this group must first wait for the home of its agent. */
+export const mustBeHeld = ({ rows, isElsewhere }: RowContext, agent: string): boolean =>
+  isHeldBack(rows, agent) || isElsewhere(agent);
+
 /** Notes that nobody waits any more for the message that was posted with this key, if there is one. */
 export function stopAwaiting(rows: Rows, key: string): void {
   const [id, row] = rows.get(awaited, [key]) ?? [];
@@ -76,14 +80,23 @@ export function stopAwaiting(rows: Rows, key: string): void {
   if (!rows.has(sent, row)) rows.delete(letters, [id]);
 }
 
-/** Takes back an awaited message that is still delayed or held back. Returns false if it may have left. */
+/** Takes back an awaited message that is still delayed or held back. One that may have left stays awaited. */
 export function withdraw(rows: Rows, key: string): boolean {
   const [id, row] = rows.get(awaited, [key]) ?? [];
-  stopAwaiting(rows, key);
-  return id !== undefined && row === undefined && rows.delete(letters, [id]);
+  return id !== undefined && row === undefined && takeLetter(rows, id) !== undefined;
+}
+
+/** Deletes a letter and returns it. The rows that still name it count as empty. */
+export function takeLetter(rows: Rows, id: number): Letter | undefined {
+  const letter = rows.get(letters, [id]);
+  const key = letter?.awaited;
+  // A later letter may have taken over the key.
+  if (key !== undefined && rows.get(awaited, [key])?.[0] === id) stopAwaiting(rows, key);
+  rows.delete(letters, [id]);
+  return letter;
 }
 
 /** Deletes the message that a share of the sort `message` names. If it has not been delivered, it never will be. */
 export function eraseMessage(rows: Rows, id: string): void {
-  rows.delete(letters, [Number(id)]);
+  takeLetter(rows, Number(id));
 }

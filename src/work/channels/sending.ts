@@ -4,7 +4,7 @@ import { encodeValue } from '../../base/encoding/codec.ts';
 import type { RowContext, RowReader } from '../../protocols/store/declare.ts';
 import {
   accepted,
-  type BounceReason,
+  type Bounce,
   batchSize,
   type ChannelKey,
   type CommandOf,
@@ -26,7 +26,7 @@ import {
   payerOf,
   type RowKey,
   sent,
-  stopAwaiting,
+  takeLetter,
 } from './rows.ts';
 
 function save({ rows, nextToken }: RowContext, channel: ChannelKey, head: Omit<Head, 'version'>): Head {
@@ -69,7 +69,7 @@ export function append(context: RowContext, to: string, id: number, letter: Lett
   rows.put(sent, row, [id, date, hash.digest('hex').slice(0, 32)], payer);
   if (letter.awaited !== undefined && rows.get(awaited, [letter.awaited])?.[0] === id) {
     rows.put(awaited, [letter.awaited], [id, row], payer);
-    rows.put(awaitedRows, row, letter.awaited, payer);
+    rows.put(awaitedRows, row, id, payer);
   }
   // A forwarder goes on until nothing waits, so only the first row of a backlog needs an event.
   if (last.number === head.acknowledged) context.emit(channelsTopic, channel);
@@ -87,7 +87,7 @@ export function beginEpochs(context: RowContext): void {
 
 export function acknowledge(context: RowContext, head: Head, command: CommandOf<'acknowledge'>): void {
   const { rows } = context;
-  const { channel, origin, cursor } = command;
+  const { channel, from, origin, cursor } = command;
   if (isSameMark(cursor, head.cursor)) {
     save(context, channel, { ...head, origin });
     return;
@@ -97,7 +97,7 @@ export function acknowledge(context: RowContext, head: Head, command: CommandOf<
   const { shared, isForked } = locate(head, cursor, placeAt(rows, channel, head, cursor.number));
   if (shared < base.number) {
     // While callers are left, the cursor stays as it was, and so the forwarder tells it again.
-    if (!bounceAwaited(context, channel, shared, base.number, 'home-restored')) return;
+    if (!bounceAwaited(context, [...channel, shared], base.number, { reason: 'restored', from })) return;
     noteLoss(context, { to, kind: 'gap', count: base.number - shared, since: cursor.date, until: base.date });
   }
   const place = placeAt(rows, channel, head, shared) ?? base;
@@ -140,65 +140,45 @@ function deleteRows({ rows }: RowContext, channel: ChannelKey, head: Head, until
 }
 
 /** The row stays without its message, so that the digests of later rows still hold. */
-export function skip(context: RowContext, channel: ChannelKey, head: Head): void {
-  giveUp(context, [...channel, head.acknowledged + 1], 'undeliverable');
+export function skip(context: RowContext, head: Head, { channel, from }: CommandOf<'skip'>): void {
+  giveUp(context, [...channel, head.acknowledged + 1], { reason: 'undeliverable', from });
   save(context, channel, head);
 }
 
-export function abandon(context: RowContext, channel: ChannelKey, head: Head): void {
+export function abandon(context: RowContext, head: Head, { channel, from }: CommandOf<'abandon'>): void {
   const { rows } = context;
-  if (!bounceAwaited(context, channel, 0, Number.POSITIVE_INFINITY, 'home-forgotten')) return;
+  const why = { reason: 'forgotten', from } as const;
+  if (!bounceAwaited(context, [...channel, 0], Number.POSITIVE_INFINITY, why)) return;
   const until = Math.min(head.base.number + batchSize, lastPlace(rows, channel, head).number);
-  for (let number = head.acknowledged + 1; number <= until; number++)
-    giveUp(context, [...channel, number], 'home-forgotten');
+  for (let number = head.acknowledged + 1; number <= until; number++) giveUp(context, [...channel, number], why);
   const base = deleteRows(context, channel, head, until);
   if (rows.first(sent, channel) === undefined) rows.delete(heads, channel);
   else save(context, channel, { ...head, base, acknowledged: Math.max(head.acknowledged, until) });
 }
 
-function giveUp(context: RowContext, row: RowKey, reason: BounceReason): void {
+function giveUp(context: RowContext, row: RowKey, why: Bounce): void {
   const [id, date = 0] = context.rows.get(sent, row) ?? [];
   const [to] = row;
-  const unseen = id === undefined ? undefined : bounce(context, id, reason, to);
+  const unseen = id === undefined ? undefined : bounce(context, id, { ...why, to });
   if (unseen !== undefined)
     noteLoss(context, { to, kind: 'undelivered', count: 1, since: date, until: date, receiver: unseen.receiver });
 }
 
 /** Gives back a batch of the awaited messages in a range of rows. Returns true if that was all of them. */
-function bounceAwaited(
-  context: RowContext,
-  channel: ChannelKey,
-  after: number,
-  until: number,
-  why: BounceReason,
-): boolean {
-  const { rows } = context;
-  const later = rows.range(awaitedRows, channel, { after: [...channel, after] }).take(batchSize);
-  const found = later.filter(([row]) => row[2] <= until).toArray();
-  for (const [row, key] of found) {
-    // An earlier bounce may have ended this wait too.
-    const [id] = (rows.has(awaitedRows, row) && rows.get(awaited, [key])) || [];
-    if (id === undefined) continue;
-    if (rows.has(letters, [id])) bounce(context, id, why, channel[0]);
-    else stopAwaiting(rows, key);
-  }
+function bounceAwaited(context: RowContext, after: RowKey, until: number, why: Bounce): boolean {
+  const [to, lane] = after;
+  const later = context.rows.range(awaitedRows, [to, lane], { after }).take(batchSize);
+  const found = later.filter(([[, , number]]) => number <= until).toArray();
+  for (const [, id] of found) bounce(context, id, { ...why, to });
   return found.length < batchSize;
 }
 
 /** Deletes a letter, and gives its message back to the journal. Returns the letter if the journal has nobody to tell. */
-export function bounce(context: RowContext, id: number, reason: BounceReason, home?: string): Letter | undefined {
-  const { rows, forward } = context;
-  const letter = rows.get(letters, [id]);
+export function bounce({ rows, forward }: RowContext, id: number, why: Bounce): Letter | undefined {
+  const letter = takeLetter(rows, id);
   if (letter === undefined) return undefined;
-  forget(context, id, letter);
-  const command = { kind: 'journal.bounce', message: letter.message, reason, home };
+  const command = { kind: 'journal.bounce', message: letter.message, ...why };
   return accepted(forward(command, letter.node)) === true ? undefined : letter;
-}
-
-/** Deletes a letter that this group's journal takes. A later letter may have taken over its key. */
-export function forget({ rows }: RowContext, id: number, { awaited: key }: Letter): void {
-  if (key !== undefined && rows.get(awaited, [key])?.[0] === id) stopAwaiting(rows, key);
-  rows.delete(letters, [id]);
 }
 
 /** Losses of one kind add up in one row, until an operator dismisses them. */

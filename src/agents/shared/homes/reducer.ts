@@ -44,7 +44,18 @@ import {
   refused,
   tooMany,
 } from '../policy/home-commands.ts';
-import { dissolved, hasUnit, homeRules, keptOfKind, listings, pinOf, pins, stranded, unsetRules } from './rows.ts';
+import {
+  dissolved,
+  hasUnit,
+  homeRules,
+  isElsewhere,
+  keptOfKind,
+  listings,
+  pinOf,
+  pins,
+  stranded,
+  unsetRules,
+} from './rows.ts';
 
 interface Head {
   readonly term: number;
@@ -144,6 +155,10 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
     for (const [key, { isShard, isForgotten }] of rows.range(listings, []))
       if (isShard && !isForgotten && !rows.has(debts, key)) rows.put(debts, key, before.last, ofMesh);
     rows.put(head, [], { ...before, ...newTerm(context, before.last) }, ofMesh);
+  }
+
+  isElsewhere(name: string, rows: RowReader): boolean {
+    return isElsewhere(rows, name);
   }
 
   isBlank(rows: RowReader): boolean {

@@ -194,6 +194,9 @@ export class RowMachine {
     return this.reducers.find((reducer) => reducer.voiceOf)?.voiceOf?.(agent, this.store.reader);
   };
 
+  readonly #isElsewhere = (name: string): boolean =>
+    this.reducers.some((reducer) => reducer.isElsewhere?.(name, this.store.reader));
+
   /** Hands the answers to runs to the journal. One answer may free something, and so lead to the next. */
   deliverAnswers(): void {
     const { answers } = this.#sequencer;
@@ -317,6 +320,7 @@ export class RowMachine {
       client,
       claimant,
       voiceOf: this.voiceOf,
+      isElsewhere: this.#isElsewhere,
       forward: this.#forward,
       commit: this.#commit,
       waiveQuota: this.#waiveQuota,
@@ -332,6 +336,7 @@ export class RowMachine {
       rows,
       features: featuresOf(this.format),
       forward: this.#forward,
+      isElsewhere: this.#isElsewhere,
       schedule: (deadline, payer) => this.#deadlines.add(rows, name, deadline, payer),
       unschedule: (deadline) => this.#deadlines.delete(rows, name, deadline),
     };

@@ -32,6 +32,8 @@ export interface RowContext
   readonly rows: Rows;
   /** A rule that changes the results of released commands must be one of these. */
   readonly features: Features;
+  /** Returns true if this group knows that a name lives in another, and so must create nothing under it. */
+  isElsewhere(name: string): boolean;
   /** Calls `expire` once, at or after that time. To cancel it, the reducer must remember it. */
   schedule(deadline: RowDeadline, payer: Payer): void;
   unschedule(deadline: RowDeadline): void;
@@ -103,6 +105,8 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   onAnswer?(call: RunCall, value: Value, context: RowContext): void;
   /** The reducer that keeps the agents answers `voiceOf` for the others. */
   voiceOf?(agent: string, rows: RowReader): Voice | undefined;
+  /** The reducer that keeps the homes answers `isElsewhere` for the others. */
+  isElsewhere?(name: string, rows: RowReader): boolean;
   /** One reducer may refuse the valid commands of clients before any reducer runs them. It sees no forwarded ones. */
   guard?(command: { readonly kind: string }, context: GuardContext): Answer | undefined;
   /** Returns true if the rows hold no data of users, although the machine has granted no token. Default: true. */

@@ -3,7 +3,7 @@
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { isSameStored } from '../../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { isHeldBack, stopAwaiting } from '../../../channels/rows.ts';
+import { mustBeHeld, stopAwaiting } from '../../../channels/rows.ts';
 import { type Entry, entryRow, maxToldBytes, nodeTopic, runTopic } from '../commands.ts';
 import { cancel, doDeferredWork, newBudget } from '../deferred-work.ts';
 import { isDropped, tellOwner } from '../owners.ts';
@@ -28,7 +28,7 @@ function deliver(change: Change, { message, route, node }: Letter): void {
   const { from: home, to, delayMs } = route;
   const isResult = message.kind === 'result';
   const receiver = isResult ? message.caller : message.agent;
-  if (to === home && delayMs === undefined && (isResult || !isHeldBack(change.rows, receiver))) {
+  if (to === home && delayMs === undefined && (isResult || !mustBeHeld(change.context, receiver))) {
     receive(change, message, { node, home });
     return;
   }

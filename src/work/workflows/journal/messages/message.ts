@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { runIdOf } from '../../../../base/access/owned-ids.ts';
 import { name, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
+import { bounceReasons } from '../../../channels/commands.ts';
 
 /** The name of a run has its kind, a dot and its method. */
 export const maxMethodLength = 127;
@@ -46,8 +47,8 @@ export const message = v.variant('kind', [
     /** The id of the run that waits, and its call. */
     caller: name,
     call: runCall,
-    /** A run is `deleted` with its agent, and `forgotten` with its home. */
-    state: v.picklist(['done', 'failed', 'cancelled', 'deleted', 'forgotten']),
+    /** A run is `deleted` with its agent. The other states say why the channels have given up the call or its result. */
+    state: v.picklist(['done', 'failed', 'cancelled', 'deleted', ...bounceReasons]),
     value: v.optional(storedValue),
   }),
   v.strictObject({ kind: v.literal('cancel'), id: name, agent }),

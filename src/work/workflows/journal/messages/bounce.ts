@@ -1,0 +1,27 @@
+/** Takes back a message that the channels have given up, so that nobody waits for it in vain. */
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Bounce } from '../../../channels/commands.ts';
+import type { Change } from '../rows/change.ts';
+import type { Message, MessageOf } from './message.ts';
+
+/** Returns false if the message is lost and nobody can be told. The channels then report it to health. */
+export function bounce(
+  { letters }: Change,
+  node: NodeId,
+  message: Message,
+  { reason, from, to = from }: Bounce,
+): boolean {
+  const fail = (home: string, { id, caller, call }: Pick<MessageOf<'result'>, 'id' | 'caller' | 'call'>): true => {
+    const result = { kind: 'result', id, caller, call, state: reason } as const;
+    letters.push({ message: result, route: { from, to: home }, node, name: 'messages' });
+    return true;
+  };
+  if (message.kind === 'call') {
+    const { home, run: caller, call } = message.sender;
+    return call !== undefined && fail(home, { id: message.id, caller, call });
+  }
+  // Any other message concerns only what is gone with its home.
+  if (reason !== 'undeliverable') return true;
+  // A result that cannot travel is replaced by a failure, which can.
+  return message.kind === 'result' && message.value !== undefined && fail(to, message);
+}
