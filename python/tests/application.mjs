@@ -26,6 +26,21 @@ export default async function register(mesh) {
       bid: () => 600,
     }),
   );
+  mesh.agents.host(
+    defineAgent({
+      name: 'ts-relay',
+      state: {},
+      clients: ['echo'],
+      serverOnly: ['relay'],
+      actions: {
+        echo: (_, message) => message,
+        relay: ({ flow }, { kind, action, message }) => flow.call(kind, 'all')[action](message),
+        refuse() {
+          throw Object.assign(new Error('overdrawn'), { account: 'of another user' });
+        },
+      },
+    }),
+  );
   mesh.variables.float('ts-boldness', { min: 0, max: 1, default: 0.5, learn: true });
   mesh.workflows.define('ts-review', async (flow, text) => (await flow.approve('go', text)).note);
   mesh.variables.float('ts-temperature', { min: 0, max: 2, default: 1, outOfRange: 'reject' });

@@ -40,7 +40,8 @@ def greet(name: str) -> str:
 
 @quorate.workflow("typed-report")
 async def report(flow: quorate.Flow, month: int) -> Credits:
-    return Credits(month)
+    await flow.send(Account, "reports").expire()
+    return assert_type(await flow.call(Account, "reports", timeout=60).top_up(month), Credits)
 
 
 @quorate.worker("typed-double")
@@ -63,6 +64,17 @@ async def right(mesh: quorate.Mesh) -> None:
         assert assert_type(await (await mesh.workflows.start(report, 3)).result(), Credits) == Credits(3)
         queue = mesh.tasks(double)
         assert assert_type(await queue.result(await queue.add(Credits(2))), Credits) == Credits(4)
+
+
+async def mistaken_messages(flow: quorate.Flow, texts: list[str]) -> None:
+    assert_type(await flow.call("stock", "tea").take(2, returns=Credits), Credits)
+    await quorate.send(Account, "ada", delay=60).top_up(amount=20)
+    await flow.call(Account, "ada").top_off(20)  # wrong
+    await flow.call(Account, "ada").top_up("20")  # wrong
+    texts.append(await flow.call(Account, "ada").top_up(20))  # wrong
+    await flow.send(Account, "ada").top_up()  # wrong
+    await quorate.send(Account, "ada").top_up("20")  # wrong
+    quorate.send(Account, "ada").top_up(20)  # wrong
 
 
 async def mistakes(mesh: quorate.Mesh, texts: list[str]) -> None:

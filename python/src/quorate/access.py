@@ -76,7 +76,7 @@ class Ban:
 
 
 ItemType: TypeAlias = Literal[
-    "agent", "list", "run", "signal", "task", "stream", "document", "entry", "counter", "answer"
+    "agent", "list", "run", "signal", "task", "stream", "document", "entry", "counter", "answer", "message"
 ]
 
 

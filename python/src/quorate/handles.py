@@ -34,14 +34,16 @@ class TypedMethod:
         """Return the method with these options, which so cannot clash with its own parameters."""
         return replace(self, _timeout=timeout)
 
-    def _message(self, args: tuple[Any, ...], named: dict[str, Any]) -> object:
+    def _message(
+        self, args: tuple[Any, ...], named: dict[str, Any], advice: str = "Options go into .options(...)."
+    ) -> object:
         """One parameter is the message. Several, or keyword-only ones, are its fields."""
         every = inspect.signature(self._function).parameters.values()
         parameters = [one for one in every if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
         try:
             fields = inspect.Signature(parameters).bind(*args, **named).arguments
         except TypeError as error:
-            raise TypeError(f"The call does not fit {self}: {error}. Options go into .options(...).") from None
+            raise TypeError(f"The call does not fit {self}: {error}. {advice}") from None
         is_whole = len(parameters) == 1 and parameters[0].kind != inspect.Parameter.KEYWORD_ONLY
         return next(iter(fields.values()), ...) if is_whole else fields or ...
 

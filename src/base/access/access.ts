@@ -133,6 +133,8 @@ export type Need = {
     readonly name: string | undefined;
     /** The method of an agent, or the key of a task. */
     readonly part?: string | undefined;
+    /** Only a grant that has this method in its `methods` meets the need. */
+    readonly mustBeNamed?: boolean | undefined;
     /** For the run of a durable call that is not the client's own: who has made it. `part` is then its method. */
     readonly caller?: 'server' | 'other' | undefined;
   };

@@ -141,7 +141,7 @@ export function isMethodOpen(
 
 export function allows(
   grant: AccessGrant,
-  { verb, resource, name: wanted, part = '', caller }: Need,
+  { verb, resource, name: wanted, part = '', mustBeNamed, caller }: Need,
   methodsOf?: (agent: string) => KindMethods | undefined,
 ): boolean {
   // A2A keeps the messages of all its clients in this queue and these streams.
@@ -149,7 +149,8 @@ export function allows(
   const rules = rulesFor(grant[resource], verb, wanted);
   if (verb === 'call') {
     const method = part.replace(/\.start$/, '');
-    return rules.some(({ methods }) => isMethodOpen('call', method, methodsOf?.(wanted ?? ''), methods));
+    const eligible = mustBeNamed ? rules.filter(({ methods }) => methods !== undefined) : rules;
+    return eligible.some(({ methods }) => isMethodOpen('call', method, methodsOf?.(wanted ?? ''), methods));
   }
   if (resource === 'tasks' && verb !== 'add' && verb !== 'work' && !part.startsWith(prefixOfSubject(grant.subject)))
     return rules.some(({ can }) => can?.includes('manage'));

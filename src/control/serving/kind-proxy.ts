@@ -1,5 +1,6 @@
 /** Forwards the calls of a kind's agents to serving clients. An agent keeps its worker while the worker serves. */
 import { warnUnless } from '../../base/catching.ts';
+import { copies } from '../../base/copies.ts';
 import { QuorateError } from '../../base/errors.ts';
 import {
   durableCode,
@@ -52,7 +53,7 @@ export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): 
   }
   const factory = (context: Context) => new Instance(offer, workers, context).handler(invitedMethodsOf(mesh));
   const actions = Object.keys(methods).filter((method) => methods[method]?.durable);
-  const kind = mesh.agents.define(name, Object.assign(factory, { [forwarded]: true }), {
+  const kind = mesh.agents.define(name, Object.assign(factory, { [forwarded]: true, [copies]: workers.watchCopies }), {
     ...options,
     ...migrationOf(offer),
     initialState,

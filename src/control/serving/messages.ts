@@ -86,6 +86,17 @@ const flowCall = v.variant('type', [
     value,
     options: v.object({ undo: flag, id: v.exactOptional(v.string()) }),
   }),
+  v.object({
+    type: v.literal('message'),
+    call,
+    marks,
+    way: v.picklist(['flow.call', 'flow.send', 'send']),
+    kind: v.string(),
+    key: v.string(),
+    name: v.string(),
+    value,
+    options: v.strictObject({ delayMs: number, timeoutMs: number }),
+  }),
   v.object({ type: v.literal('withdraw'), call }),
   v.object({
     type: v.literal('patch'),
@@ -94,7 +105,7 @@ const flowCall = v.variant('type', [
   }),
   v.object({ type: v.literal('differs'), call }),
   v.object({ type: v.literal('continue'), call, value, state: value }),
-  v.object({ type: v.literal('end'), value, error: value, state: value }),
+  v.object({ type: v.literal('end'), value, error: value, state: value, misfit: flag }),
 ]);
 export type FlowCall = v.InferOutput<typeof flowCall>;
 

@@ -13,6 +13,7 @@ import { type Flow, MeshCalls } from './mesh-calls.ts';
 import type { FlowCall } from './messages.ts';
 import { needOf } from './offers.ts';
 import { openStep } from './open-steps.ts';
+import { sendMessage } from './sending.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 
 type StepContext = Parameters<Parameters<Flow['step']>[1]>[0];
@@ -75,6 +76,7 @@ class RunProxy {
       patches,
       ahead,
       inStep: true,
+      takesMessages: true,
     };
     this.#id = worker.begin(target.of, start, {
       ...target.scope?.(),
@@ -117,8 +119,9 @@ class RunProxy {
         const make = () =>
           made === first && hasBegun && eager ? eager.use(() => this.#make(made, eager)) : this.#make(made);
         if ('marks' in made) {
-          // Only their marks say which of these has had which key, so a crash must not lose them.
-          const isNoteDue = namesakes.get(made.name)?.length !== 1;
+          // Only their marks say which namesake has had which key, so a crash must not lose them. A message gets
+          // no later note that could hold its marks.
+          const isNoteDue = made.type === 'message' || namesakes.get(made.name)?.length !== 1;
           const known = this.#control.client.marked(made.marks, isNoteDue, make);
           if (known !== undefined) replayed.push([made.call, made.marks, known]);
         } else make();
@@ -152,9 +155,19 @@ class RunProxy {
     return eager;
   }
 
-  #end({ value, error }: { readonly value?: unknown; readonly error?: unknown }): void {
+  #end({
+    value,
+    error,
+    misfit,
+  }: {
+    readonly value?: unknown;
+    readonly error?: unknown;
+    readonly misfit?: boolean;
+  }): void {
     this.#hasEnded = true;
     for (const take of this.#pendingTurns.splice(0)) take([]);
+    // A message waits for code that takes its input, whereas a direct call fails.
+    if (misfit && this.#control.refuseInput(errorIn(error).message)) return;
     if (error === undefined) this.result.resolve(value);
     else this.result.reject(errorIn(error));
   }
@@ -216,6 +229,8 @@ class RunProxy {
           demand(client, { verb: 'start', resource: 'workflows', name });
         return flow.child(name, made.value, made.options);
       }
+      case 'message':
+        return sendMessage(flow, this.#worker.client, made, (wait) => this.#withdrawable(call, wait));
       default:
         return this.#meshCalls.perform(made, this.#worker.client);
     }

@@ -5,6 +5,7 @@ from ._defining import agent, worker, workflow
 from ._flow import Approval, Flow
 from ._handles import FlowVariable, RunLock
 from ._link import NonRetryableError
+from ._messages import Recipient, send
 from ._serving import Serving
 from ._work import Work, current
 
@@ -14,6 +15,7 @@ __all__ = [
     "Flow",
     "FlowVariable",
     "NonRetryableError",
+    "Recipient",
     "RunLock",
     "Serving",
     "Work",
@@ -23,6 +25,7 @@ __all__ = [
     "current",
     "durable",
     "query",
+    "send",
     "voter",
     "worker",
     "workflow",

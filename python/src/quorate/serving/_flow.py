@@ -18,11 +18,13 @@ from ..agents import FoundAgent, found_of
 from ..auctions import AuctionResult, AuctionState, AuctionTerms, auction_fields, result_of, state_of
 from ..barriers import BarrierTerms, Passage, barrier_fields, passage_of
 from ..errors import InvalidArgumentError
+from ..handles import R
 from ..votes import Decision, Proposal, VoteTerms, decision_of, proposal_of, vote_fields
 from ._failures import with_own_classes
 from ._handles import FlowVariable, RunLock, holding
 from ._link import NonRetryableError, log
 from ._marks import marks_of
+from ._messages import CallOptions, Recipient, SendOptions
 from ._run import Run
 from ._signature import result_type
 from ._work import Work, invoke
@@ -53,12 +55,12 @@ class Flow:
     `Semaphore`, `sleep`, `timeout` and anyio's task groups are safe to use.
 
     Awaiting the network outside a step fails the run. So does waiting for a lock, semaphore, queue or event that other
-    runs or steps share. Cancelling a wait withdraws it, but a step or child continues.
+    runs or steps share. Cancelling a wait or a `call` withdraws it, but a step or child continues.
 
     Locks, barriers, votes, auctions and searches are those of the whole mesh. In a kind with `home="byKey"`,
     `scope="home"` takes those of its home, which work while that is cut off. A grant names them `zone/HOME/NAME`.
 
-    Sort a set before you make steps of it, because its order differs between processes. To catch that mistake, the
+    Sort a set before you make steps or messages of it: its order differs between processes. To catch that mistake, the
     journal has short hashes of what each step works on: its arguments, its closure, and the variables of the loops
     around it. Steps of one name that began together get their own results in any order. Otherwise a replay that has
     another item in the place of a step makes the run `stuck`, before any effect. A changed constant, such as a prompt,
@@ -190,6 +192,41 @@ class Flow:
         _, outcome = self._run.call("child", marks, name=name, value=input, options=given(undo=undo, id=id))
         return typed(await with_own_classes(outcome, self._revives_standard), returns)
 
+    @overload
+    def call(self, kind: str, key: str | None = None, **options: Unpack[CallOptions]) -> Recipient: ...
+    @overload
+    def call(self, kind: type[R], key: str | None = None, **options: Unpack[CallOptions]) -> R: ...
+    def call(self, kind: object, key: str | None = None, **options: Unpack[CallOptions]) -> Any:
+        """Run an action of an agent once, and return its result: `await flow.call(Writer, "ada").summarize(text)`.
+
+        It needs no step or idempotency key, and may wait for days. With the name of a kind, in any language, an action
+        takes one message and `returns`. If the action fails, this raises `HandlerFailedError`, as a step does.
+
+        The action is cancelled with the task that awaits it, and when this run ends. If its host lacks it, or the
+        message does not fit its annotations, it is `stuck` until fitting code arrives.
+
+        The grant needs `serve` on the kind, or `call` on the agent with the action in `methods`. With only the latter,
+        an error has the name and text of the action's exception, but not its class.
+
+        Args:
+            id: Names the agent as `KIND/KEY` in place of `key`, as searches and auctions do.
+            delay: Holds the message back. It takes its place among the sender's messages when it is due.
+            timeout: Cancels the action and raises `TimedOutError`, this long after the delay. Default: no limit.
+        """
+        return Recipient(self._run, "flow.call", kind, key, options)
+
+    @overload
+    def send(self, kind: str, key: str | None = None, **options: Unpack[SendOptions]) -> Recipient: ...
+    @overload
+    def send(self, kind: type[R], key: str | None = None, **options: Unpack[SendOptions]) -> R: ...
+    def send(self, kind: object, key: str | None = None, **options: Unpack[SendOptions]) -> Any:
+        """Like `call`, but wait only until the message is stored: `await flow.send(Ledger, "all").count(sale)`.
+
+        That gives None, whatever a type checker says. The message stays sent if this run fails or is cancelled, whereas
+        `quorate.send` commits with an action's state. The messages of one sender to one agent run in order.
+        """
+        return Recipient(self._run, "flow.send", kind, key, options)
+
     async def find(
         self,
         /,
@@ -277,6 +314,7 @@ class Flow:
 
     async def continue_as_new(self, input: object = None) -> NoReturn:
         """Start this run again with an empty history. For loops that never end."""
+        self._run.check_awaited()
         await self._run.call("continue", value=input, **self._run.state_fields())[1]
         raise AssertionError("The node answers this call only with an error.")
 

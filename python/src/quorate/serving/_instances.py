@@ -76,7 +76,12 @@ class Instances:
                 instance.agent = definition.kind()
             receiver = (instance.agent,)
         method = definition.methods[message.get("method", "")]
-        return method.bind(message.get("input"), *receiver, *(() if is_action(method.function) else flow))
+        try:
+            return method.bind(message.get("input"), *receiver, *(() if is_action(method.function) else flow))
+        except Exception:  # A model's own validator may raise anything.
+            if flow:
+                flow[0]._run.refuses_input = True
+            raise
 
     async def call(self, message: Message) -> object:
         handler = self._bound(message)

@@ -1,14 +1,15 @@
 """One execution of a run's code. It answers the start and each outcome with a turn: the calls that have followed."""
 
 import asyncio
+import inspect
 import itertools
 import re
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from typing import Any
 
-from ..errors import InvalidArgumentError
+from ..errors import InvalidArgumentError, from_code
 from ._eager import EAGER_CALL, EagerSteps
 from ._failures import described_for_flow
 from ._flow_loop import FlowFuture, FlowLoop, outside_of_step
@@ -32,6 +33,7 @@ class Run:
         self._eager = EagerSteps(link.loop, start["run"])
         self.steps[EAGER_CALL] = "eager", self._eager.perform
         self.listed_patches: list[str] | None = None
+        self.refuses_input = False
         self._patches: dict[str, bool] = {}
         self._calls_ahead: int = start.get("ahead", 0)
         self._link = link
@@ -40,6 +42,7 @@ class Run:
         self._calls: list[Any] = []
         self._outcomes: deque[Message] = deque()
         self._asks: deque[tuple[asyncio.Future[Any], asyncio.Future[Any]]] = deque()
+        self._messages: list[tuple[str, Coroutine[Any, Any, Any]]] = []
         self._is_in_turn = True
         self._has_ended = False
 
@@ -59,15 +62,15 @@ class Run:
             task.cancel()
         self._link.loop.call_soon(self.loop.run_until_idle)
 
-    def _require_own_code(self, kind: str) -> None:
+    def _require_own_code(self, function: str) -> None:
         if id(asyncio._get_running_loop()) != id(self.loop):
-            text = f"flow.{kind} was called inside of a step. Call it before or after the step."
+            text = f"{function} was called inside of a step. Call it before or after the step."
             raise InvalidArgumentError(text, {"reason": "called-in-step"})
         if self._has_ended:
             raise asyncio.CancelledError
 
     def patched(self, name: str, retired: bool) -> bool:
-        self._require_own_code("patched")
+        self._require_own_code("flow.patched")
         if retired or (self.listed_patches is not None and name not in self.listed_patches):
             # The node judges these, and stops the run if it may not take the patch.
             self._calls.append({"type": "patch", "name": name, "retired": retired})
@@ -79,7 +82,7 @@ class Run:
         return self._patches[name]
 
     def call(self, kind: str, marks: Marks | None = None, /, **fields: object) -> tuple[int, asyncio.Future[Any]]:
-        self._require_own_code(kind)
+        self._require_own_code(f"flow.{kind}")
         number = next(self._numbers)
         self._calls_ahead -= 1
         if marks:
@@ -87,15 +90,38 @@ class Run:
         self._calls.append(frozen({"type": kind, "call": number, **fields}))
         return number, self._open.setdefault(number, self.loop.create_future())
 
+    def add_to_commit(self, kind: str, /, **fields: object) -> asyncio.Future[Any]:
+        """Like `call`, for what is stored with the action's end. The node answers at once."""
+        self._calls_ahead += 1  # The journal has no such call, so it must not count as retraced.
+        return self.call(kind, **fields)[1]
+
+    def messaging(self, label: str, code: Callable[[], Coroutine[Any, Any, Any]]) -> Coroutine[Any, Any, Any]:
+        """Return the coroutine that makes a message or subscription, and remember it for `check_awaited`."""
+        self._require_own_code(label)
+        if not self.start.get("takesMessages"):
+            text = f"The node is too old for {label}, so nothing was sent. Upgrade it to the version of this package."
+            raise from_code("WRONG_VERSION", text)
+        coroutine = code()
+        self._messages.append((label, coroutine))
+        return coroutine
+
+    def check_awaited(self) -> None:
+        """Python only warns of a forgotten `await`, and the run would end as if it had sent its message."""
+        for label, coroutine in self._messages:
+            if inspect.getcoroutinestate(coroutine) == inspect.CORO_CREATED:
+                coroutine.close()
+                text = f"{label} was never awaited, so it has had no effect. Put 'await' before it, in an 'async def'."
+                raise InvalidArgumentError(text, {"reason": "not-awaited"})
+
     def sleep(self, seconds: float) -> asyncio.Future[Any]:
         return self.call("sleep", ms=round(seconds * 1000))[1]
 
     async def wait(self, kind: str, **fields: object) -> Any:
         return await self.begin_wait(kind, **fields)[1]
 
-    def begin_wait(self, kind: str, **fields: object) -> tuple[int, asyncio.Future[Any]]:
+    def begin_wait(self, kind: str, marks: Marks | None = None, /, **fields: object) -> tuple[int, asyncio.Future[Any]]:
         """Like `call`, for a call that is withdrawn when its future is cancelled."""
-        number, _ = self.call(kind, **fields)
+        number, _ = self.call(kind, marks, **fields)
         # Not in an `except`, which may run only after the code has begun its next wait.
         outcome = self._open[number] = _Wait(
             self.loop, lambda: self._calls.append({"type": "withdraw", "call": number})
@@ -118,6 +144,7 @@ class Run:
     async def _main(self, code: Callable[[], Awaitable[Any]]) -> None:
         try:
             value = await code()
+            self.check_awaited()
             self._check_read_only()
             self._calls.append(frozen({"type": "end", "value": value, **self.state_fields()}))
             self._has_ended = True
@@ -128,10 +155,11 @@ class Run:
         if self._has_ended:
             return
         self._has_ended = True
-        log.error("Run '%s' has failed.", self.start["run"], exc_info=error)
+        what = "has an input that does not fit its code" if self.refuses_input else "has failed"
+        log.error("Run '%s' %s.", self.start["run"], what, exc_info=error)
         if isinstance(error, RuntimeError) and re.search("to a different (event )?loop", str(error)):
             error = outside_of_step()
-        end = {"type": "end", "id": self.start["id"], "error": described_for_flow(error)}
+        end = {"type": "end", "id": self.start["id"], "error": described_for_flow(error), "misfit": self.refuses_input}
         if self._is_in_turn:
             self._calls.append(end)
         else:

@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
+import { copies, type WatchCopies } from '../../../base/copies.ts';
 import { decodePayload, encodePayload } from '../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { DeployControl, OpenInClient, ParkedCalls } from '../../../base/forwarding.ts';
@@ -87,9 +88,15 @@ export class Deploys implements DeployControl {
     const { kinds } = this.#code.agents;
     if (idleMs === undefined) kinds.delete(name);
     else kinds.set(name, kind);
-    if (idleMs !== undefined && initialState !== undefined && !this.isCollecting && !this.#hasStopped) {
+    if (idleMs !== undefined && initialState !== undefined && !this.isCollecting) {
       const { homes } = this.#parts;
-      for (const served of home === undefined ? [homes.root] : servedBy(homes)) this.#rescues.at(served).look();
+      const look = (): void => {
+        if (this.#hasStopped) return;
+        for (const served of home === undefined ? [homes.root] : servedBy(homes)) this.#rescues.at(served).look();
+      };
+      // Clients with the same offer share one definition, so its code may change whenever one comes or goes.
+      if (copies in kind.factory) (kind.factory[copies] as WatchCopies)(look);
+      else look();
     }
     return () => void (kinds.get(name) === kind && kinds.delete(name));
   }

@@ -1,0 +1,137 @@
+"""Durable messages from an action or workflow to agents, and the subscriptions of an agent."""
+
+from collections.abc import Callable, Coroutine, Mapping
+from functools import partial
+from types import MethodType
+from typing import Any, NoReturn, TypedDict, Unpack, overload
+
+from .._definition import Definition, definition_of
+from .._fields import Duration, T, given, milliseconds, one_message, refuse_unknown, typed
+from ..errors import NotPermittedError
+from ..handles import Action, R
+from ._failures import with_own_classes
+from ._link import Message
+from ._marks import marks_of
+from ._run import Run
+from ._work import current
+
+_Deliver = Callable[[object, Any], Coroutine[Any, Any, Any]]
+
+
+class SendOptions(TypedDict, total=False):
+    id: str | None
+    delay: Duration | None
+
+
+class CallOptions(SendOptions, total=False):
+    timeout: Duration | None
+
+
+class _NamedAction:
+    """An action whose parameters are not known here. It takes one message, or none."""
+
+    def __init__(self, deliver: _Deliver) -> None:
+        self._deliver = deliver
+
+    @one_message
+    def __call__(self, message: object = ..., /, *, returns: type[T] | None = None) -> Coroutine[Any, Any, T]:
+        return self._deliver(message, returns)
+
+
+class _DefinedAction:
+    """An action of a definition. It takes the parameters of its method, and returns that method's type."""
+
+    def __init__(self, deliver: _Deliver, definition: Definition, name: str) -> None:
+        actions = [name for name, method in definition.offer["methods"].items() if method["durable"]]
+        if name not in actions:
+            raise AttributeError(
+                f"'{definition.name}' has no action '{name}'. It has {', '.join(actions) or 'none'}. "
+                "For a query, use mesh.agents.get inside of flow.step."
+            )
+        self._deliver = deliver
+        self._without_self: Action[..., Any] = Action(MethodType(definition.methods[name].function, self))
+        self._returns = definition.result_type(name)
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
+        return self._deliver(self._without_self._message(args, kwargs, "Options go beside the key."), self._returns)
+
+    def __getattr__(self, name: str) -> NoReturn:
+        """Type checkers take this for an `Action`, and so let `options`, `start` and `attach` pass."""
+        raise AttributeError(
+            f"A message has no '{name}', and needs no idempotency key. "
+            "Options go beside the agent's key, as in flow.call(Kind, key, timeout=60)."
+        )
+
+
+class Recipient:
+    """The agent of `flow.call`, `flow.send` or `quorate.send`. Its actions are attributes, or `agent["name"]`."""
+
+    __iter__ = None  # Python would try to count up with __getitem__.
+
+    def __init__(self, run: Run, way: str, kind: object, key: str | None, options: Mapping[str, Any]) -> None:
+        refuse_unknown(way, options, CallOptions if way == "flow.call" else SendOptions)
+        self._run = run
+        self._way = way
+        self._definition = None if isinstance(kind, str) else definition_of(kind, "agent")
+        self._kind = self._definition.name if self._definition else str(kind)
+        if self._definition and not self._definition.kind:
+            raise TypeError(f"'{self._kind}' is a single agent, which has no actions. Call it inside of flow.step.")
+        self._key = _key_of(self._kind, key, options.get("id"))
+        self._terms = given(delayMs=milliseconds(options.get("delay")), timeoutMs=milliseconds(options.get("timeout")))
+
+    def __getitem__(self, action: str) -> _NamedAction:
+        return _NamedAction(partial(self._begin, action))
+
+    def __getattr__(self, action: str) -> _NamedAction:
+        if action.startswith("_"):
+            raise AttributeError(action)
+        defined: Any = self._definition and _DefinedAction(partial(self._begin, action), self._definition, action)
+        return defined or self[action]
+
+    def _begin(self, action: str, message: object, returns: Any) -> Coroutine[Any, Any, Any]:
+        label = f"{self._way}('{self._kind}', '{self._key}').{action}"
+        return self._run.messaging(label, partial(self._deliver, action, message, returns))
+
+    async def _deliver(self, action: str, message: object, returns: Any) -> Any:
+        run, way = self._run, self._way
+        fields: Message = {"way": way, "kind": self._kind, "key": self._key, "name": action, "options": self._terms}
+        if message is not ...:
+            fields["value"] = message
+        if way == "send":
+            return await run.add_to_commit("message", **fields)
+        marks = marks_of((way, self._kind, action), None, (message,))
+        if way == "flow.send":
+            return await run.call("message", marks, **fields)[1]
+        _, outcome = run.begin_wait("message", marks, **fields)
+        return typed(await with_own_classes(outcome, run.work._flow._revives_standard), returns)
+
+
+def _key_of(kind: str, key: str | None, id: str | None) -> str:
+    if key is not None and id is None:
+        return str(key)
+    if key is None and id is not None and id.startswith(f"{kind}/"):
+        return id.removeprefix(f"{kind}/")
+    raise TypeError(f"Name one agent of '{kind}': pass its key, or else id='{kind}/KEY'. Got {key=} and {id=}.")
+
+
+def _running_action(function: str) -> Run:
+    work = current()
+    if work._flow is None or work._state is None or work._state.is_read_only:
+        otherwise = " A workflow, voter or bidder has flow.send." if function == "send" else ""
+        raise NotPermittedError(f"quorate.{function} commits with a state, so call it in a @quorate.action.{otherwise}")
+    run: Run = work._flow._run
+    return run
+
+
+# These are no methods of `Agent`, because many agents have an action of their own named `send` or `subscribe`.
+@overload
+def send(kind: str, key: str | None = None, **options: Unpack[SendOptions]) -> Recipient: ...
+@overload
+def send(kind: type[R], key: str | None = None, **options: Unpack[SendOptions]) -> R: ...
+def send(kind: object, key: str | None = None, **options: Unpack[SendOptions]) -> Any:
+    """In an action, send an agent a message that runs once: `await quorate.send(Ledger, "all").count(sale)`.
+
+    It is stored with the state when the action returns, and not if it raises. The `await` waits only for the node's
+    check, and gives None, whatever a type checker says. The arguments and the grant are those of `flow.send`.
+    """
+    return Recipient(_running_action("send"), "send", kind, key, options)

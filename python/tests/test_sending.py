@@ -1,0 +1,213 @@
+"""What is special to Python in durable messages. test_contract.py has the promises that hold in every language."""
+
+import asyncio
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field
+from datetime import date
+
+import pytest
+from pydantic import BaseModel, field_validator
+from test_replay import across_deploy
+from test_taking_part import run, until
+
+import quorate
+from quorate.serving._session import Session
+
+
+class Sale(BaseModel):
+    item: str
+    day: date = date(2030, 1, 2)
+
+
+@dataclass
+class Book:
+    sales: list[Sale] = field(default_factory=list)
+
+
+class SoldOut(Exception):
+    pass
+
+
+@pytest.fixture
+def Ledger(mesh, name):
+    @quorate.agent(name)
+    class Ledger(quorate.Agent[Book]):
+        @quorate.action
+        def count(self, sale: Sale, times: int = 1) -> Book:
+            if sale.item == "gold":
+                raise SoldOut(sale.item)
+            self.state.sales += [sale] * times
+            return self.state
+
+        @quorate.action
+        async def send(self, sale: Sale) -> None:
+            await quorate.send(Ledger, self.key).count(sale)
+
+        @quorate.action
+        def forget(self) -> None:
+            self.state.sales.append(Sale(item="tea"))
+            quorate.send(Ledger, "other").count(Sale(item="tea"))
+
+        @quorate.action
+        async def hang(self) -> None:
+            await self.flow.event("never")
+
+        @quorate.query
+        def read(self) -> Book:
+            return self.state
+
+    mesh.host(Ledger)
+    return Ledger
+
+
+async def play(mesh, name, code):
+    mesh.host(quorate.workflow(name)(code))
+    async with mesh.serving():
+        return await run(mesh, name)
+
+
+async def test_messages_results_and_errors_keep_their_types_also_through_typescript(mesh, name, Ledger):
+    tea = Sale(item="tea")
+
+    async def code(flow):
+        assert await flow.send(Ledger, "all").count(tea, times=2) is None
+        await flow.call(Ledger, "all").send(tea)
+        assert await flow.call(Ledger, id=f"{name}/all", delay=0.01).count(tea) == Book([tea] * 4)
+        order = {"kind": name, "action": "count", "message": {"sale": tea}}
+        assert await flow.call("ts-relay", name).relay(order, returns=Book) == Book([tea] * 5)
+        assert await flow.call("ts-account", name).pay() == 1
+        assert await flow.call("ts-relay", name).echo("large" * 50_000) == "large" * 50_000
+        try:
+            await flow.call(Ledger, "all").count(Sale(item="gold"))
+        except SoldOut as error:
+            return error.args[0]
+
+    assert await play(mesh, name, code) == "gold"
+
+
+async def test_cancelling_a_task_cancels_its_call(mesh, name, Ledger):
+    async def code(flow):
+        hanging = asyncio.create_task(flow.call(Ledger, "all").hang())
+        await flow.call("ts-relay", name).echo()
+        hanging.cancel()
+        return len((await flow.call(Ledger, "all").count(Sale(item="tea"))).sales)
+
+    assert await play(mesh, name, code) == 1
+
+
+async def test_a_replay_sends_nothing_again_and_notices_another_order(node, mesh, name):
+    def paying(*amounts):
+        async def code(flow):
+            totals = [await flow.call("ts-account", name).pay(amount) for amount in amounts]
+            await flow.event("go")
+            return totals
+
+        return code
+
+    assert await across_deploy(node, mesh, name, paying(10, 20), paying(10, 20)) == [10, 30]
+    with pytest.raises(quorate.QuorateError, match="another item"):
+        await across_deploy(node, mesh, name, paying(10, 20), paying(20, 10))
+    assert await mesh.agents.get("ts-account", name).pay(0) == 60
+
+
+def shelf(name, items, action):
+    """Return a kind that takes only these items. Its offer does not show which those are."""
+
+    class Stocked(Sale):
+        @field_validator("item")
+        @classmethod
+        def check(cls, item):
+            assert item in items, "not on this shelf"
+            return item
+
+    def take(self, sale: Stocked) -> str:
+        return sale.item
+
+    return quorate.agent(name)(type("Shelf", (quorate.Agent,), {action: quorate.action(take)}))
+
+
+@pytest.mark.parametrize(("action", "why"), [("take", "not on this shelf"), ("other", "'take'")])
+async def test_a_message_that_does_not_fit_waits_for_a_rolling_deploy(node, mesh, name, action, why):
+    async def trouble():
+        delay = (await caller.status()).delay
+        return delay and delay.needs_repair and why in delay.message
+
+    async with node.connect() as old, AsyncExitStack() as serving:
+        old.host(shelf(name, ["tea"], action))
+        await serving.enter_async_context(old.serving())
+        with pytest.raises(quorate.QuorateError, match=why):
+            await mesh.agents.get(name, "all").take({"item": "rum"})
+        order = {"kind": name, "action": "take", "message": {"item": "rum"}}
+        caller = await mesh.agents.get("ts-relay", name).relay.start(order)
+        await until(trouble)
+        assert await mesh.agents.get(name, "all")[action]({"item": "tea"}) == "tea"
+        mesh.host(shelf(name, ["tea", "rum"], "take"))
+        async with mesh.serving():
+            await serving.aclose()
+            assert await caller.result() == "rum"
+
+
+async def test_a_forgotten_await_fails_the_action(mesh, Ledger):
+    async with mesh.serving():
+        with pytest.raises(quorate.HandlerFailedError, match="count was never awaited"):
+            await mesh.agents.get(Ledger, "all").forget()
+        assert await mesh.agents.get(Ledger, "all").read() == Book()
+
+
+async def error_of(attempt):
+    try:
+        await attempt()
+    except Exception as error:
+        return error
+
+
+async def test_a_mistake_says_what_to_write(mesh, name, Ledger):
+    async def code(flow):
+        mistakes = {
+            "For a query, use mesh.agents.get": lambda: flow.call(Ledger, "all").read(),
+            "Options go beside the key": lambda: flow.call(Ledger, "all").hang(timeout=1),
+            "no 'options'": lambda: flow.call(Ledger, "all").hang.options(timeout=1)(),
+            "no option 'timeout'": lambda: flow.send(Ledger, "all", timeout=1).hang(),
+            "Name one agent": lambda: flow.call(Ledger, id="other/all").hang(),
+            "several in a dict": lambda: flow.call(name, "all").count(sale="tea"),
+            "has flow.send": lambda: quorate.send(Ledger, "all").hang(),
+            "inside of a step": lambda: flow.step("glue", lambda: flow.call(Ledger, "all").hang()),
+            "cannot be called": lambda: flow.call(name, "all")["$vote"](),
+            "the mesh's own": lambda: flow.send("quorate", "all").hang(),
+        }
+        return {advice: str(await error_of(mistake)) for advice, mistake in mistakes.items()}
+
+    for advice, said in (await play(mesh, name, code)).items():
+        assert advice in said
+
+
+async def test_a_host_reaches_only_the_actions_that_its_grant_names(node, mesh, name):
+    async def code(flow):
+        assert await flow.call("ts-relay", name).echo(7) == 7
+        failure = await error_of(flow.call("ts-relay", name).refuse)
+        assert "overdrawn" in str(failure) and not failure.__cause__.fields
+        closed = [
+            flow.call("ts-relay", "other").echo,
+            flow.send("ts-relay", name).unnamed,
+            flow.send("ts-relay", name).relay,
+            flow.send("unhosted", name).anything,
+        ]
+        return [(await error_of(attempt)).reason for attempt in closed]
+
+    agents = [{"name": f"ts-relay/{name}", "methods": ["echo", "refuse", "relay"]}, f"unhosted/{name}"]
+    token = await mesh.access.grant(name, agents=agents, workflows=[{"name": name, "can": ["serve", "start", "read"]}])
+    async with node.connect(token=token) as host:
+        assert await play(host, name, code) == ["not-granted"] * 4
+
+
+async def test_a_node_without_messages_fails_the_action_that_sends(mesh, Ledger, monkeypatch):
+    receive = Session._receive
+
+    def as_from_an_old_node(session, message):
+        message.pop("takesMessages", None)
+        receive(session, message)
+
+    monkeypatch.setattr(Session, "_receive", as_from_an_old_node)
+    async with mesh.serving():
+        with pytest.raises(quorate.HandlerFailedError, match="The node is too old"):
+            await mesh.agents.get(Ledger, "all").send(Sale(item="tea"))

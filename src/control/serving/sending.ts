@@ -1,0 +1,42 @@
+/** The durable messages of a served run. Each is checked against the grant of the client. */
+import type { Principal } from '../../base/access/access.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import { type Messaging, messaging } from '../../base/forwarding.ts';
+import { notGranted } from '../access/guard.ts';
+import { redacted } from '../access/redact.ts';
+import { refuseInternal } from '../internal-names.ts';
+import type { Flow } from './mesh-calls.ts';
+import type { FlowCall } from './messages.ts';
+import { needOf } from './offers.ts';
+
+type Sending = Extract<FlowCall, { type: 'message' }>;
+
+/** Resolves with the result of a call. `withdrawable` lets the client cancel that call. */
+export async function sendMessage(
+  flow: Flow,
+  client: Principal | undefined,
+  { way, kind, key, name: method, value: message, options }: Sending,
+  withdrawable: (wait: Promise<unknown>) => Promise<unknown>,
+): Promise<unknown> {
+  const agent = `${kind}/${key}`;
+  refuseInternal({ agent });
+  // A client that may serve a kind can already see and change all of its agents.
+  const isStranger = client !== undefined && !client.may(needOf('kind', kind));
+  if (isStranger) demandAction(client, agent, method);
+  const send: Messaging = Reflect.get(flow, messaging);
+  const outcome = send(way, { kind, key, method, message, options });
+  if (outcome === undefined || way !== 'flow.call') return outcome;
+  try {
+    return await withdrawable(outcome);
+  } catch (error) {
+    throw isStranger && isQuorateError(error, 'HANDLER_FAILED') ? redacted(error) : error;
+  }
+}
+
+/** A message may be sent while no host can say what its kind opens to clients, so the grant must name the action. */
+function demandAction(client: Principal, agent: string, method: string): void {
+  const need = { verb: 'call', resource: 'agents', name: agent, part: method, mustBeNamed: true } as const;
+  if (client.may(need)) return;
+  const text = `This token allows no message to '${method}' of agent '${agent}'. Ask for a grant with 'serve' on its kind, or with 'call' on the agent and that action in 'methods'. The latter opens no action of 'serverOnly'.`;
+  throw notGranted(text, need);
+}
