@@ -50,6 +50,10 @@ async def make(flow, agent, move):
             return await flow.child(workflow, script, **dict(*terms))
         case ["call", callee, script]:
             return await flow.step("call", call, callee, script, retries=100)
+        case ["flow.call", callee, script, *terms]:
+            return await flow.call(Member, id=callee, **in_python(dict(*terms))).act(script)
+        case ["flow.send", receiver, script, *terms]:
+            await flow.send(Member, id=receiver, **in_python(dict(*terms))).act(script)
         case ["lock", name, script, *terms]:
             async with flow.lock(name, **in_python(dict(*terms))) as lock:
                 await play(flow, agent, script)
@@ -81,6 +85,8 @@ async def change(agent, move):
             await agent.lists.get("added").append(amount)
         case ["join", team]:
             agent.state.team = team
+        case ["send", receiver, script, *terms]:
+            await quorate.send(Member, id=receiver, **in_python(dict(*terms))).act(script)
         case ["announce", item]:
             await agent.flow.step("announce", agent.streams.get("news").append, item)
         case ["alarm", name, timing, script]:

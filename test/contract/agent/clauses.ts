@@ -4,6 +4,7 @@ import { alarms } from './clauses/alarms.ts';
 import { children } from './clauses/children.ts';
 import { deletion } from './clauses/deletion.ts';
 import { invitations } from './clauses/invitations.ts';
+import { messages } from './clauses/messages.ts';
 import { search } from './clauses/search.ts';
 import { turns } from './clauses/turns.ts';
 import type { Clauses } from './scene.ts';
@@ -16,4 +17,5 @@ export const clauses: Clauses = {
   ...invitations,
   ...search,
   ...deletion,
+  ...messages,
 };

@@ -1,7 +1,7 @@
 /** Where a clause does not hold. `docs/guide/guarantees.md` shows this table, and a test holds the two equal. */
 import type { HostOptions } from '../../../src/index.ts';
 
-export type KindOptions = Pick<HostOptions, 'home' | 'hosts'>;
+export type KindOptions = Pick<HostOptions, 'home' | 'hosts'> & { readonly eager?: boolean };
 
 export interface Setting extends KindOptions {
   /** The mesh is one process, which is in every home. */

@@ -21,6 +21,7 @@ export type Answers = Readonly<Record<string, Script>>;
 export type Mechanism = 'sealedBidFirstPrice' | 'sealedBidSecondPrice' | 'english';
 
 type Terms = { readonly id?: string; readonly scope?: 'zone' };
+type Delay = { readonly delayMs?: number };
 type Patience = Terms & { readonly timeoutMs?: number };
 
 export type Move =
@@ -35,7 +36,10 @@ export type Move =
   | readonly ['wait']
   | readonly ['approve']
   | readonly ['child', workflow: 'chore' | 'errand', script: Script, terms?: Terms]
+  /** Calls an agent in a step, with that step's key. */
   | readonly ['call', agent: string, script: Script]
+  | readonly ['flow.call', agent: string, script: Script, terms?: Delay & { readonly timeoutMs?: number }]
+  | readonly ['flow.send', agent: string, script: Script, terms?: Delay]
   /** Holds the lock during the script, and results in its token. */
   | readonly ['lock', name: string, script: Script, terms?: Patience]
   | readonly ['semaphore', name: string, permits: number, script: Script]
@@ -51,6 +55,7 @@ type Change =
   /** Changes the state and a list. */
   | readonly ['add', amount: number]
   | readonly ['join', team: string]
+  | readonly ['send', agent: string, script: Script, terms?: Delay]
   | readonly ['announce', item: string]
   | readonly ['alarm', name: string, timing: { delayMs: number } | { everyMs: number }, script: Script]
   | readonly ['disarm', name: string];
@@ -60,12 +65,14 @@ interface State {
   team: string;
 }
 
-interface Player extends Partial<Pick<ActionContext<State>, 'state' | 'lists' | 'alarms' | 'streams'>> {
+interface Player extends Partial<Pick<ActionContext<State>, 'state' | 'lists' | 'alarms' | 'streams' | 'send'>> {
   readonly flow: MeshFlow;
   readonly agents: Agents;
 }
 
 export const dayMs = 86_400_000;
+
+const kindOf = (id: string): Member => member(id.slice(0, id.indexOf('/')));
 
 async function play(player: Player, script: Script): Promise<unknown[]> {
   const values: unknown[] = [];
@@ -96,8 +103,16 @@ async function make(player: Player, move: Move): Promise<unknown> {
     }
     case 'call': {
       const [, id, script] = move;
-      const callee = agents.get(member(id.slice(0, id.indexOf('/'))), { id });
+      const callee = agents.get(kindOf(id), { id });
       return flow.step('call', ({ key }) => callee.act(script, { idempotencyKey: key }), { retries: 100 });
+    }
+    case 'flow.call': {
+      const [, id, script, terms] = move;
+      return flow.call(kindOf(id), { id }).act(script, terms);
+    }
+    case 'flow.send': {
+      const [, id, script, terms] = move;
+      return flow.send(kindOf(id), { id }).act(script, terms);
     }
     case 'lock': {
       const [, name, script, terms] = move;
@@ -134,8 +149,8 @@ async function make(player: Player, move: Move): Promise<unknown> {
   }
 }
 
-async function change({ flow, state, lists, alarms, streams }: Player, move: Change): Promise<unknown> {
-  assert(state && lists && alarms && streams, `Only an action can ${move[0]}.`);
+async function change({ flow, state, lists, alarms, streams, send }: Player, move: Change): Promise<unknown> {
+  assert(state && lists && alarms && streams && send, `Only an action can ${move[0]}.`);
   switch (move[0]) {
     case 'add':
       state.total += move[1];
@@ -144,6 +159,10 @@ async function change({ flow, state, lists, alarms, streams }: Player, move: Cha
     case 'join':
       state.team = move[1];
       return undefined;
+    case 'send': {
+      const [, id, script, terms] = move;
+      return send(kindOf(id), { id }).act(script, terms);
+    }
     case 'announce':
       await flow.step('announce', () => streams.get('news').append(move[1]));
       return undefined;
@@ -162,7 +181,7 @@ async function answer<T>(player: Player & { readonly id: string }, answers: Answ
 }
 
 /** Returns the definition of a kind. */
-export const member = (name: string, options: Omit<HostOptions, 'replace'> = {}) =>
+export const member = (name: string, options: Omit<HostOptions, 'replace'> & { readonly eager?: boolean } = {}) =>
   defineAgent({
     name,
     ...options,

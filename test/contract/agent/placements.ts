@@ -111,10 +111,10 @@ const simulated =
 export const placements = {
   process: oneProcess({}),
   'process-zone': oneProcess({ home: 'zone' }),
-  'process-spread': oneProcess({ home: 'spread' }),
+  'process-spread': oneProcess({ home: 'spread', eager: true }),
   cluster: simulated([{}, {}], () => ({})),
   zone: simulated([{ mode: 'hybrid', zone: 'east' }, { home: 'west' }], () => ({ home: 'zone' })),
-  spread: simulated([{ home: 'east' }, { home: 'west' }], () => ({ home: 'spread' })),
+  spread: simulated([{ home: 'east' }, { home: 'west' }], () => ({ home: 'spread', eager: true })),
   'shard-of-three': simulated([{ home: 'east' }, { home: 'east' }, { home: 'east' }], () => ({ home: 'spread' })),
   hosts: simulated([{}, {}], (hosts) => ({ hosts })),
 } satisfies Record<string, Placement>;

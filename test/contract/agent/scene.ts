@@ -96,10 +96,19 @@ class Agent {
   }
 
   /** Resolves with the run of the agent's only vote or bid, once that has begun. */
-  async invitation(): Promise<Run> {
+  invitation(): Promise<Run> {
+    return this.#onlyRun('.$');
+  }
+
+  /** Resolves with the run of the agent's only action, once that has arrived. */
+  action(): Promise<Run> {
+    return this.#onlyRun('.act');
+  }
+
+  async #onlyRun(ofMethod: string): Promise<Run> {
     const list = async (): Promise<readonly WorkflowStatus[]> => {
       const runs = await this.#stage.ask((mesh) => mesh.workflows.list({ agent: this.id }));
-      return runs.filter(({ workflow }) => workflow.includes('.$'));
+      return runs.filter(({ workflow }) => workflow.includes(ofMethod));
     };
     await eventually(this.#stage, async () => (await list()).length, 1);
     const [run] = await list();

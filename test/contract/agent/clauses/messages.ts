@@ -1,0 +1,67 @@
+/** Calls and messages between agents. Where a placement has two zones, `bo` lives in another than `ada` and `cy`. */
+import assert from 'node:assert/strict';
+import { type Clauses, eventually } from '../scene.ts';
+
+export const messages: Clauses = {
+  async 'A called action runs once, and its caller gets its result or its error'({ ada, bo, interlude }) {
+    const run = await ada.start(
+      ['flow.call', bo.id, [['add', 1], ['wait'], ['total']]],
+      ['try', [['flow.call', bo.id, [['fail', 'declined']]]]],
+    );
+    const called = await bo.action();
+    await called.waitsFor('event');
+    await interlude(ada, bo);
+    await called.go();
+    assert.deepEqual(await run.result(), [[1], 'HANDLER_FAILED']);
+    assert.equal(await bo.total(), 1);
+  },
+
+  async 'The messages of one sender run once and in order'({ ada, bo, interlude }) {
+    await ada.act(['send', bo.id, [['add', 1]]], ['send', bo.id, [['add', 2]]]);
+    const run = await ada.start(['flow.send', bo.id, [['add', 3]]], ['send', bo.id, [['add', 4]]], ['wait']);
+    await run.waitsFor('event');
+    await interlude(ada);
+    await run.go();
+    await ada.act(['flow.call', bo.id, [['add', 5]]]);
+    assert.deepEqual((await bo.read()).added, [1, 2, 3, 4, 5]);
+  },
+
+  async 'An action that throws has sent only what it gave to flow.send'({ ada, bo, interlude }) {
+    const run = await ada.start(['flow.send', bo.id, [['add', 1]]], ['send', bo.id, [['add', 2]]], ['fail', 'no']);
+    await run.ends('failed');
+    await interlude(ada);
+    assert.deepEqual(await ada.act(['flow.call', bo.id, [['total']]]), [[1]]);
+  },
+
+  async 'A delayed message runs once, and lets later ones pass'({ stage, ada, bo, interlude }) {
+    await ada.act(['send', bo.id, [['add', 1]], { delayMs: 3_000 }], ['send', bo.id, [['add', 2]]]);
+    await interlude(ada);
+    await eventually(stage, async () => (await bo.read()).added, [2, 1]);
+  },
+
+  async 'Cancelling a caller cancels all that it has called, also through a child'({ ada, bo, cy, interlude }) {
+    const run = await ada.start([
+      'flow.call',
+      bo.id,
+      [['child', 'chore', [['flow.call', cy.id, [['draw'], ['wait']]]]]],
+    ]);
+    const middle = await bo.action();
+    const last = await cy.action();
+    await last.waitsFor('event');
+    await interlude(ada, bo, cy);
+    await run.cancel();
+    await middle.ends('cancelled');
+    await last.ends('cancelled');
+    const [drawn] = await last.ask((handle) => handle.steps());
+    assert.equal(drawn?.state, 'undone');
+  },
+
+  async 'A call that times out is cancelled'({ ada, bo, interlude }) {
+    const run = await ada.start(
+      ['try', [['flow.call', bo.id, [['add', 1], ['wait']], { timeoutMs: 2_000 }]]],
+      ['flow.call', bo.id, [['total']]],
+    );
+    await interlude();
+    assert.deepEqual(await run.result(), ['TIMED_OUT', [0]]);
+  },
+};
