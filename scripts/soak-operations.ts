@@ -11,6 +11,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { homeScenarios } from '../test/simulation/operations/homes-plan.ts';
+import { paymentScenarios } from '../test/simulation/operations/payments-plan.ts';
 import { restoreScenarios } from '../test/simulation/operations/restores-plan.ts';
 import { scenarios } from '../test/simulation/operations/scenarios.ts';
 import { type Job, report, Simulator, sourcesOf } from '../test/simulation/operations/simulator.ts';
@@ -40,7 +41,13 @@ for (const option of ['seeds', 'first', 'threads'] as const) {
 }
 if (!existsSync(join(values.source, 'src/index.ts')))
   refuse(`--source must be a checkout of Quorate, not '${values.source}'.`);
-const known = Object.keys({ ...scenarios, ...homeScenarios, ...restoreScenarios, ...yearScenarios });
+const known = Object.keys({
+  ...scenarios,
+  ...homeScenarios,
+  ...restoreScenarios,
+  ...paymentScenarios,
+  ...yearScenarios,
+});
 // Earlier releases have no homes.
 const all = values.commit === undefined ? known : Object.keys(scenarios);
 const chosen = values.scenario === 'all' ? all : values.scenario?.split(',');

@@ -13,7 +13,7 @@ const ending = (d: Deployment): Ending => pick(d, ['stop', 'kill', 'power']);
 const ofHomes = ({ hosts }: Deployment): Host[] => hosts.filter(({ belongs }) => belongs !== undefined);
 
 /** The load is quick only for a moment after each step, so this stirs it. */
-async function work(d: Deployment, ms: number): Promise<void> {
+export async function work(d: Deployment, ms: number): Promise<void> {
   for (let left = ms; left > 0; left -= 500) {
     d.load.stir();
     await d.sleep(500);

@@ -8,6 +8,7 @@ import { Load } from './load.ts';
 import { coordinationParameters, seededRng } from './machine/product.ts';
 import { present } from './machine/running.ts';
 import { World } from './machine/world.ts';
+import { paymentScenarios } from './payments-plan.ts';
 import { drawScenario } from './plan.ts';
 import { Record } from './record.ts';
 import { restoreScenarios } from './restores-plan.ts';
@@ -38,7 +39,7 @@ export async function simulate(job: Job): Promise<Outcome> {
   const scenario =
     name === undefined
       ? drawScenario(rng)
-      : { ...scenarios, ...homeScenarios, ...restoreScenarios, ...yearScenarios }[name];
+      : { ...scenarios, ...homeScenarios, ...restoreScenarios, ...paymentScenarios, ...yearScenarios }[name];
   if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);
   const { checkpointInterval = usualInterval } = scenario;
   Object.assign(coordinationParameters, { checkpointInterval, window: 2 * checkpointInterval });
