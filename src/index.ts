@@ -323,6 +323,8 @@ export type {
   StreamStatus,
   Streams,
   StreamWriter,
+  SubscribeOptions,
+  TopicSubscription,
 } from './work/streams/streams.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
 export type {

@@ -15,6 +15,7 @@ import { schedules } from '../work/schedules/store.ts';
 import { StreamsReducer } from '../work/streams/reducer.ts';
 import { heads } from '../work/streams/store.ts';
 import { InviteesReducer } from '../work/workflows/journal/invitees.ts';
+import { hasSubscriptions } from '../work/workflows/journal/messages/subscriptions.ts';
 import type { HomesIn } from '../work/workflows/journal/reclaims.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
 import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
@@ -41,7 +42,10 @@ const isStored = (rows: RowReader, agent: string): boolean =>
   savesOf(rows, agent).some((save) => exists(save) && (isFenced(save) || save.savedAt === 0));
 
 const ownsRows: OwnsRows = (rows, id) =>
-  hasNameWith(rows, schedules, alarmsOf(id)) || hasNameWith(rows, heads, `${id}/`) || hasDocument(rows, id);
+  hasNameWith(rows, schedules, alarmsOf(id)) ||
+  hasNameWith(rows, heads, `${id}/`) ||
+  hasDocument(rows, id) ||
+  hasSubscriptions(rows, id);
 
 /** While no kind has a rule, no run lives in a home. */
 const homesIn: HomesIn = (rows, after) =>

@@ -76,6 +76,15 @@ export const tagIn = (label = ''): string | undefined => /^(?:call|send) .+ \((.
 /** Does what the function of this name does. It throws at once for a mistake, and only `send` returns no promise. */
 export type Messaging = (way: 'flow.call' | 'flow.send' | 'send', addressed: Addressed) => Promise<unknown> | undefined;
 
+/** Each `Flow` has a function under this key, which returns its `Subscribing`. That throws unless it is an action's. */
+export const subscribing: unique symbol = Symbol.for('quorate.subscribing');
+
+/** The functions of an action's context. They check their arguments, except whether the agent has that action. */
+export interface Subscribing {
+  subscribe(topic: string, action: string, options?: object): void;
+  unsubscribe(topic: string): void;
+}
+
 /** Code in a client cannot ask the node in the middle of a turn. So it is told ahead what it needs to decide alone. */
 export interface ClientControl {
   /** The patches that earlier owners have recorded. */

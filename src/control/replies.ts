@@ -260,6 +260,10 @@ export const streamInfo = named(
     readers: list(v.object({ name: text, offset: text, lag: whole, missed: whole, at: time })),
   }),
 );
+export const topicSubscription = named(
+  'TopicSubscription',
+  v.object({ topic: text, agent: text, action: text, lag: whole, missed: whole }),
+);
 export const streamEntry = named(
   'StreamEntry',
   v.object({ type: v.picklist(['item', 'restart', 'interrupted']), offset: text, at: time, value }),

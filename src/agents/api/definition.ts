@@ -3,7 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MethodMetadata } from '../../crdt/registry/record.ts';
 import type { AuctionState, Ballot, Proposal } from '../../protocols/coordination/coordination.ts';
-import type { ListStreamsOptions, Stream, StreamStatus } from '../../work/streams/streams.ts';
+import type { ListStreamsOptions, Stream, StreamStatus, SubscribeOptions } from '../../work/streams/streams.ts';
 import type { MeshFlow } from '../../work/workflows/mesh-flow.ts';
 import type { Addressing } from '../../work/workflows/messages.ts';
 import type { Agents } from './agents.ts';
@@ -50,6 +50,25 @@ export interface ActionContext<State, Local = unknown> extends CommonContext, Pi
    * send(ledger, 'all').count(sale);
    */
   readonly send: Addressing<'send'>;
+  /**
+   * Has an action of this agent called with each item of a topic, once and in order. `topic` is a name in
+   * `mesh.streams`, in any home, and need not exist yet. The subscription commits with the state, as `send` does.
+   *
+   * @remarks
+   * An agent has one subscription to each topic. Subscribing again keeps its position, whatever `from` says, and
+   * names the action for the items that are still in the topic. To begin anew, unsubscribe first.
+   *
+   * Each call has the subject that has appended its item. No grant is checked, so check a topic that a client names.
+   *
+   * A subscription outlasts the deletion of its topic. It ends when the agent is deleted, or either home is forgotten.
+   * Of a stream with one writer, the agent gets the items of every attempt, and no notice of a restart or the end.
+   *
+   * @example
+   * subscribe('orders', 'onOrder');
+   */
+  readonly subscribe: (topic: string, action: string, options?: SubscribeOptions) => void;
+  /** Ends the subscription to a topic, if there is one, when the action returns. Its queued calls are cancelled. */
+  readonly unsubscribe: (topic: string) => void;
   /** Outside of a step, each call is a step of its own. So it takes effect at once, even if the action throws later. */
   readonly alarms: AgentAlarms;
   /** The subject of the client that called, or the one that a member has stated. */

@@ -81,6 +81,24 @@ export const streams: readonly Operation[] = [
     },
   }),
   operation({
+    name: 'streams subscriptions',
+    // The ids of subscribers may name other users.
+    access: needs('manage', 'streams', 'prefix'),
+    reply: replies.list(replies.topicSubscription),
+    isReading: true,
+    summary: 'list the agents that subscribe to topics, and how far each is behind',
+    input: { prefix: argument('[prefix]', 'only topics that start with this', text), limit, without, timeoutMs },
+    run: (mesh, { limit: most, without: homes, ...options }, { signal }) =>
+      lacking(homes, (onAbsent) =>
+        collect(mesh.streams.subscriptions({ ...options, signal, onAbsent }), { limit: most, narrowing: 'a prefix' }),
+      ),
+    text(all) {
+      if (all.length === 0) return `${paint.dim('No subscription was found.')}\n`;
+      const rows = all.map(({ topic, agent, action, lag, missed }) => [topic, agent, action, `${lag}`, `${missed}`]);
+      return table(['TOPIC', 'AGENT', 'ACTION', 'LAG', 'MISSED'], rows);
+    },
+  }),
+  operation({
     name: 'streams append',
     access: {
       help: '`write` on `streams` for `name`, or `manage` if `keepMs` or `keepBytes` is given',

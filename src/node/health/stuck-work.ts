@@ -15,6 +15,7 @@ import { kindOfId } from '../../crdt/registry/record.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
 import { isExpected, type Store } from '../../protocols/store/store.ts';
 import type { FailingCalls } from '../../work/schedules/schedules.ts';
+import type { Gap } from '../../work/streams/commands.ts';
 import type { Sweep } from '../../work/workflows/deadlocks/deadlocks.ts';
 import type { Deadlock } from '../../work/workflows/deadlocks/graph.ts';
 import { failureIn } from '../../work/workflows/failures.ts';
@@ -28,6 +29,7 @@ export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {
   readonly logger: Pick<Logger, 'warn' | 'info'>;
   readonly status: () => Pick<OrderingStatus, 'validators' | 'replica'>;
   readonly runs: Pick<RunReader, 'list' | 'failedMessages'>;
+  readonly firstGap: () => Promise<Gap | undefined>;
   readonly sweep: Sweep | undefined;
   readonly unwakeable: () => Unwakeable;
 }
@@ -46,6 +48,7 @@ export class StuckWork {
   #seenAt = new Map<string, number>();
   #runs: readonly WorkflowStatus[] = [];
   #failed: FailedMessages;
+  #gap: Gap | undefined;
   /** The replica's progress at the last look, if that found no run without an owner. */
   #clearAt: number | undefined;
   #logged: ReadonlySet<string> = new Set();
@@ -76,6 +79,7 @@ export class StuckWork {
       findings.push(warn('wakes', `${someOf('agent', agent.id, count)} cannot wake`, printable(advice)));
     }
     if (this.#failed !== undefined) findings.push(ofFailedMessages(this.#failed));
+    if (this.#gap !== undefined) findings.push(ofGap(this.#gap));
     return findings;
   }
 
@@ -113,6 +117,7 @@ export class StuckWork {
       const { found, advice } = ofFailedMessages(this.#failed);
       logger.warn(`The ${found}. ${advice}`);
     }
+    this.#gap = validators.includes(self) ? await this.#parts.firstGap() : undefined;
     const broken = halted.filter(({ delay }) => delay?.needsRepair);
     const now = clock.now();
     const seenAt = new Map(broken.map(({ id }) => [id, this.#seenAt.get(id) ?? now]));
@@ -150,6 +155,13 @@ function ofFailedMessages({ id, error, count, hasMore }: NonNullable<FailedMessa
 
 /** A user may have chosen the key of an agent, so a command must quote its id for the shell. */
 const quoted = (id: string): string => `'${id.replaceAll("'", "'\\''")}'`;
+
+function ofGap({ agent, topic }: Gap): Finding {
+  const found = printable(`agent '${agent}' has missed items of the topic '${topic}'`);
+  const advice =
+    "They were removed within the last day, before it got them. 'quorate streams subscriptions' shows who is behind. Raise the topic's keepMs or keepBytes, or the storage quota.";
+  return warn('topics', found, advice);
+}
 
 export function ofAlarms({ count, final, key, error }: FailingCalls): Finding {
   const [fail, are] = count === 1 ? ['an alarm fails', 'is'] : [`${count} alarms fail`, 'are'];

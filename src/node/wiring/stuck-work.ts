@@ -7,6 +7,7 @@ import { fieldOf } from '../../base/thrown-fields.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { rootName } from '../../work/homes/names.ts';
+import { firstGapIn } from '../../work/streams/mesh-streams.ts';
 import { Sweep } from '../../work/workflows/deadlocks/deadlocks.ts';
 import type { AgentFacts, ReaderStore } from '../../work/workflows/handles/delay-reader.ts';
 import { RunReader } from '../../work/workflows/handles/run-reader.ts';
@@ -37,7 +38,8 @@ export function watchStuckWork<Custom>(
   // The root's watch reports the agents of all homes that cannot wake.
   const agents = () => (store.home === rootName ? unwakeable(entries) : { count: 0, some: [] });
   const sweep = store.deadlocks && new Sweep(store.deadlocks, store);
-  const watch = new StuckWork({ self, clock, logger, onError, status, runs, sweep, unwakeable: agents });
+  const firstGap = () => firstGapIn(store);
+  const watch = new StuckWork({ self, clock, logger, onError, status, runs, firstGap, sweep, unwakeable: agents });
   lifecycle.add('stuck work', () => watch.stop());
   return watch;
 }

@@ -2,12 +2,9 @@
 import * as v from 'valibot';
 import { bytes, since, storedValue, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';
+import { homeName, maxStreamName, topicRequest } from '../workflows/journal/messages/message.ts';
 
-/**
- * Characters in the name of a stream, including the id of its agent.
- * @limit Streams
- */
-export const maxStreamName = 400;
+export { maxStreamName };
 export const maxReaderName = 100;
 /**
  * Named readers (`as`) whose positions one stream stores.
@@ -104,6 +101,10 @@ export const streamCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('streams.deleteReader'), name, reader }),
   /** Deletes some of them. Answered with `deletedStreams`. */
   v.strictObject({ kind: v.literal('streams.deleteAll'), ...range }),
+  /** Only the journal gives this command. `home` is the name of this group's home. */
+  v.strictObject({ kind: since(9, v.literal('streams.request')), request: topicRequest, home: homeName }),
+  /** Only the homes give this command, when the names with this prefix have got a rule. */
+  v.strictObject({ kind: since(9, v.literal('streams.move')), prefix }),
 ]);
 export type StreamCommand = v.InferOutput<typeof streamCommands>;
 export type NumberedCommand = Extract<StreamCommand, { number: number }>;
@@ -112,11 +113,17 @@ export type NumberedCommand = Extract<StreamCommand, { number: number }>;
 const readRequest = v.strictTuple([name, v.union([whole(), v.picklist(['start', 'oldest', 'now'])])]);
 export type ReadRequest = v.InferOutput<typeof readRequest>;
 
+const subscriberKey = v.strictTuple([name, v.string(), whole()]);
+export type SubscriberKey = [topic: string, agent: string, token: number];
+
 export const streamQueries = v.variant('kind', [
   /** Answered with a page for each of the first few. */
   v.strictObject({ kind: v.literal('streams.read'), wants: v.pipe(v.array(readRequest), v.maxLength(maxStreamParts)) }),
   v.strictObject({ kind: v.literal('streams.info'), name }),
   v.strictObject({ kind: v.literal('streams.list'), ...range }),
+  v.strictObject({ kind: since(9, v.literal('streams.subscribers')), prefix, after: v.optional(subscriberKey) }),
+  /** Answered with the first `Gap`, if there is one. */
+  v.strictObject({ kind: since(9, v.literal('streams.gap')) }),
 ]);
 export type StreamQuery = v.InferOutput<typeof streamQueries>;
 
@@ -188,6 +195,13 @@ export const foundStream = v.optional(
   v.object({ ...shown.entries, readers: v.array(v.object({ name: reader, position: whole(), at: whole(), stamp })) }),
 );
 export const streamsPage = v.object({ streams: v.array(shown), next: v.optional(v.string()) });
+
+const subscription = v.object({ topic: name, agent: v.string(), action: v.string(), lag: whole(), missed: whole() });
+export const subscriptionsPage = v.object({ subscriptions: v.array(subscription), next: v.optional(subscriberKey) });
+
+/** A topic has removed an item that this agent lacked. Health says so until that agreed time. */
+export const foundGap = v.optional(v.object({ topic: name, agent: v.string(), until: whole() }));
+export type Gap = NonNullable<v.InferOutput<typeof foundGap>>;
 
 /** The events of one stream. Each is a list of `Update`. */
 export const topicOf = (stream: string): string => `streams/of/${stream}`;

@@ -7,7 +7,14 @@ import { type Home, type Homes, PerHome } from '../homes/homes.ts';
 import { homesUnder, merged, sumOf } from '../homes/listing.ts';
 import { inHomes, type OwnedResources } from '../owned-resources.ts';
 import { isDry } from './dry.ts';
-import { listArguments, MeshStreams, prefixArguments, type StreamOwner, type StreamsParts } from './mesh-streams.ts';
+import {
+  listArguments,
+  MeshStreams,
+  prefixArguments,
+  type StreamOwner,
+  type StreamsParts,
+  subscriptionsArguments,
+} from './mesh-streams.ts';
 import type {
   AgentStreams,
   AppendOptions,
@@ -17,6 +24,7 @@ import type {
   StreamRetention,
   StreamStatus,
   Streams,
+  TopicSubscription,
 } from './streams.ts';
 
 export class HomeStreams implements Streams {
@@ -41,6 +49,16 @@ export class HomeStreams implements Streams {
       homes,
       (home) => this.#all.at(home).list(range),
       ({ name }) => name,
+      onAbsent,
+    );
+  }
+
+  async *subscriptions(options?: Omit<ListStreamsOptions, 'after'>): AsyncGenerator<TopicSubscription, void> {
+    const { onAbsent, prefix, ...waiting } = checkCall('subscriptions', subscriptionsArguments, options);
+    yield* merged(
+      await homesUnder(this.#homes, prefix, waiting),
+      (home) => this.#all.at(home).subscriptions(prefix, waiting),
+      ({ topic }) => topic,
       onAbsent,
     );
   }

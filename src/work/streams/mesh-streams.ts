@@ -3,14 +3,24 @@ import * as v from 'valibot';
 import { checkCall, checked, custom } from '../../base/checks/arguments.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
-import { orderingOptions, parseReply } from '../../protocols/store/store.ts';
+import { orderingOptions, parseReply, type Store } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
 import type { OwnedResources } from '../owned-resources.ts';
-import { accepted, type Depth, deletedStreams, maxStreamName, streamsPage, unlimited } from './commands.ts';
+import {
+  accepted,
+  type Depth,
+  deletedStreams,
+  foundGap,
+  type Gap,
+  maxStreamName,
+  streamsPage,
+  subscriptionsPage,
+  unlimited,
+} from './commands.ts';
 import { Feed } from './feed.ts';
 import { type HandleParts, StreamHandle, statusOf, textOf } from './handle.ts';
 import { Sender } from './sender.ts';
-import type { ListStreamsOptions, Stream, StreamRetention, StreamStatus } from './streams.ts';
+import type { ListStreamsOptions, Stream, StreamRetention, StreamStatus, TopicSubscription } from './streams.ts';
 import { Writing } from './writing.ts';
 
 /** How long a node that stops waits for its last items and positions to be stored. */
@@ -32,6 +42,7 @@ export const listArguments = v.object({
   ...acrossHomes,
   ...orderingOptions,
 });
+export const subscriptionsArguments = v.omit(listArguments, ['after']);
 
 export interface StreamsParts extends Pick<HandleParts, 'store' | 'coordination'> {
   /** As in `Sender`. */
@@ -87,6 +98,14 @@ export class MeshStreams {
       yield* streams.map(statusOf);
   }
 
+  async *subscriptions(prefix: string, options: OrderingOptions): AsyncGenerator<TopicSubscription, void> {
+    const { client } = this.#shared.store;
+    if (!(await client.supports('messages', options))) return;
+    const query = { kind: 'streams.subscribers', prefix };
+    for await (const page of client.pages(query, subscriptionsPage, ({ next }) => next, options))
+      yield* page.subscriptions;
+  }
+
   async deleteAll(prefix: string, depth: Depth, options: OrderingOptions | undefined): Promise<number> {
     const { client } = this.#shared.store;
     let count = 0;
@@ -99,4 +118,11 @@ export class MeshStreams {
     } while (after !== undefined);
     return count;
   }
+}
+
+/** Reads from a validator's own copy whether a subscriber has recently missed items. */
+export async function firstGapIn({ client }: Pick<Store, 'client'>): Promise<Gap | undefined> {
+  const options = { consistency: 'local' } as const;
+  if (!(await client.supports('messages', options))) return undefined;
+  return parseReply(foundGap, accepted(await client.query({ kind: 'streams.gap' }, options)));
 }

@@ -6,6 +6,7 @@ import type { RowReader } from '../../protocols/store/declare.ts';
 import { dateAt } from '../../protocols/store/declare.ts';
 import type { Batch, Depth, Page, ReadRequest, Shown, StreamQuery } from './commands.ts';
 import { batches, errorOf, type Head, hasEnded, heads, headsIn, idOf, positions, stampAt } from './store.ts';
+import { gaps, inStream, subscribers } from './subscribers.ts';
 
 /** An answer ends when it has this many bytes. Its last batch, which came in one command, may add 64 KiB. */
 const maxPageBytes = 56 * 1024;
@@ -23,6 +24,8 @@ const stamped = (field: string, stamp: number | undefined): object | undefined =
 
 export function answerTo(query: StreamQuery, rows: RowReader): Value {
   if (query.kind === 'streams.read') return read(rows, query.wants);
+  if (query.kind === 'streams.subscribers') return pageOfSubscriptions(rows, query);
+  if (query.kind === 'streams.gap') return rows.first(gaps, [])?.[1];
   if (query.kind === 'streams.info') {
     const head = rows.get(heads, [query.name]);
     if (head === undefined) return undefined;
@@ -44,6 +47,22 @@ export function answerTo(query: StreamQuery, rows: RowReader): Value {
     if (++seen === maxListed || bytes >= maxPageBytes) return { streams, next: name };
   }
   return { streams };
+}
+
+function pageOfSubscriptions(rows: RowReader, { prefix, after }: StreamQuery & { kind: 'streams.subscribers' }): Value {
+  const subscriptions: Value[] = [];
+  let bytes = 0;
+  for (const [next, subscriber] of rows.range(subscribers, [], after === undefined ? { from: [prefix] } : { after })) {
+    const { topic, agent, method: action } = subscriber.ask;
+    if (!topic.startsWith(prefix)) break;
+    const { key = 0, removed = 0, last = 0 } = rows.get(heads, [topic]) ?? {};
+    const { done, sent, missed } = inStream(subscriber, key);
+    const one = { topic, agent, action, lag: last - done, missed: missed + Math.max(0, removed - sent) };
+    subscriptions.push(one);
+    bytes += encodeValue(one).length;
+    if (subscriptions.length === maxListed || bytes >= maxPageBytes) return { subscriptions, next };
+  }
+  return { subscriptions };
 }
 
 function shown(rows: RowReader, name: string, head: Head): Shown {

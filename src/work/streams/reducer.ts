@@ -19,6 +19,7 @@ import type {
 } from '../../protocols/store/declare.ts';
 import { type Answer, done } from '../../protocols/store/declare.ts';
 import { holderToken } from '../holds.ts';
+import { answerOne, type Move, movePrefix, moveSome, onRequest } from './answering.ts';
 import {
   maxStreamReaders,
   type NumberedCommand,
@@ -34,6 +35,7 @@ import { endLeases, once, onProducerDue } from './producers.ts';
 import { answerTo, isWithin } from './queries.ts';
 import { onDue, remove, save, streamPrefix, sweep } from './retention.ts';
 import { Changes, type Head, heads, headsIn, held, idOf, payerOf, positions, stampAt } from './store.ts';
+import { answerPrefix, gapPrefix, gaps } from './subscribers.ts';
 import { isDurableCall, subjectOfWork } from './work-state.ts';
 
 /** The most streams that one `deleteAll` looks at. */
@@ -65,6 +67,14 @@ export class StreamsReducer implements RowReducer<StreamCommand, StreamQuery> {
   }
 
   apply(command: StreamCommand, context: RowCommandContext): Answer {
+    if (command.kind === 'streams.request') {
+      onRequest(context, command);
+      return done();
+    }
+    if (command.kind === 'streams.move') {
+      moveSome(context, [command.prefix, [command.prefix]]);
+      return done();
+    }
     if (command.kind === 'streams.append')
       for (const { subject, hasBegun } of command.parts) if (!hasBegun) context.limitTo(subject);
     const changes = new Changes(context);
@@ -85,6 +95,9 @@ export class StreamsReducer implements RowReducer<StreamCommand, StreamQuery> {
     const changes = new Changes(context);
     if (typeof key === 'number') sweep(context, key);
     else if (key.startsWith(streamPrefix)) onDue(changes, key.slice(streamPrefix.length), deadline);
+    else if (key.startsWith(answerPrefix)) answerOne(context, key.slice(answerPrefix.length));
+    else if (key.startsWith(gapPrefix)) context.rows.delete(gaps, [key.slice(gapPrefix.length)]);
+    else if (key.startsWith(movePrefix)) moveSome(context, JSON.parse(key.slice(movePrefix.length)) as Move);
     else onProducerDue(changes, key);
     changes.announce();
   }
@@ -204,7 +217,7 @@ function advance({ changes, node }: Sender, part: Part<'advance'>): Outcome {
   return true;
 }
 
-function erase(changes: Changes, command: Exclude<StreamCommand, NumberedCommand>): Answer {
+function erase(changes: Changes, command: Extract<StreamCommand, { kind: `streams.delete${string}` }>): Answer {
   const { context } = changes;
   if (command.kind === 'streams.deleteAll') {
     const found = [...headsIn(context.rows, command.prefix, command.after).take(maxDeleted)];

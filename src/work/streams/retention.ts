@@ -1,14 +1,17 @@
 /** What time does to a stream. Each has at most one deadline, for whatever happens to it next. */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type RowContext, type RowDeadline, shareOf } from '../../protocols/store/declare.ts';
+import { type RowContext, type RowDeadline, type RowReader, shareOf } from '../../protocols/store/declare.ts';
 import { stampOf, unlimited } from './commands.ts';
 import { batches, bytesIn, type Changes, errorOf, type Head, heads, itemsIn, payerOf, positions } from './store.ts';
+import { lacking, noteRemoval } from './subscribers.ts';
 import { stateOfWork } from './work-state.ts';
 
 export const streamKeepMs = 86_400_000;
 export const topicKeepMs = 7 * 86_400_000;
 /** Even when space is short, live readers get this long. */
 export const leastKeepMs = 60_000;
+/** How often a topic looks whether its subscribers still lack an item that is overdue. */
+const recheckMs = 86_400_000;
 /** The most rows that one deadline removes. */
 const maxRemoved = 200;
 
@@ -30,6 +33,10 @@ function isOver(since: number, head: Head, time: number, isShort: boolean): bool
   const due = retentionFrom(since, head, time);
   return due !== undefined && (due[0] <= time || (isShort && due[1] === 'spare'));
 }
+
+/** The default retention of a topic waits for its subscribers, except when space is short. */
+const isAwaited = (rows: RowReader, name: string, head: Head, position: number): boolean =>
+  head.keepMs === undefined && lacking(rows, name, [head.key, position]) !== undefined;
 
 const isTooLarge = ({ bytes, keepBytes = unlimited }: Head, oldestBytes: number): boolean =>
   bytes - oldestBytes >= keepBytes;
@@ -54,12 +61,17 @@ function review(changes: Changes, name: string, head: Head): void {
   else if (graceEndOf(head) <= time) changes.mark(name, head, ['abandoned', errorOf(rows, head)]);
 }
 
-function dueOf({ rows, time }: RowContext, head: Head): Head['due'] {
+function dueOf({ rows, time }: RowContext, name: string, head: Head): Head['due'] {
   const { state, changedAt, bytes, keepBytes = unlimited } = head;
   const oldest = state === 'topic' || bytes >= keepBytes ? rows.first(batches, [head.key])?.[1] : undefined;
   if (oldest !== undefined && isTooLarge(head, bytesIn(oldest))) return [time, 'retention'];
   if (state === 'open') return undefined;
-  if (state === 'topic') return oldest && retentionFrom(oldest[0], head, time);
+  if (state === 'topic') {
+    if (oldest === undefined) return undefined;
+    const [since, entries] = oldest;
+    const isHeld = isOver(since, head, time, false) && isAwaited(rows, name, head, head.removed + entries.length);
+    return isHeld ? [time - (time % recheckMs) + recheckMs, 'spare'] : retentionFrom(since, head, time);
+  }
   if (state === 'interrupted') return [head.work === undefined ? graceEndOf(head) : nextCheckOf(head, time), 'timer'];
   return retentionFrom(changedAt, head, time);
 }
@@ -67,7 +79,7 @@ function dueOf({ rows, time }: RowContext, head: Head): Head['due'] {
 /** Writes a head, and moves its deadline. */
 export function save(context: RowContext, name: string, head: Head): void {
   const payer = payerOf(head.owner, name, shareOf(head.subject, 'output', name));
-  const due = dueOf(context, head);
+  const due = dueOf(context, name, head);
   if (due?.[0] !== head.due?.[0] || due?.[1] !== head.due?.[1]) {
     cancel(context, name, head);
     if (due !== undefined) context.schedule({ at: due[0], kind: due[1], key: streamPrefix + name }, payer);
@@ -87,7 +99,7 @@ export function onDue(changes: Changes, name: string, { at }: RowDeadline): void
   if (head === undefined) return;
   head.due = undefined;
   const isShort = at > time;
-  const { state, changedAt } = head;
+  const { state, changedAt, removed } = head;
   if ((state === 'ended' || state === 'failed') && isOver(changedAt, head, time, isShort)) {
     remove(changes, name, head, maxRemoved);
     return;
@@ -95,7 +107,9 @@ export function onDue(changes: Changes, name: string, { at }: RowDeadline): void
   if (state === 'interrupted') review(changes, name, head);
   for (const [key, batch] of rows.range(batches, [head.key]).take(maxRemoved)) {
     const bytes = bytesIn(batch);
-    if (!isTooLarge(head, bytes) && !(state === 'topic' && isOver(batch[0], head, time, isShort))) break;
+    const isOld = state === 'topic' && isOver(batch[0], head, time, isShort);
+    const mayGo = isOld && (isShort || !isAwaited(rows, name, head, key[1]));
+    if (!mayGo && !isTooLarge(head, bytes)) break;
     rows.delete(batches, key);
     head.removed = key[1];
     const stamp = stampOf(batch);
@@ -105,6 +119,7 @@ export function onDue(changes: Changes, name: string, { at }: RowDeadline): void
     // That may have freed enough. If not, the deadline comes again at once.
     if (isShort) break;
   }
+  if (head.removed > removed) noteRemoval(context, name, [head.key, head.removed]);
   save(context, name, head);
 }
 
@@ -114,6 +129,7 @@ export function remove(changes: Changes, name: string, head: Head, count: number
   changes.release(name, head);
   changes.tell(name, head);
   cancel(context, name, head);
+  noteRemoval(context, name, [head.key, head.last]);
   context.rows.delete(heads, [name]);
   sweep(context, head.key, count);
 }

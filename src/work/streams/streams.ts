@@ -16,7 +16,8 @@ export interface StreamRetention {
    *
    * @remarks
    * The storage is short when it is three quarters full. Items always stay for the first minute. An empty topic and
-   * its readers' positions stay until you delete it.
+   * its readers' positions stay until you delete it. A topic's default waits for the agents that subscribe to it, unless
+   * the storage is short.
    */
   readonly keepMs?: number | undefined;
   /** Removes the oldest items while the others have at least this many bytes. Default `Infinity`. */
@@ -231,6 +232,25 @@ export interface Stream<T = unknown> {
   delete(options?: OrderingOptions): Promise<boolean>;
 }
 
+export interface SubscribeOptions {
+  /**
+   * `now`, the default, begins with the first item that is appended after the action's end. A topic in another home
+   * begins a second earlier, because clocks differ. `start` begins with the oldest item that is kept.
+   */
+  readonly from?: 'now' | 'start' | undefined;
+}
+
+/** An agent's subscription, as the home of its topic knows it. */
+export interface TopicSubscription {
+  readonly topic: string;
+  readonly agent: string;
+  readonly action: string;
+  /** How many items the agent has not finished. It reports that after at most 32 items. */
+  readonly lag: number;
+  /** Retention has removed at least this many items before the agent got them. */
+  readonly missed: number;
+}
+
 export interface ListStreamsOptions extends OrderingOptions, AcrossHomes {
   /** Only names that start with this. */
   readonly prefix?: string | undefined;
@@ -250,6 +270,8 @@ export interface Streams {
   get<T = unknown>(name: string, retention?: StreamRetention): Stream<T>;
   /** Yields the streams by name. It reads a page at a time. */
   list(options?: ListStreamsOptions): AsyncIterable<StreamStatus>;
+  /** Yields the subscriptions of agents, by the name of their topic. That topic need not exist. */
+  subscriptions(options?: Omit<ListStreamsOptions, 'after'>): AsyncIterable<TopicSubscription>;
   /**
    * Deletes the streams whose names start with `prefix`, which must not be empty. Resolves with their number. If a home
    * does not answer, it deletes those of the others, and rejects with `NO_QUORUM` and `data.absent`.

@@ -134,6 +134,13 @@ export const calledInStep = (id: string, name: string): QuorateError =>
     reason: 'called-in-step',
   });
 
+export const onlyActionsSubscribe = (): QuorateError =>
+  new QuorateError(
+    'NOT_PERMITTED',
+    'Only an action can subscribe or unsubscribe, because that commits with its state. Move it into an action.',
+    { reason: 'not-an-action' },
+  );
+
 export const onlyActionsSend = (): QuorateError =>
   new QuorateError(
     'NOT_PERMITTED',

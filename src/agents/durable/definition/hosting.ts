@@ -7,12 +7,12 @@ import * as v from 'valibot';
 import { checkCall, invalid } from '../../../base/checks/arguments.ts';
 import { isChangeOfFrozen } from '../../../base/collections/frozen.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { ofDefinition } from '../../../base/forwarding.ts';
+import { ofDefinition, type Subscribing, subscribing } from '../../../base/forwarding.ts';
 import type { AgentHandler, CallContext, MethodHandler } from '../../../protocols/messaging/messaging.ts';
 import { callNames } from '../../../protocols/messaging/outgoing.ts';
 import { ruleOfOption } from '../../../work/homes/names.ts';
 import type { Flow } from '../../../work/workflows/calls.ts';
-import { onlyActionsSend } from '../../../work/workflows/failures.ts';
+import { onlyActionsSend, onlyActionsSubscribe } from '../../../work/workflows/failures.ts';
 import { isAgentDefinition, recipientOf } from '../../../work/workflows/flow/addressing.ts';
 import { type AgentDefinition, definitionMark } from '../../../work/workflows/messages.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
@@ -146,6 +146,8 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
     keepAwake,
     agents,
     send: refuseSend,
+    subscribe: refuseSubscribe,
+    unsubscribe: refuseSubscribe,
   };
   const local = (await defined.local?.({ ...common, alarms, signal })) as Partial<AsyncDisposable & Disposable> | null;
   const invited = (code: Code | undefined): Invited | undefined =>
@@ -160,7 +162,11 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
     const method = durable((flow, message) => {
       if (action.length < 2 && isOnlyOptions(message)) throw optionsAsMessage(name);
       const send = (of: string | AgentDefinition, key: unknown): unknown => recipientOf(flow, 'send', of, key);
-      return action({ ...common, local, flow, send, subject: flow.subject, alarms: asSteps(alarms, flow) }, message);
+      const { subscribe, unsubscribe } = subscribingOf(flow, defined);
+      return action(
+        { ...common, local, flow, send, subscribe, unsubscribe, subject: flow.subject, alarms: asSteps(alarms, flow) },
+        message,
+      );
     });
     handler[name] = Object.assign(method, lookahead);
   }
@@ -183,6 +189,24 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   const dispose = local?.[Symbol.asyncDispose] ?? local?.[Symbol.dispose];
   if (dispose !== undefined) handler[Symbol.asyncDispose] = () => dispose.call(local);
   return handler;
+}
+
+function subscribingOf(flow: Flow, { name, actions }: Defined): Subscribing {
+  const ofFlow = Reflect.get(flow, subscribing) as () => Subscribing;
+  return {
+    subscribe(topic, action, options) {
+      if (!Object.hasOwn(actions, action))
+        throw invalid('subscribe needs the name of an action', {
+          action: `must be one of those of '${name}': ${Object.keys(actions).join(', ')}`,
+        });
+      ofFlow().subscribe(topic, action, options);
+    },
+    unsubscribe: (topic) => ofFlow().unsubscribe(topic),
+  };
+}
+
+function refuseSubscribe(): never {
+  throw onlyActionsSubscribe();
 }
 
 function refuseSend(): never {

@@ -221,6 +221,8 @@ function declare(command: CommandOf<'declare'>, context: RowContext): Answer {
   if (refusal !== undefined || rows.has(homeRules, [of])) return refusal ?? done();
   rows.put(homeRules, [of], rule, ofMesh);
   for (const home of homesStranding(rows, of)) rows.delete(stranded, [home, of]);
+  const move = { kind: 'streams.move', prefix: `${of}/` };
+  if (context.features.messages) context.forward(move, ofMesh.node);
   return changed(context, { rules: 1 }) ?? done();
 }
 

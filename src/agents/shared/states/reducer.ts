@@ -53,6 +53,7 @@ import {
   withdraw,
   withdrawnFrom,
 } from '../../../work/holds.ts';
+import { hasSubscriptions } from '../../../work/workflows/journal/messages/subscriptions.ts';
 import { findRun } from '../../../work/workflows/journal/rows/run.ts';
 import {
   type Command,
@@ -269,7 +270,7 @@ function moveRun(agent: string, how: 'lost' | 'left', context: RowCommandContext
 
 function deleteBelongings(agent: string, context: RowCommandContext): void {
   const command = { kind: 'journal.drop', agent };
-  if (hasRuns(context.rows, agent)) context.forward(command, context.client);
+  if (hasRuns(context.rows, agent) || hasSubscriptions(context.rows, agent)) context.forward(command, context.client);
   deleteLists(agent, asHolder(context.client), context);
   deleteAnswers(agent, context);
 }

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { ignorePromise, isThenable } from '../../../base/catching.ts';
 import { checkCall, checked, functionOf, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
-import { forwarded, type Messaging, messaging } from '../../../base/forwarding.ts';
+import { forwarded, type Messaging, messaging, type Subscribing, subscribing } from '../../../base/forwarding.ts';
 import { sharedGetter } from '../../../base/runtime/shared-getter.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
@@ -12,7 +12,7 @@ import { encodeInput, givenName, type Store, signalArguments } from '../../../pr
 import { rootName, unitOf } from '../../homes/names.ts';
 import { kindAbove } from '../../host-rules.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from '../calls.ts';
-import { decoded, notApproved, onlyActionsSend, replaysForever } from '../failures.ts';
+import { decoded, notApproved, onlyActionsSend, onlyActionsSubscribe, replaysForever } from '../failures.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import type { AgentDefinition } from '../messages.ts';
 import type { Execution } from '../run/execution.ts';
@@ -71,6 +71,7 @@ const coordinating = Symbol('coordinating');
 type OwnFlow = MeshFlow & {
   readonly [forwarded]: Execution;
   readonly [messaging]: Messaging;
+  readonly [subscribing]: () => Subscribing;
   readonly [coordinating]: () => Coordinator;
 };
 
@@ -172,8 +173,12 @@ export function flowOver(
     [messaging](way, addressed) {
       if (way === 'flow.call') return handedOut(() => messenger().call(addressed), true)();
       if (way === 'flow.send') return handedOut(() => messenger().sendNow(addressed))();
-      if (agent === undefined || execution.run.workflow.startsWith(`${kindAbove(agent)}.$`)) throw onlyActionsSend();
+      if (!isAction(execution, agent)) throw onlyActionsSend();
       return void messenger().sendAtEnd(addressed);
+    },
+    [subscribing]() {
+      if (!isAction(execution, agent)) throw onlyActionsSubscribe();
+      return messenger();
     },
     map,
     all: handedOut(async (tasks, options) => {
@@ -241,6 +246,10 @@ function call(execution: Execution, name: string, terms: Omit<Call, 'resolve' | 
   execution.register(name, { begin, undo, isChild, shown, resolve, reject });
   return promise;
 }
+
+/** An invitation is a call of an agent too, but it commits nothing. */
+const isAction = ({ run }: Execution, agent: string | undefined): boolean =>
+  agent !== undefined && !run.workflow.startsWith(`${kindAbove(agent)}.$`);
 
 function sleep(execution: Execution, ms: number, signal: AbortSignal | undefined): Promise<Value> {
   const { promise, resolve, reject } = Promise.withResolvers<Value>();

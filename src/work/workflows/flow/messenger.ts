@@ -4,7 +4,7 @@
  */
 
 import * as v from 'valibot';
-import { checkOptions, invalid } from '../../../base/checks/arguments.ts';
+import { checkOptions, invalid, oneOf } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { type Addressed, labelOf } from '../../../base/forwarding.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
@@ -15,10 +15,14 @@ import { waitedTooLong } from '../failures.ts';
 import type { Written } from '../journal/commands.ts';
 import {
   bytesOfMessages,
+  type Committed,
   maxMethodLength,
   maxReleased,
   maxStaged,
+  maxStreamName,
   type Outgoing,
+  type Route,
+  topic as topicName,
 } from '../journal/messages/message.ts';
 import type { Way } from '../messages.ts';
 import type { Execution } from '../run/execution.ts';
@@ -29,6 +33,7 @@ import { timeFrom, type Wait, type Waits } from './waits.ts';
 const maxEndBytes = 16 * 1024;
 const maxStagedBytes = 32 * 1024;
 
+const subscribeOptions = v.strictObject({ from: v.optional(oneOf('now', 'start'), 'now') });
 const sendOptions = v.strictObject({ delayMs: v.optional(timeFrom(0)) });
 const callOptions = v.strictObject({
   ...sendOptions.entries,
@@ -36,11 +41,18 @@ const callOptions = v.strictObject({
   timeoutMs: v.optional(timeFrom(1)),
 });
 
+function checkMethod(method: string): void {
+  if (!/^[^_$.][^.]*$/.test(method) || method.length > maxMethodLength)
+    throw invalid(`'${method}' cannot be called`, {
+      method: `must have 1 to ${maxMethodLength} characters, no dot, and no leading '_' or '$'`,
+    });
+}
+
 export class Messenger {
   readonly #execution: Execution;
   readonly #waits: Waits;
   /** The messages that leave with the end. */
-  readonly #uncommitted: Outgoing[] = [];
+  readonly #uncommitted: Committed[] = [];
   /** The agents to which one of those goes without a delay. */
   readonly #receivers = new Set<string>();
   /** The latest call, and the index of the last outcome that the code had received before it. */
@@ -100,19 +112,39 @@ export class Messenger {
     if (!delayMs) this.#receivers.add(message.agent);
   }
 
-  #outgoing(way: Way, { kind, key, method, message }: Addressed, delayMs = 0): Outgoing {
-    const { id, run, state } = this.#execution;
+  subscribe(topic: string, method: string, options: object = {}): void {
+    const { from } = checkOptions('options of subscribe', subscribeOptions, options);
+    checkMethod(method);
+    this.#uncommitted.push({ kind: 'subscribe', topic, method, from, route: this.#routeToTopic('subscribe', topic) });
+  }
+
+  unsubscribe(topic: string): void {
+    this.#uncommitted.push({ kind: 'unsubscribe', topic, route: this.#routeToTopic('unsubscribe', topic) });
+  }
+
+  #routeToTopic(way: string, topic: string): Route {
+    this.#assertMaySend(way);
+    if (!v.is(topicName, topic) || !topic.isWellFormed())
+      throw invalid(`${way} needs the name of a topic`, { topic: `must be text of 1 to ${maxStreamName} characters` });
+    const { home, services } = this.#execution.run.store;
+    return { from: home, to: services?.homes.known(topic)?.name };
+  }
+
+  #assertMaySend(way: string): void {
+    const { id, state } = this.#execution;
     this.#execution.assertOutsideOfSteps(way);
     if (state.end !== undefined) {
       const text = `Run '${id}' used ${way} after it had returned, so nothing was sent. Await the code that sends.`;
       throw new QuorateError('NOT_PERMITTED', text, { id, reason: 'ended' });
     }
+  }
+
+  #outgoing(way: Way, { kind, key, method, message }: Addressed, delayMs = 0): Outgoing {
+    const { run } = this.#execution;
+    this.#assertMaySend(way);
     const { id: agent } = agentNamed(way, kind, key);
     if (kind.includes('/')) throw invalid(`${way} needs a key and a kind`, { kind: 'must have no slash' });
-    if (!/^[^_$.][^.]*$/.test(method) || method.length > maxMethodLength)
-      throw invalid(`'${method}' cannot be called`, {
-        method: `must have 1 to ${maxMethodLength} characters, no dot, and no leading '_' or '$'`,
-      });
+    checkMethod(method);
     const input = encodeInput('A message', message);
     const to = run.store.services?.homes.known(agent)?.name;
     return { agent, method, input, route: { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) } };
@@ -155,7 +187,7 @@ export class Messenger {
 }
 
 /** Yields the entries that stage these messages. Each fits into a command. */
-function* stagingOf(all: readonly Outgoing[]): Generator<Written, void> {
+function* stagingOf(all: readonly Committed[]): Generator<Written, void> {
   let from = 0;
   let bytes = 0;
   for (const [index, one] of all.entries()) {

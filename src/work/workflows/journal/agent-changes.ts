@@ -3,6 +3,7 @@
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
 import { runTopic } from './commands.ts';
+import { dropSubscriptions } from './messages/subscriptions.ts';
 import { end, hasLostRecord, type Loss, lose, tellOwner, turnsOf } from './owners.ts';
 import { forget } from './retention.ts';
 import { type Change, maxRunsAtOnce } from './rows/change.ts';
@@ -24,6 +25,7 @@ export function followRecord(change: Change, agent: string, how: Loss): void {
 /** None of the agent's runs or their descendants goes on. They are deleted in portions, and nothing is undone. */
 export function dropRuns(change: Change, agent: string): void {
   const { rows, runs } = change;
+  dropSubscriptions(change, agent);
   const last = rows.first(runsOfAgent, [agent], { reverse: true })?.[0][1];
   if (last === undefined) return;
   const first = firstOpenOf(rows, agent);

@@ -14,7 +14,17 @@ import {
   trace,
   whole,
 } from '../../../protocols/store/declare.ts';
-import { homeName, maxStaged, message, type Outgoing, outgoing, sends, terms } from './messages/message.ts';
+import {
+  type Committed,
+  committed,
+  homeName,
+  maxStaged,
+  message,
+  outgoing,
+  route,
+  sends,
+  terms,
+} from './messages/message.ts';
 
 /**
  * Steps, sleeps, waits and children of one run. One more fails the run, so use `flow.continueAsNew` or `flow.child`.
@@ -90,7 +100,7 @@ const written = v.variant('kind', [
   v.strictObject({
     kind: since(9, v.literal('stages')),
     from: whole(),
-    messages: v.pipe(v.array(outgoing), v.minLength(1), v.maxLength(maxStaged)),
+    messages: v.pipe(v.array(committed), v.minLength(1), v.maxLength(maxStaged)),
     value: none,
   }),
   v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value, tookMs }),
@@ -145,7 +155,7 @@ export const isPatchNote = ({ kind, call, name }: Entry): boolean =>
   kind === 'began' && call === undefined && name?.startsWith(patchPrefix) === true;
 
 /** Returns the messages that an entry carries, if it has any. */
-export function messagesIn(entry: Written): readonly Outgoing[] | undefined {
+export function messagesIn(entry: Written): readonly Committed[] | undefined {
   if (entry.kind === 'stages') return entry.messages;
   if ('sends' in entry) return typeof entry.sends === 'number' ? [] : entry.sends;
   return 'message' in entry && entry.message !== undefined ? [entry.message] : undefined;
@@ -325,6 +335,8 @@ export const journalCommands = v.variant('kind', [
   v.strictObject({ kind: since(7, v.literal('journal.drop')), agent: name }),
   /** Takes messages for this group, whose name is `home`. Only reducers can send it. */
   v.strictObject({ kind: since(9, v.literal('journal.receive')), home: homeName, messages: v.array(message) }),
+  /** Only the streams give this command, with the items for a subscriber. */
+  v.strictObject({ kind: since(9, v.literal('journal.post')), route, messages: v.array(message) }),
 ]);
 
 export const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;

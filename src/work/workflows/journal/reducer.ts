@@ -51,6 +51,7 @@ import { free, hold, settleHolding } from './holdings.ts';
 import { deliverLetters, receive } from './messages/delivery.ts';
 import { releasePrefix } from './messages/post.ts';
 import { releaseSome, sendAtEnd, sendNow, stage } from './messages/send.ts';
+import { leaveSome, unsubscribePrefix } from './messages/subscriptions.ts';
 import {
   advance,
   assign,
@@ -196,6 +197,7 @@ function onNamedTimer(change: Change, key: string): void {
   if (key.startsWith(droppedPrefix)) dropSomeRuns(change, subject);
   else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
   else if (key.startsWith(releasePrefix)) releaseSome(change, subject);
+  else if (key.startsWith(unsubscribePrefix)) leaveSome(change, Number(subject));
   else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {
@@ -253,6 +255,10 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
       return done();
     case 'journal.receive':
       for (const message of command.messages) receive(change, message, { node, home: command.home });
+      return done();
+    case 'journal.post':
+      for (const message of command.messages)
+        change.letters.push({ message, route: command.route, node, name: 'subscriptions' });
       return done();
     default:
       return performOnRun(change, node, command);

@@ -3,17 +3,14 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Bounce } from '../../../channels/commands.ts';
 import type { Change } from '../rows/change.ts';
 import type { Message, MessageOf } from './message.ts';
+import { bounceOfTopic } from './subscribing.ts';
 
 /** Returns false if the message is lost and nobody can be told. The channels then report it to health. */
-export function bounce(
-  { letters }: Change,
-  node: NodeId,
-  message: Message,
-  { reason, from, to = from }: Bounce,
-): boolean {
+export function bounce(change: Change, node: NodeId, message: Message, { reason, from, to = from }: Bounce): boolean {
+  if ('topic' in message) return bounceOfTopic(change, node, message, { reason, from, to });
   const fail = (home: string, { id, caller, call }: Pick<MessageOf<'result'>, 'id' | 'caller' | 'call'>): true => {
     const result = { kind: 'result', id, caller, call, state: reason } as const;
-    letters.push({ message: result, route: { from, to: home }, node, name: 'messages' });
+    change.letters.push({ message: result, route: { from, to: home }, node, name: 'messages' });
     return true;
   };
   if (message.kind === 'call') {

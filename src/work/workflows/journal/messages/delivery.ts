@@ -14,6 +14,7 @@ import { calls, type Letter, part } from '../rows/tables.ts';
 import type { Message, MessageOf } from './message.ts';
 import { forgetCallee } from './post.ts';
 import { type Arrival, receiveCall } from './receive.ts';
+import { deliverOfTopic, needsNoChannel, receiveOfTopic } from './subscribing.ts';
 
 /** A letter may cause further ones. All share one budget, and deadlines do what exceeds it. */
 export function deliverLetters(change: Change): void {
@@ -25,6 +26,10 @@ export function deliverLetters(change: Change): void {
 }
 
 function deliver(change: Change, { message, route, node }: Letter): void {
+  if ('topic' in message) {
+    deliverOfTopic(change, message, route, node);
+    return;
+  }
   const { from: home, to, delayMs } = route;
   const isResult = message.kind === 'result';
   const receiver = isResult ? message.caller : message.agent;
@@ -47,7 +52,8 @@ function deliver(change: Change, { message, route, node }: Letter): void {
 export function receive(change: Change, message: Message, arrival: Arrival): void {
   if (message.kind === 'call') receiveCall(change, message, arrival);
   else if (message.kind === 'result') receiveResult(change, message, arrival.node);
-  else receiveCancel(change, message, arrival.node);
+  else if (message.kind === 'cancel') receiveCancel(change, message, arrival.node);
+  else if (!needsNoChannel(change.rows, message)) receiveOfTopic(change, message, arrival);
 }
 
 function receiveCancel(change: Change, { id }: MessageOf<'cancel'>, node: NodeId): void {

@@ -7,6 +7,11 @@ import { bounceReasons } from '../../../channels/commands.ts';
 
 /** The name of a run has its kind, a dot and its method. */
 export const maxMethodLength = 127;
+/**
+ * Characters in the name of a stream, including the id of its agent.
+ * @limit Streams
+ */
+export const maxStreamName = 400;
 /** The most messages that one command turns into calls for one entry. Each takes about ten rows. */
 export const maxReleased = 32;
 /** The most messages that one entry stages. Each takes one row. */
@@ -16,6 +21,7 @@ export const maxStaged = 256;
 export const homeName = v.union([v.literal(''), name]);
 const agent = v.pipe(name, v.regex(/^[^/]{1,128}\/./s));
 const method = v.pipe(name, v.maxLength(maxMethodLength));
+export const topic = v.pipe(v.string(), v.nonEmpty(), v.maxLength(maxStreamName));
 const runCall = v.pipe(v.strictTuple([whole(1), whole()]), v.readonly());
 
 const sender = v.strictObject({
@@ -26,8 +32,28 @@ const sender = v.strictObject({
   agent: v.optional(name),
   /** The call that waits for the result. A one-way message has none. */
   call: v.optional(runCall),
+  /** Set if the message is an item of this topic. Then `run` is no run's id, and only names the inbox. */
+  topic: v.optional(topic),
 });
 export type Sender = v.InferOutput<typeof sender>;
+
+/** The place of an entry in a topic. Cursors rise even across a restore, and into a later topic of the same name. */
+export type Cursor = [time: number, stream: number, position: number];
+const cursor = v.strictTuple([whole(), whole(), whole()]);
+const subscription = { topic, agent, token: whole() };
+
+export const topicRequest = v.variant('kind', [
+  /** The agent in `home` wants what follows its cursor, or else the date `since`, or else all that is kept. */
+  v.strictObject({
+    kind: v.literal('ask'),
+    ...subscription,
+    home: homeName,
+    method,
+    after: v.optional(cursor),
+    since: v.optional(whole()),
+  }),
+  v.strictObject({ kind: v.literal('leave'), ...subscription }),
+]);
 
 /** In each kind of message, `id` is that of the called run. */
 export const message = v.variant('kind', [
@@ -52,6 +78,17 @@ export const message = v.variant('kind', [
     value: v.optional(storedValue),
   }),
   v.strictObject({ kind: v.literal('cancel'), id: name, agent }),
+  ...topicRequest.options,
+  /** The topic in `home` answers the request that had this `after`. */
+  v.strictObject({
+    kind: v.literal('item'),
+    ...subscription,
+    home: homeName,
+    after: v.optional(cursor),
+    cursor,
+    input: v.optional(storedValue),
+    subject: v.optional(name),
+  }),
 ]);
 export type Message = v.InferOutput<typeof message>;
 export type MessageOf<Kind extends Message['kind']> = Extract<Message, { kind: Kind }>;
@@ -62,7 +99,7 @@ export const messageIdOf = (agent: string, method: string, origin: readonly (str
 
 export const isMessageId = (id: string): boolean => id.endsWith('~m');
 
-const route = v.strictObject({
+export const route = v.strictObject({
   /** The home that posts the message. A group does not know its own name. */
   from: homeName,
   /** The receiver's home, if the sender could tell without asking. */
@@ -75,8 +112,20 @@ export type Route = v.InferOutput<typeof route>;
 export const outgoing = v.strictObject({ agent, method, input: storedValue, trace: v.optional(trace), route });
 export type Outgoing = v.InferOutput<typeof outgoing>;
 
+/** An action changes the subscriptions of its own agent. The route leads to the topic. */
+const subscribing = v.variant('kind', [
+  v.strictObject({ kind: v.literal('subscribe'), topic, method, from: v.picklist(['now', 'start']), route }),
+  v.strictObject({ kind: v.literal('unsubscribe'), topic, route }),
+]);
+/** The validators add the action's agent, and the id of its run. */
+export type Subscribed = v.InferOutput<typeof subscribing> & { readonly agent: string; readonly run: string };
+
+/** One of the things that an action commits with its state. */
+export const committed = v.union([outgoing, subscribing]);
+export type Committed = v.InferOutput<typeof committed>;
+
 /** The messages that leave with the end of an action, or their number if they were staged before it. */
-export const sends = v.union([v.pipe(v.array(outgoing), v.maxLength(maxReleased)), whole(1)]);
+export const sends = v.union([v.pipe(v.array(committed), v.maxLength(maxReleased)), whole(1)]);
 export type Sends = v.InferOutput<typeof sends>;
 
 /** What the host of a message says of its kind. The start of a plain call has the same. */
@@ -88,7 +137,9 @@ export const terms = v.strictObject({
 export type Terms = v.InferOutput<typeof terms>;
 
 /** Returns an upper bound of the space that these messages take in a command. */
-export const bytesOfMessages = (all: readonly Outgoing[]): number =>
-  all.reduce((sum, { agent, method, input, route }) => {
-    return sum + 144 + input.length + Buffer.byteLength(agent + method + route.from + (route.to ?? ''));
+export const bytesOfMessages = (all: readonly Committed[]): number =>
+  all.reduce((sum, one) => {
+    const text = ('topic' in one ? one.topic : one.agent) + ('method' in one ? one.method : '');
+    const inputBytes = 'input' in one ? one.input.length : 0;
+    return sum + 144 + inputBytes + Buffer.byteLength(text + one.route.from + (one.route.to ?? ''));
   }, 0);

@@ -12,12 +12,13 @@ import type { Change } from '../rows/change.ts';
 import { entryAt } from '../rows/entries.ts';
 import { payerWith, type Run } from '../rows/run.ts';
 import { callees, type Letter, releases, staged } from '../rows/tables.ts';
-import type { Message, Route } from './message.ts';
+import type { Route } from './message.ts';
+import { finishItem } from './subscriptions.ts';
 
 export const releasePrefix = 'release ';
 
 /** Returns a letter for which `run` pays. It may outlast that run. */
-export const letterOf = (run: Run, message: Message, route: Route): Letter => ({
+export const letterOf = (run: Run, message: Letter['message'], route: Route): Letter => ({
   message,
   route,
   node: run.starter,
@@ -25,7 +26,7 @@ export const letterOf = (run: Run, message: Message, route: Route): Letter => ({
 });
 
 /** Posts a message of a run, behind those that its agent has committed and that are still being released. */
-export function post({ rows, context, letters }: Change, run: Run, message: Message, route: Route): void {
+export function post({ rows, context, letters }: Change, run: Run, message: Letter['message'], route: Route): void {
   const letter = letterOf(run, message, route);
   if (run.agent === undefined || rows.first(releases, [run.agent]) === undefined) letters.push(letter);
   else {
@@ -45,8 +46,10 @@ export function releaseStaged({ rows, context, time }: Change, run: Run, count: 
 }
 
 /** Tells the caller of a run, if it has one, how the run has ended. Only a deleted run ends without an entry. */
-export function postResult({ rows, letters }: Change, run: Run): void {
+export function postResult(change: Change, run: Run): void {
+  const { rows, letters } = change;
   const { id, sender, ended = 'cancelled' } = run;
+  if (sender?.topic !== undefined) finishItem(change, run, sender.topic);
   if (sender?.call === undefined) return;
   const { kind, value } = entryAt(rows, run, run.length - 1);
   const outcome = kind === 'ended' ? { state: ended, value } : { state: 'deleted' as const };

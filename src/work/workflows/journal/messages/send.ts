@@ -11,7 +11,7 @@ import type { Change } from '../rows/change.ts';
 import { add, entryAt } from '../rows/entries.ts';
 import { payerOf, payerWith, type Run } from '../rows/run.ts';
 import { callees, type Letter, releases, staged } from '../rows/tables.ts';
-import { type MessageOf, maxReleased, messageIdOf, type Outgoing, type Sends } from './message.ts';
+import { type Committed, type MessageOf, maxReleased, messageIdOf, type Outgoing, type Sends } from './message.ts';
 import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
 
 /** `place` tells the messages of one run apart. `call` is set if the run waits for the result. */
@@ -41,12 +41,19 @@ export function sendNow(change: Change, run: Run, entry: WholeEntry, outgoing: O
 const maxSentShown = 16;
 
 const idsShown = (letters: IteratorObject<Pick<Letter, 'message'>>): string[] =>
-  Array.from(letters.take(maxSentShown), ({ message }) => message.id);
+  [...letters.take(maxSentShown)].flatMap(({ message }) => ('id' in message ? message.id : []));
+
+function endingWith(change: Change, run: Run, one: Committed, index: number): Letter['message'] {
+  return 'topic' in one
+    ? { ...one, agent: run.agent as string, run: run.id }
+    : callOf(change, run, one, `end ${index}`);
+}
 
 export function sendAtEnd(change: Change, run: Run, sends: Sends): void {
+  if (run.agent === undefined) return;
   if (typeof sends !== 'number') {
     const letters = sends.map((one, index) => ({
-      message: callOf(change, run, one, `end ${index}`),
+      message: endingWith(change, run, one, index),
       route: one.route,
     }));
     run.sent = idsShown(letters.values());
@@ -61,7 +68,7 @@ export function sendAtEnd(change: Change, run: Run, sends: Sends): void {
 /** Each owner stages all messages anew, over those of the owner before it. */
 export function stage(change: Change, run: Run, { from, messages }: Written & { kind: 'stages' }): void {
   for (const [at, one] of messages.entries()) {
-    const letter = letterOf(run, callOf(change, run, one, `end ${from + at}`), one.route);
+    const letter = letterOf(run, endingWith(change, run, one, from + at), one.route);
     change.rows.put(staged, [run.number, from + at], letter, payerWith(run));
   }
   run.hasStaged = true;

@@ -7,7 +7,7 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { table } from '../../../../protocols/store/declare.ts';
 import type { EntryKind } from '../commands.ts';
-import type { Message, Route } from '../messages/message.ts';
+import type { Message, Route, Subscribed } from '../messages/message.ts';
 
 /** The parts before `result` are needed only while the run is open. The head comes last, so it is deleted last. */
 export const part = {
@@ -129,7 +129,12 @@ export const spent = table<[id: string]>('journal.spent');
 // Messages. See `messages/post.ts` and `messages/send.ts`.
 
 /** A message with its route and its payer. */
-export type Letter = { readonly message: Message; readonly route: Route; readonly node: NodeId; readonly name: string };
+export type Letter = {
+  readonly message: Message | Subscribed;
+  readonly route: Route;
+  readonly node: NodeId;
+  readonly name: string;
+};
 export type Callee = { readonly id: string; readonly agent: string; readonly route: Route };
 /** The run that each open `flow.call` waits for. */
 export const callees = table<[run: number, call: number], Callee>('journal.callee');
