@@ -91,6 +91,7 @@ export function attacksOn({ kind, node, call, child, token }: Target): (readonly
   ];
   const ofValidators: Attack[] = [
     { kind: 'invitees.answer', id: call, call: [token, -1] },
+    { kind: 'channels.discard', unit: id, from: '' },
     { kind: 'schedules.fire', name: alarm, version: token },
     { kind: 'schedules.stall', name: alarm, version: token, code: 'X', message: '' },
     { kind: 'tasks.take', ...taker, waitMs: 0 },
