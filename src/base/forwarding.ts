@@ -61,6 +61,8 @@ export interface Addressed {
   readonly method: string;
   readonly message: unknown;
   readonly options?: object | undefined;
+  /** The sender has the kind's definition, and that names no home. */
+  readonly livesInRoot?: boolean | undefined;
   /** A few letters by which code that recalls its journal finds this message again. */
   readonly tag?: string | undefined;
 }

@@ -7,7 +7,7 @@ export interface ChannelStatus {
   readonly from: string;
   /** Undefined for the messages whose home is not known yet. */
   readonly to: string | undefined;
-  /** Set if `to` is undefined: the agent for which the oldest message is meant, up to the first segment of its key. */
+  /** The agent or run for which the oldest message is meant. Without `to`, it has only the first segment of the key. */
   readonly receiver?: string | undefined;
   /** The calls, results and cancellations that the receiver has not acknowledged. Delayed ones count when they are due. */
   readonly backlog: number;
@@ -24,7 +24,7 @@ export interface ChannelLoss {
   /**
    * - `gap`: the receiver was restored and lacks them, and the sender no longer keeps them.
    * - `forgotten`: the sender was restored, and has forgotten that it sent them. The receiver has them.
-   * - `undelivered`: they were given up, because their home was forgotten or can never take them. No caller waited.
+   * - `undelivered`: their home was forgotten before it had acknowledged them. No caller waited for them.
    */
   readonly kind: 'gap' | 'forgotten' | 'undelivered';
   /** For a sender on an old disk image, this includes the messages that were on their way when the image was made. */
@@ -50,7 +50,7 @@ export const backlogInWords = (status: ChannelStatus): string =>
 export function lossInWords(status: ChannelStatus, { kind, count }: ChannelLoss): string {
   const target = targetOf(status);
   if (kind === 'gap') return `${target} was restored, and has a gap of ${messages(count)} that cannot be sent again`;
-  if (kind === 'undelivered') return `${messages(count)} to ${target} could not be delivered`;
+  if (kind === 'undelivered') return `${target} was forgotten before it had taken ${messages(count)}`;
   return `a restore or an old disk has made the sender forget up to ${messages(count)} that ${target} has received`;
 }
 

@@ -38,9 +38,9 @@ export const channels: readonly Operation[] = [
   operation({
     name: 'channels discard',
     access: 'administration',
-    summary: 'give up the messages to an agent whose home is not known',
-    help: '\nThis covers all agents of the kind whose keys have the same first segment. Their callers fail.',
-    input: { receiver: argument('<agent>', 'the id of the agent', text), ...ofSender },
+    summary: 'give up a message that blocks its channel, or those whose home is not known',
+    help: '\nAn unknown home covers all agents of the kind whose keys have the same first segment. Callers fail.',
+    input: { receiver: argument('<receiver>', "the agent or run that 'quorate channels' names", text), ...ofSender },
     async run(mesh, { receiver, home = '', ...options }, { signal }) {
       return { discarded: await mesh.homes.at(home).channels.discard(receiver, { ...options, signal }) };
     },

@@ -27,10 +27,11 @@ function ofBacklogs(statuses: readonly ChannelStatus[]): Finding[] {
   const late = statuses.filter(isLate).sort((a, b) => b.ageMs - a.ageMs);
   const [oldest] = late;
   if (oldest === undefined) return [];
-  const { to, receiver, why = 'They are being sent.' } = oldest;
+  const { receiver, why = 'They are being sent.' } = oldest;
   const found = backlogInWords(oldest) + andMore(late.length);
-  const ifWrong = to === undefined ? ` If the key is wrong: ${commandFor(oldest, 'discard', receiver)}` : '';
-  return [warn('channels', found, printable(`The messages are on disk, and go on by themselves. ${why}${ifWrong}`))];
+  const wayOut =
+    receiver === undefined ? '' : ` If the oldest can never arrive: ${commandFor(oldest, 'discard', receiver)}`;
+  return [warn('channels', found, printable(`The messages are on disk, and go on by themselves. ${why}${wayOut}`))];
 }
 
 function ofLosses(statuses: readonly ChannelStatus[]): Finding[] {

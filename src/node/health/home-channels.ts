@@ -1,7 +1,7 @@
 /** `mesh.homes.at(name).channels`. */
 import * as v from 'valibot';
 import { checkCall } from '../../base/checks/arguments.ts';
-import { givenName, orderingArguments, orderingOptions, parseReply } from '../../protocols/store/store.ts';
+import { givenName, orderingArguments, orderingOptions, type Sent } from '../../protocols/store/store.ts';
 import { accepted, batchSize } from '../../work/channels/commands.ts';
 import { unitOfReceiver } from '../../work/channels/rows.ts';
 import { type Reasons, statusesOf, survey } from '../../work/channels/survey.ts';
@@ -25,11 +25,17 @@ export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): H
 
   async discard(receiver, options) {
     checkCall('discard', discardArguments, options, { receiver });
-    const command = { kind: 'channels.discard', unit: unitOfReceiver(receiver), from: home.name };
-    for (let total = 0; ; ) {
-      const count = parseReply(v.number(), accepted(await home.store.client.submit(command, options)));
-      total += count;
-      if (count < batchSize) return total;
-    }
+    const { store, name: from } = home;
+    const countOf = async (command: Sent): Promise<number> =>
+      Number(accepted(await store.client.submit(command, options)));
+    const { states } = await survey(store, options);
+    let total = 0;
+    for (const { channel, version } of states.filter((state) => state.receiver === receiver))
+      total += await countOf({ kind: 'channels.skip', channel, version, from, receiver });
+    // The messages behind one that has blocked its channel must stay.
+    if (total > 0) return total;
+    for (let count = batchSize; count === batchSize; total += count)
+      count = await countOf({ kind: 'channels.discard', unit: unitOfReceiver(receiver), from });
+    return total;
   },
 });

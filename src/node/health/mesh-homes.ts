@@ -65,9 +65,10 @@ export interface HomeChannels {
   /** Clears the `losses` of the channel to a home, and so ends health's warning. Resolves with false if it has none. */
   acknowledge(to: string, options?: OrderingOptions): Promise<boolean>;
   /**
-   * Gives up the messages that wait because the home of their `receiver` is not known, as after a mistake in its key.
-   * That covers all agents of the kind whose keys have the same first segment. Their callers fail. Resolves with the
-   * number of messages.
+   * Gives up the message that is first in a channel, if it is for this `receiver`, so that those behind it can pass.
+   * Otherwise it gives up all that wait because the receiver's home is not known, as after a mistake in a key. That
+   * covers the agents of the kind whose keys have the same first segment. Callers fail with `UNKNOWN_OUTCOME`.
+   * Resolves with the number of messages.
    */
   discard(receiver: string, options?: OrderingOptions): Promise<number>;
 }

@@ -57,6 +57,8 @@ export const batch = v.strictObject({
   after: mark,
   end: mark,
   envelopes: v.pipe(v.array(envelope), v.maxLength(batchSize)),
+  /** The receiver lacks results that were sent up to this date, and has now got all that are left. */
+  gapUntil: v.optional(whole()),
 });
 export type Batch = v.InferOutput<typeof batch>;
 
@@ -82,10 +84,10 @@ export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.discard'), unit: name, from: home }),
   /** Takes a batch that begins at the cursor, and answers with the cursor. */
   v.strictObject({ kind: v.literal('channels.deliver'), source, to: home, ...batch.entries }),
-  /** Tells the sender the receiver's cursor. This and the next two answer like `channels.get`, unless they are stale. */
+  /** Tells the sender the receiver's cursor. It answers like `channels.get` unless it is stale, as does `abandon`. */
   v.strictObject({ kind: v.literal('channels.acknowledge'), ...asRead, from: home, origin: name, cursor: mark }),
-  /** Gives up the first message that waits. */
-  v.strictObject({ kind: v.literal('channels.skip'), ...asRead, from: home }),
+  /** Gives up the first message that waits, if it is for this receiver. Answers whether it was. */
+  v.strictObject({ kind: v.literal('channels.skip'), ...asRead, from: home, receiver: name }),
   /** Gives up a part of a channel whose receiver is gone for good, and in the end the channel. */
   v.strictObject({ kind: v.literal('channels.abandon'), ...asRead, from: home }),
   /** Deletes the losses of the channels to a home. Answers whether there were any. */
@@ -113,13 +115,19 @@ export const channelState = v.object({
   cursor: mark,
   acknowledged: whole(),
   backlog: whole(),
-  /** The date of the first row that waits. */
+  /** The date of the first row that waits, and the receiver of its message. */
   since: v.optional(whole()),
+  receiver: v.optional(v.string()),
 });
 export type ChannelState = v.InferOutput<typeof channelState>;
 
 /** `bytes` includes large values. */
-export const rowsPage = v.object({ end: mark, envelopes: v.array(envelope), bytes: whole() });
+export const rowsPage = v.object({
+  end: mark,
+  envelopes: v.array(envelope),
+  gapUntil: v.optional(whole()),
+  bytes: whole(),
+});
 export type RowsPage = v.InferOutput<typeof rowsPage>;
 
 /** How many messages are held back, and the unit and date of the oldest. */
@@ -137,7 +145,7 @@ export const loss = v.object({
 });
 export type Loss = v.InferOutput<typeof loss>;
 
-/** Why a message comes back to the journal: its home was `forgotten`, or `restored` with a gap, or it was given up. */
-export const bounceReasons = ['forgotten', 'restored', 'undeliverable', 'discarded'] as const;
+/** Why a message comes back to the journal: a home was `forgotten` or `restored` with a gap, or an operator gave it up. */
+export const bounceReasons = ['forgotten', 'restored', 'discarded'] as const;
 export const bounceSchema = v.strictObject({ reason: v.picklist(bounceReasons), from: home, to: v.optional(home) });
 export type Bounce = v.InferOutput<typeof bounceSchema>;

@@ -1,18 +1,17 @@
 /**
  * Forwards the rows of one channel. It sends a *window* of batches without waiting, and then tells its own group the
  * receiver's cursor. The window grows while all is taken. After a failure it is one message, which spares a slow link
- * or a full receiver, and shows whether that very message is at fault.
+ * or a full receiver, and lets all messages pass up to one that is at fault. Only an operator gives that one up.
  *
  * A forwarder keeps nothing that matters, so any validator can take over at any time.
  */
 import * as v from 'valibot';
 import { ignorePromise, isOneOf } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
-import { duration } from '../../base/reporting/duration.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import { referencesIn } from '../../protocols/store/declare.ts';
-import { isExpected, parseReply, type Sent, type Store } from '../../protocols/store/store.ts';
+import { parseReply, type Sent, type Store } from '../../protocols/store/store.ts';
 import type { Carrier, Receiver } from './carrier.ts';
 import {
   accepted,
@@ -27,14 +26,8 @@ import {
 } from './commands.ts';
 import { beginning, isSameMark } from './history.ts';
 
-/** The most batches in flight. At a round trip of 100 ms, that allows 16,000 small messages a second. */
+/** The most batches in flight. That bounds the memory of a backlog, and is 1,600 messages for each round trip. */
 const maxBatches = 16;
-/**
- * The time for which a message that cannot be delivered holds up the later ones to its home, such as one that is larger
- * than that home's quota. Then its caller fails, or health names it. An absent or full home has no such limit.
- * @limit Storage
- */
-export const undeliverableMs = 600_000;
 
 const optionalState = v.optional(channelState);
 const optionalPage = v.optional(rowsPage);
@@ -57,8 +50,6 @@ export class Forwarder {
   readonly #backoff: Backoff;
   /** How many messages may be in flight. */
   #window = batchSize;
-  /** The version of the channel whose first message is at fault, and since when that is known. */
-  #blocked: { readonly version: number; readonly since: number } | undefined;
   #pausedUntil = Number.NEGATIVE_INFINITY;
   #isRunning = false;
   #isDue = false;
@@ -86,7 +77,7 @@ export class Forwarder {
     } catch (error) {
       this.why = explain(error);
       // Each refusal costs the receiver a commit. An absent one is tried at each look, so that its return is seen soon.
-      if (!isExpected(error)) this.#pausedUntil = store.clock.now() + this.#backoff.next();
+      if (!isAbsent(error)) this.#pausedUntil = store.clock.now() + this.#backoff.next();
       if (!isQuorateError(error)) store.onError(error, 'forwarding messages to another home');
     }
     this.triedAt = store.clock.now();
@@ -110,13 +101,7 @@ export class Forwarder {
 
   /** Resolves with the channel's next state if there is more to do. */
   async #exchange(state: ChannelState, receiver: Receiver): Promise<ChannelState | undefined> {
-    let cursor: Mark;
-    try {
-      cursor = await (state.backlog === 0 ? this.#probe(receiver) : this.#send(state, receiver));
-    } catch (error) {
-      if (state.backlog > 0 && this.#givesUp(state, error)) return this.#tell(state, { kind: 'channels.skip' });
-      throw error;
-    }
+    const cursor = await (state.backlog === 0 ? this.#probe(receiver) : this.#send(state, receiver));
     const { origin } = receiver;
     if (isSameMark(cursor, state.cursor) && origin === state.origin) return undefined;
     const next = await this.#tell(state, { kind: 'channels.acknowledge', origin, cursor });
@@ -133,8 +118,8 @@ export class Forwarder {
   async #send(state: ChannelState, receiver: Receiver): Promise<Mark> {
     const ends: Mark[] = [];
     const deliveries: Promise<Mark>[] = [];
-    for await (const { end, envelopes } of this.#pages(state)) {
-      const batch = { after: ends.at(-1) ?? state.cursor, end, envelopes };
+    for await (const { end, envelopes, gapUntil } of this.#pages(state)) {
+      const batch = { after: ends.at(-1) ?? state.cursor, end, envelopes, gapUntil };
       const hasLarge = referencesIn(envelopes).length > 0;
       const delivery = hasLarge ? this.#deliverLarge(receiver, batch) : receiver.deliver(this.#channel[1], batch);
       ignorePromise(delivery);
@@ -147,7 +132,10 @@ export class Forwarder {
     const isTaken = (end: Mark): boolean =>
       outcomes.some((outcome) => outcome.status === 'fulfilled' && isSameMark(outcome.value, end));
     const reached = ends.findLast(isTaken);
-    if (reached === undefined) return deliveries[0] ?? state.cursor;
+    if (reached === undefined) {
+      this.#window = 1;
+      return deliveries[0] ?? state.cursor;
+    }
     const grown = Math.min(this.#window * 4, maxBatches * batchSize);
     this.#window = reached === ends.at(-1) ? grown : reached.number - state.acknowledged;
     return reached;
@@ -188,15 +176,6 @@ export class Forwarder {
     return Object.fromEntries((await this.#withValues(Object.entries(part as object))) as [string, unknown][]);
   }
 
-  /** Notes that a window has failed. Returns true if its first message alone has been at fault for too long. */
-  #givesUp({ version }: ChannelState, error: unknown): boolean {
-    const now = this.#parts.store.clock.now();
-    const since = this.#blocked?.version === version ? this.#blocked.since : now;
-    this.#blocked = this.#window === 1 && isFaultOfMessage(error) ? { version, since } : undefined;
-    this.#window = 1;
-    return this.#blocked !== undefined && now - since >= undeliverableMs;
-  }
-
   async #tell({ channel, version }: ChannelState, command: Sent): Promise<ChannelState | undefined> {
     const { store, signal } = this.#parts;
     const answer = await store.client.submit({ ...command, channel, version, from: store.home }, { signal });
@@ -204,19 +183,12 @@ export class Forwarder {
   }
 }
 
-/** Returns true if waiting is unlikely to help this message, although others would pass. */
-function isFaultOfMessage(error: unknown): boolean {
-  if (!isQuorateError(error)) return false;
-  const { what, wanted, limit, reason } = error.data;
-  if (what === 'storage') return Number(wanted) > Number(limit);
-  // The sender has lost a large value, or the receiver's reducer throws.
-  if (reason === 'value-unavailable' || reason === 'failed') return true;
-  return !isOneOf(error, isExpected, 'WRONG_VERSION');
-}
+/** A large value that no validator supplies has the same code, although both groups answer. */
+const isAbsent = (error: unknown): boolean =>
+  isQuorateError(error) && isOneOf(error, 'NO_QUORUM', 'UNKNOWN_OUTCOME') && error.data['reason'] === undefined;
 
+/** The texts of these errors advise the caller of a command, and not the operator of a channel. */
 function explain(error: unknown): string {
-  const text = messageOf(error);
-  if (isFaultOfMessage(error))
-    return `A message cannot be delivered, and is given up after ${duration(undeliverableMs)}. ${text}`;
-  return isQuorateError(error, 'LIMIT_EXCEEDED') ? `The receiver is full. ${text}` : text;
+  if (isAbsent(error)) return "Too few validators of the receiver or the sender answer. 'quorate homes' shows which.";
+  return isQuorateError(error, 'LIMIT_EXCEEDED') ? `The receiver has no room. ${error.message}` : messageOf(error);
 }

@@ -11,6 +11,7 @@ import {
 } from '../../protocols/store/declare.ts';
 import { kindAbove } from '../host-rules.ts';
 import { batchSize, type CommandOf, channelsTopic, type Envelope, refused } from './commands.ts';
+import { bounce } from './losses.ts';
 import {
   awaited,
   held,
@@ -25,7 +26,7 @@ import {
   takeLetter,
   unitOfReceiver,
 } from './rows.ts';
-import { append, bounce } from './sending.ts';
+import { append } from './sending.ts';
 
 export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>): void {
   const { rows, date, client } = context;

@@ -13,8 +13,8 @@ import {
   type RowsPage,
 } from './commands.ts';
 import { epochOf } from './history.ts';
-import { cursors, heads, held, heldByAge, heldCount, letters, losses, sent } from './rows.ts';
-import { lastPlace, placeAt } from './sending.ts';
+import { cursors, heads, held, heldByAge, heldCount, letters, losses, noLetter, sent } from './rows.ts';
+import { lastPlace } from './sending.ts';
 
 export function answerTo(query: ChannelQuery, rows: RowReader): Value {
   switch (query.kind) {
@@ -42,8 +42,9 @@ export function stateOf(rows: RowReader, channel: ChannelKey): ChannelState | un
   if (head === undefined) return undefined;
   const { version, origin, cursor, acknowledged } = head;
   const backlog = lastPlace(rows, channel, head).number - acknowledged;
-  const since = placeAt(rows, channel, head, acknowledged + 1)?.date;
-  return { channel, version, origin, cursor, acknowledged, backlog, since };
+  const [id = noLetter, since] = rows.get(sent, [...channel, acknowledged + 1]) ?? [];
+  const receiver = rows.get(letters, [id])?.receiver;
+  return { channel, version, origin, cursor, acknowledged, backlog, since, receiver };
 }
 
 /** Returns as many rows as fit into a batch, or undefined if there are none in this version of the channel. */
@@ -54,13 +55,14 @@ function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }):
   const envelopes: Envelope[] = [];
   let page: RowsPage | undefined;
   const later = rows.range(sent, channel, { after: [...channel, after] }).take(batchSize);
-  for (const [[, , number], [id, date, digest]] of later) {
+  for (const [[, , number], [id, date, digest, gapUntil]] of later) {
     const letter = rows.get(letters, [id]);
     const envelope = letter && { receiver: letter.receiver, subject: letter.subject, message: letter.message };
     const bytes = (page?.bytes ?? 0) + bytesOf(envelope);
     if (number > until || (page !== undefined && bytes > batchBytes)) break;
     if (envelope !== undefined) envelopes.push(envelope);
-    page = { end: { epoch: epochOf(head, number), number, date, digest }, envelopes, bytes };
+    page = { end: { epoch: epochOf(head, number), number, date, digest }, envelopes, gapUntil, bytes };
+    if (gapUntil !== undefined) break;
   }
   return page;
 }

@@ -31,10 +31,11 @@ import {
   refused,
 } from './commands.ts';
 import { beginning, isSameMark } from './history.ts';
+import { failCallsBefore, type Gap } from './losses.ts';
 import { checkDelay, discard, handOver, post, route } from './posting.ts';
 import { answerTo, stateOf } from './queries.ts';
 import { cursors, heads, losses, mustBeHeld, ofGroup } from './rows.ts';
-import { abandon, acknowledge, beginEpochs, open, skip, trim } from './sending.ts';
+import { abandon, acknowledge, beginEpochs, type Kept, open, skip, trim } from './sending.ts';
 
 export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery> {
   readonly name = 'channels';
@@ -56,6 +57,8 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
         return deliver(command, context);
       case 'channels.discard':
         return done(discard(context, command));
+      case 'channels.skip':
+        return done(skip(context, command));
       case 'channels.dismiss':
         return done(dismiss(context.rows, command.to));
       default:
@@ -72,7 +75,11 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
 
   expire({ key }: RowDeadline, context: RowContext): void {
     if (typeof key === 'number') checkDelay(context, key);
-    else trim(context, key);
+    else {
+      const job = JSON.parse(key) as Kept | Gap;
+      if ('digest' in job) trim(context, job);
+      else failCallsBefore(context, job);
+    }
   }
 
   redate(deadline: RowDeadline, context: RowContext): void {
@@ -85,7 +92,8 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
   }
 }
 
-function deliver({ source, to, after, end, envelopes }: CommandOf<'deliver'>, context: RowCommandContext): Answer {
+function deliver(command: CommandOf<'deliver'>, context: RowCommandContext): Answer {
+  const { source, to, after, end, envelopes, gapUntil } = command;
   const { rows } = context;
   const cursor = rows.get(cursors, source) ?? beginning;
   if (!isSameMark(cursor, after)) return done(cursor);
@@ -100,15 +108,15 @@ function deliver({ source, to, after, end, envelopes }: CommandOf<'deliver'>, co
     else local.push(envelope);
   }
   const answer = handOver(context, to, local);
+  if (gapUntil !== undefined) failCallsBefore(context, { from: to, to: from, until: gapUntil });
   return answer.ok ? done(end) : answer;
 }
 
-function advance(command: CommandOf<'acknowledge' | 'skip' | 'abandon'>, context: RowContext): Answer {
+function advance(command: CommandOf<'acknowledge' | 'abandon'>, context: RowContext): Answer {
   const { channel, version } = command;
   const head = context.rows.get(heads, channel);
   if (head?.version !== version) return done();
   if (command.kind === 'channels.acknowledge') acknowledge(context, head, command);
-  else if (command.kind === 'channels.skip') skip(context, head, command);
   else abandon(context, head, command);
   return done(stateOf(context.rows, channel));
 }

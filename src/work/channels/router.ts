@@ -41,6 +41,7 @@ export class Router {
       const options = { signal, consistency: 'local' } as const;
       const pages = store.client.pages({ kind: 'channels.units' }, unitsPage, (page) => page[pageSize - 1], options);
       for await (const units of pages) {
+        await this.#turns.wait();
         const outcomes = await Promise.all(units.map((unit) => this.#route(unit)));
         failures += outcomes.filter((isRouted) => !isRouted).length;
       }
@@ -56,9 +57,9 @@ export class Router {
     const { store, carrier, signal } = this.#parts;
     this.#searches += 1;
     try {
+      const command = { kind: 'channels.route', unit, from: store.home, to: await carrier.homeOf(unit, signal) };
       for (let hasMore = true; hasMore; ) {
         await this.#turns.wait();
-        const command = { kind: 'channels.route', unit, from: store.home, to: await carrier.homeOf(unit, signal) };
         hasMore = accepted(await store.client.submit(command, { signal })) === true;
       }
       return true;

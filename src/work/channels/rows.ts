@@ -40,9 +40,13 @@ export interface Head {
 
 export type RowKey = readonly [...ChannelKey, number: number];
 
+/** A row that announces a gap has no letter. */
+type SentRow = readonly [letter: number, date: number, digest: string, gapUntil?: number];
+export const noLetter = 0;
+
 export const letters = table<[id: number], Letter>('channels.letter');
 export const heads = table<ChannelKey, Head>('channels.head');
-export const sent = table<RowKey, readonly [letter: number, date: number, digest: string]>('channels.sent');
+export const sent = table<RowKey, SentRow>('channels.sent');
 export const cursors = table<Source, Mark>('channels.cursor');
 export const losses = table<readonly [to: string, kind: Loss['kind']], Loss>('channels.loss');
 
@@ -53,7 +57,7 @@ export const heldCount = table<[], number>('channels.heldCount');
 
 /** The letters for which a sender waits. Such a letter outlives its row, so that it can still come back. */
 export const awaited = table<[key: string], readonly [letter: number, row?: RowKey]>('channels.awaited');
-export const awaitedRows = table<RowKey, number>('channels.awaitedRow');
+export const awaitedRows = table<RowKey, readonly [letter: number, date: number]>('channels.awaitedRow');
 
 export const payerOf = ({ node }: Pick<Letter, 'node'>): Payer => ({ node, name: 'messages' });
 /** All senders depend on the head of a channel, so none of them pays. */

@@ -1,18 +1,11 @@
-/** The sender's side of a channel: appends rows, follows the receiver's cursor, and gives back what cannot arrive. */
+/** The sender's side of a channel: appends rows, follows the receiver's cursor, and deletes them in the end. */
 import { createHash } from 'node:crypto';
 import { encodeValue } from '../../base/encoding/codec.ts';
+import type { Value } from '../../base/value.ts';
 import type { RowContext, RowReader } from '../../protocols/store/declare.ts';
-import {
-  accepted,
-  type Bounce,
-  batchSize,
-  type ChannelKey,
-  type CommandOf,
-  channelsTopic,
-  keepSentMs,
-  type Loss,
-} from './commands.ts';
+import { batchSize, type ChannelKey, type CommandOf, channelsTopic, keepSentMs } from './commands.ts';
 import { beginning, isSameMark, locate, withEpoch } from './history.ts';
+import { bounce, bounceAwaited, noteLoss } from './losses.ts';
 import {
   awaited,
   awaitedRows,
@@ -20,13 +13,12 @@ import {
   heads,
   type Letter,
   letters,
-  losses,
+  noLetter,
   ofGroup,
   type Place,
   payerOf,
   type RowKey,
   sent,
-  takeLetter,
 } from './rows.ts';
 
 function save({ rows, nextToken }: RowContext, channel: ChannelKey, head: Omit<Head, 'version'>): Head {
@@ -57,22 +49,31 @@ export function placeAt(rows: RowReader, channel: ChannelKey, { base }: Head, nu
   return row && { number, date: row[1], digest: row[2] };
 }
 
-export function append(context: RowContext, to: string, id: number, letter: Letter): void {
-  const { rows } = context;
-  const channel: ChannelKey = [to, letter.lane];
+/** Returns the key, date and digest of the row that a channel gets next, for this content. */
+function nextRow(context: RowContext, channel: ChannelKey, content: Value): readonly [RowKey, number, string] {
   const head = open(context, channel);
-  const last = lastPlace(rows, channel, head);
+  const last = lastPlace(context.rows, channel, head);
   const date = Math.floor(context.date);
-  const hash = createHash('sha256').update(encodeValue([last.digest, date, letter.message]));
-  const row: RowKey = [...channel, last.number + 1];
-  const payer = payerOf(letter);
-  rows.put(sent, row, [id, date, hash.digest('hex').slice(0, 32)], payer);
-  if (letter.awaited !== undefined && rows.get(awaited, [letter.awaited])?.[0] === id) {
-    rows.put(awaited, [letter.awaited], [id, row], payer);
-    rows.put(awaitedRows, row, id, payer);
-  }
+  const hash = createHash('sha256').update(encodeValue([last.digest, date, content]));
   // A forwarder goes on until nothing waits, so only the first row of a backlog needs an event.
   if (last.number === head.acknowledged) context.emit(channelsTopic, channel);
+  return [[...channel, last.number + 1], date, hash.digest('hex').slice(0, 32)];
+}
+
+export function append(context: RowContext, to: string, id: number, letter: Letter): void {
+  const { rows } = context;
+  const [row, date, digest] = nextRow(context, [to, letter.lane], letter.message);
+  const payer = payerOf(letter);
+  rows.put(sent, row, [id, date, digest], payer);
+  if (letter.awaited === undefined || rows.get(awaited, [letter.awaited])?.[0] !== id) return;
+  rows.put(awaited, [letter.awaited], [id, row], payer);
+  rows.put(awaitedRows, row, [id, date], payer);
+}
+
+/** Callers may wait for the results in a gap. The row that tells them comes last, so that all kept results arrive first. */
+function announceGap(context: RowContext, channel: ChannelKey, until: number): void {
+  const [row, date, digest] = nextRow(context, channel, until);
+  context.rows.put(sent, row, [noLetter, date, digest, until], ofGroup);
 }
 
 /** Ends the epoch of each channel, because the numbers that follow may have been used before the restore. */
@@ -92,13 +93,15 @@ export function acknowledge(context: RowContext, head: Head, command: CommandOf<
     save(context, channel, { ...head, origin });
     return;
   }
-  const [to] = channel;
+  const [to, lane] = channel;
   const { base } = head;
   const { shared, isForked } = locate(head, cursor, placeAt(rows, channel, head, cursor.number));
   if (shared < base.number) {
     // While callers are left, the cursor stays as it was, and so the forwarder tells it again.
-    if (!bounceAwaited(context, [...channel, shared], base.number, { reason: 'restored', from })) return;
+    if (!bounceAwaited(context, [...channel, shared], { reason: 'restored', from }, (number) => number <= base.number))
+      return;
     noteLoss(context, { to, kind: 'gap', count: base.number - shared, since: cursor.date, until: base.date });
+    if (lane === 'results') announceGap(context, channel, base.date);
   }
   const place = placeAt(rows, channel, head, shared) ?? base;
   if (isForked) {
@@ -107,17 +110,19 @@ export function acknowledge(context: RowContext, head: Head, command: CommandOf<
   }
   const epochs = isForked ? withEpoch(head.epochs, place, Math.max(context.date, cursor.epoch + 1)) : head.epochs;
   save(context, channel, { origin, cursor, acknowledged: place.number, base, epochs });
-  const kept: Kept = [channel, place.number, place.digest];
+  const kept: Kept = { channel, number: place.number, digest: place.digest };
   context.schedule({ at: context.time + keepSentMs, key: JSON.stringify(kept), kind: 'spare' }, ofGroup);
 }
 
 /** The key of the deadline until which the rows up to a place are kept. */
-type Kept = readonly [channel: ChannelKey, number: number, digest: string];
+export interface Kept extends Omit<Place, 'date'> {
+  readonly channel: ChannelKey;
+}
 
 /** Deletes the rows of one acknowledgement, except those that a restored receiver needs again. */
-export function trim(context: RowContext, key: string): void {
+export function trim(context: RowContext, kept: Kept): void {
   const { rows, time } = context;
-  const [channel, number, digest] = JSON.parse(key) as Kept;
+  const { channel, number, digest } = kept;
   const head = rows.get(heads, channel);
   // The channel may have been abandoned, and have begun anew.
   if (head === undefined || placeAt(rows, channel, head, number)?.digest !== digest) return;
@@ -125,7 +130,7 @@ export function trim(context: RowContext, key: string): void {
   const base = deleteRows(context, channel, head, until);
   // The version stays, because this changes nothing that a forwarder has read.
   rows.put(heads, channel, { ...head, base }, ofGroup);
-  if (base.number < until) context.schedule({ at: time, key, kind: 'retention' }, ofGroup);
+  if (base.number < until) context.schedule({ at: time, key: JSON.stringify(kept), kind: 'retention' }, ofGroup);
 }
 
 /** Deletes a batch of the oldest rows, at most up to a number, and returns the new base. */
@@ -140,52 +145,29 @@ function deleteRows({ rows }: RowContext, channel: ChannelKey, head: Head, until
 }
 
 /** The row stays without its message, so that the digests of later rows still hold. */
-export function skip(context: RowContext, head: Head, { channel, from }: CommandOf<'skip'>): void {
-  giveUp(context, [...channel, head.acknowledged + 1], { reason: 'undeliverable', from });
-  save(context, channel, head);
+export function skip(context: RowContext, { channel, version, from, receiver }: CommandOf<'skip'>): boolean {
+  const { rows } = context;
+  const head = rows.get(heads, channel);
+  if (head?.version !== version) return false;
+  const [id = noLetter] = rows.get(sent, [...channel, head.acknowledged + 1]) ?? [];
+  if (rows.get(letters, [id])?.receiver !== receiver) return false;
+  bounce(context, id, { reason: 'discarded', from, to: channel[0] });
+  return true;
 }
 
 export function abandon(context: RowContext, head: Head, { channel, from }: CommandOf<'abandon'>): void {
   const { rows } = context;
-  const why = { reason: 'forgotten', from } as const;
-  if (!bounceAwaited(context, [...channel, 0], Number.POSITIVE_INFINITY, why)) return;
+  const [to] = channel;
+  const why = { reason: 'forgotten', from, to } as const;
+  if (!bounceAwaited(context, [...channel, 0], why, () => true)) return;
   const until = Math.min(head.base.number + batchSize, lastPlace(rows, channel, head).number);
-  for (let number = head.acknowledged + 1; number <= until; number++) giveUp(context, [...channel, number], why);
+  for (const [[, , number], [id, date]] of rows.range(sent, channel, { after: [...channel, head.acknowledged] })) {
+    if (number > until) break;
+    const receiver = bounce(context, id, why)?.receiver;
+    if (receiver !== undefined)
+      noteLoss(context, { to, kind: 'undelivered', count: 1, since: date, until: date, receiver });
+  }
   const base = deleteRows(context, channel, head, until);
   if (rows.first(sent, channel) === undefined) rows.delete(heads, channel);
   else save(context, channel, { ...head, base, acknowledged: Math.max(head.acknowledged, until) });
-}
-
-function giveUp(context: RowContext, row: RowKey, why: Bounce): void {
-  const [id, date = 0] = context.rows.get(sent, row) ?? [];
-  const [to] = row;
-  const unseen = id === undefined ? undefined : bounce(context, id, { ...why, to });
-  if (unseen !== undefined)
-    noteLoss(context, { to, kind: 'undelivered', count: 1, since: date, until: date, receiver: unseen.receiver });
-}
-
-/** Gives back a batch of the awaited messages in a range of rows. Returns true if that was all of them. */
-function bounceAwaited(context: RowContext, after: RowKey, until: number, why: Bounce): boolean {
-  const [to, lane] = after;
-  const later = context.rows.range(awaitedRows, [to, lane], { after }).take(batchSize);
-  const found = later.filter(([[, , number]]) => number <= until).toArray();
-  for (const [, id] of found) bounce(context, id, { ...why, to });
-  return found.length < batchSize;
-}
-
-/** Deletes a letter, and gives its message back to the journal. Returns the letter if the journal has nobody to tell. */
-export function bounce({ rows, forward }: RowContext, id: number, why: Bounce): Letter | undefined {
-  const letter = takeLetter(rows, id);
-  if (letter === undefined) return undefined;
-  const command = { kind: 'journal.bounce', message: letter.message, ...why };
-  return accepted(forward(command, letter.node)) === true ? undefined : letter;
-}
-
-/** Losses of one kind add up in one row, until an operator dismisses them. */
-function noteLoss({ rows }: RowContext, loss: Loss): void {
-  const key = [loss.to, loss.kind] as const;
-  const before = rows.get(losses, key) ?? { ...loss, count: 0 };
-  const since = Math.min(before.since, loss.since);
-  const until = Math.max(before.until, loss.until);
-  rows.put(losses, key, { ...before, count: before.count + loss.count, since, until }, ofGroup);
 }

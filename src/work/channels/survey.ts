@@ -49,12 +49,14 @@ export function statusesOf({ home: from, clock }: Store, found: Survey, reasons:
   const losses = Map.groupBy(found.losses, ({ to }) => to);
   const statuses = [...new Set([...states.keys(), ...losses.keys()])].sort().map((to): ChannelStatus => {
     const waiting = states.get(to)?.filter(({ backlog }) => backlog > 0) ?? [];
+    const [oldest] = waiting.toSorted((a, b) => ageOf(b.since) - ageOf(a.since));
     return {
       from,
       to,
+      receiver: oldest?.receiver,
       backlog: waiting.reduce((sum, { backlog }) => sum + backlog, 0),
-      ageMs: Math.max(0, ...waiting.map(({ since }) => ageOf(since))),
-      why: waiting.map(({ channel }) => reasons?.whyWaiting(channel)).find((why) => why !== undefined),
+      ageMs: ageOf(oldest?.since),
+      why: oldest && reasons?.whyWaiting(oldest.channel),
       losses: losses.get(to)?.map(({ to: _, ...rest }) => rest) ?? [],
     };
   });

@@ -46,6 +46,8 @@ export interface ListedHome {
 export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   /** Returns undefined for a kind that lives in the root. */
   ruleOf(kind: string): HomeRule | undefined;
+  /** Returns false while a kind has neither a rule nor a host. Its first host may then still give it a home. */
+  isDeclared(kind: string): boolean;
   /** Returns the kinds that have a rule. */
   kinds(): Iterable<string>;
   /** Returns the home of an agent, or of a name below one, if this node can tell without asking. */

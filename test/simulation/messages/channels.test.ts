@@ -71,7 +71,7 @@ describe('a channel', () => {
     sim.partition([shop]);
     await tillAt(shop).sell(upTo(250));
     await sim.advance(60_000);
-    const why = expect.stringContaining("home 'bank'");
+    const why = expect.stringContaining('Too few validators');
     expect(shop.health().channels).toMatchObject([{ from: 'shop', to: 'bank', backlog: 250, why }]);
     expect(findingOf(shop, 'channels')?.found).toMatch(/250 messages to the home 'bank' is \d+/);
     sim.heal();

@@ -31,8 +31,7 @@ export class MeshCarrier implements Carrier {
   async homeOf(unit: string, signal: AbortSignal): Promise<string> {
     const homes = this.#homes;
     const kind = kindAbove(unit);
-    // The kind may have a rule that this node has not heard of. The root's own reducer checks that.
-    if (homes.ruleOf(kind) === undefined && this.#from !== homes.root) await homes.directory.loadHomes({ signal });
+    if (!homes.isDeclared(kind)) throw undeclared(kind);
     // The channel to a forgotten home gives its messages back.
     if (homes.ruleOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
     return (await homes.settle(unit, { signal })).name;
@@ -80,6 +79,11 @@ export class MeshCarrier implements Carrier {
       },
     };
   }
+}
+
+function undeclared(kind: string): QuorateError {
+  const text = `This node sees no host of the kind '${kind}', so it cannot tell where those agents live. Start one, or connect to it.`;
+  return new QuorateError('NOT_FOUND', text, { kind });
 }
 
 function outdated(home: string): QuorateError {

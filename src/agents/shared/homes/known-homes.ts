@@ -138,6 +138,13 @@ export class KnownHomes implements Homes {
     return this.#rules.get(kind);
   }
 
+  isDeclared(kind: string): boolean {
+    const { entries } = this.#parts;
+    // A node that replicates only its zone does not see the hosts in others.
+    if (this.isAlone || this.#rules.has(kind) || !entries.knowsAll(entries.self)) return true;
+    return entries.of(kindKey(kind)).size > 0;
+  }
+
   kinds(): Iterable<string> {
     return this.#rules.keys();
   }

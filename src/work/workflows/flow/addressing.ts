@@ -6,6 +6,7 @@ import { didYouMean } from '../../../base/checks/known-names.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { extraArgument, hasExtraArgument } from '../../../base/extra-argument.ts';
 import { type Messaging, messaging } from '../../../base/forwarding.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import { checkAgentId } from '../../../crdt/registry/record.ts';
 import { type AgentDefinition, definitionMark, type Way } from '../messages.ts';
 
@@ -47,6 +48,7 @@ export function recipientOf<Recipient>(
 ): Recipient {
   const { kind, id } = agentNamed(way, of, which);
   const send: Messaging = Reflect.get(flow, messaging);
+  const livesInRoot = isAgentDefinition(of) && fieldOf(of[definitionMark], 'home') === undefined;
   return new Proxy(Object.freeze({}), {
     get(_target, method) {
       // `await` reads `then`, `JSON.stringify` reads `toJSON`, and `String` reads methods of `Object.prototype`.
@@ -55,7 +57,7 @@ export function recipientOf<Recipient>(
       return (message: unknown, options?: object, ...further: unknown[]) => {
         if (hasExtraArgument(options, further)) throw extraArgument(method);
         if (isAgentDefinition(of)) checkAction(way, of, method, message);
-        return send(way, { kind, key: id.slice(kind.length + 1), method, message, options });
+        return send(way, { kind, key: id.slice(kind.length + 1), method, message, options, livesInRoot });
       };
     },
   }) as Recipient;

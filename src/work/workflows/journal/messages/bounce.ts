@@ -18,7 +18,7 @@ export function bounce(change: Change, node: NodeId, message: Message, { reason,
     return call !== undefined && fail(home, { id: message.id, caller, call });
   }
   // Any other message concerns only what is gone with its home.
-  if (reason !== 'undeliverable') return true;
+  if (reason !== 'discarded') return true;
   // A result that cannot travel is replaced by a failure, which can.
   return message.kind === 'result' && message.value !== undefined && fail(to, message);
 }
