@@ -22,9 +22,23 @@ export interface SubjectDataOptions extends SubjectOptions {
   readonly kinds?: readonly string[] | undefined;
 }
 
-/** `key` is that of a task in its queue or of an entry in its map, or the name of an agent's list. */
+/**
+ * `key` is that of a task in its queue or of an entry in its map, or the name of an agent's list. A `message` is delayed,
+ * or in a channel to another home, and is named by the run that it starts or answers.
+ */
 export interface SubjectItem {
-  readonly type: 'agent' | 'list' | 'run' | 'signal' | 'task' | 'stream' | 'document' | 'entry' | 'counter' | 'answer';
+  readonly type:
+    | 'agent'
+    | 'list'
+    | 'run'
+    | 'signal'
+    | 'task'
+    | 'stream'
+    | 'document'
+    | 'entry'
+    | 'counter'
+    | 'answer'
+    | 'message';
   readonly name: string;
   readonly key?: string;
 }

@@ -114,6 +114,8 @@ async function remove(inventory: Inventory, { type, name, key = '' }: SubjectIte
     return (await queue.delete(key, options)) || (await queue.get(key, options)) === undefined;
   }
   if (type === 'agent') await parts.agents.delete(name, options);
+  else if (type === 'message')
+    unwrap(await home.store.client.repeat({ kind: 'endings.erase', of: inventory.subject, id: key }, options));
   else if (type === 'stream') await parts.streams.get(name).delete(options);
   else if (type === 'document') await parts.documents.delete(name, options);
   else await home.coordination.map(name).delete(key, options);

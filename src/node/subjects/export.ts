@@ -50,13 +50,17 @@ async function* contentOf(inventory: Inventory, item: SubjectItem): AsyncGenerat
   }
 }
 
-async function* valuesOf({ parts, home, options }: Inventory, { type, name, key = '' }: SubjectItem) {
+async function* valuesOf(inventory: Inventory, { type, name, key = '' }: SubjectItem) {
+  const { parts, home, options } = inventory;
   if (type === 'run') yield* await parts.workflows.at(home).get(name).history(options);
   else if (type === 'stream') yield* itemsOf(parts.streams.get(name), options);
   else if (type === 'document') {
     using visit = await parts.documents.visit(name, { subject: '', ...options });
     visit.follow();
     yield (await visit.next()).update;
+  } else if (type === 'message') {
+    const stored = (await inventory.message(key))?.value;
+    if (stored !== undefined) yield await home.store.client.loadValue(stored, options);
   } else if (type === 'task') {
     const task = await home.coordination.tasks(name).get(key, options);
     if (task !== undefined) yield task;

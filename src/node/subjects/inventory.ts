@@ -1,4 +1,5 @@
 /** Finds what a subject has in one home, and decides what of that is the subject's alone. */
+
 import * as v from 'valibot';
 import { documentNames } from '../../agents/shared/documents/commands.ts';
 import { kindsSchema, recordsSchema } from '../../agents/shared/states/commands.ts';
@@ -7,6 +8,7 @@ import type { SubjectDataOptions, SubjectItem } from '../../base/access/subjects
 import type { Value } from '../../base/value.ts';
 import { maxNameLength, type Sort } from '../../protocols/store/declare.ts';
 import { parseReply, type Sent, thingsSchema, unwrap } from '../../protocols/store/store.ts';
+import { messageSchema } from '../../work/endings/commands.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { callersSchema, listSchema } from '../../work/workflows/journal/commands.ts';
 import type { SubjectParts } from './parts.ts';
@@ -62,6 +64,15 @@ export class Inventory {
       for (const { id } of page.runs) runs.add(id);
     for (const name of runs) if (await this.#isOwnRun(name)) yield { item: { type: 'run', name }, isOwn: true };
     for await (const [name, key] of this.things('task')) yield { item: { type: 'task', name, key }, isOwn: true };
+    if (!(await this.home.store.client.supports('messages', this.options))) return;
+    for await (const [key] of this.things('message')) {
+      const found = await this.message(key);
+      if (found !== undefined) yield { item: { type: 'message', name: found.run, key }, isOwn: true };
+    }
+  }
+
+  message(id: string): Promise<v.InferOutput<typeof messageSchema>> {
+    return this.ask({ kind: 'endings.message', of: this.subject, id }, messageSchema);
   }
 
   async *data(): AsyncGenerator<Found, void> {

@@ -1,20 +1,41 @@
 /** The requests that end the work of a subject in one home. */
 import * as v from 'valibot';
-import { name } from '../../protocols/store/declare.ts';
+import { bytes, name } from '../../protocols/store/declare.ts';
 
 /**
  * How much of a subject's work ends. Each scope includes the one before it.
  * - `unstored`: the actions of `defineAgent` that are on their way to the validators.
- * - `open`: all calls, runs and tasks.
+ * - `open`: all calls, runs, tasks and messages.
  * - `all`: its alarms too.
  */
 const scope = v.picklist(['unstored', 'open', 'all']);
 export type Scope = v.InferOutput<typeof scope>;
 
-export const endCommand = v.strictObject({ kind: v.literal('endings.end'), of: name, scope });
-export const progressQuery = v.strictObject({ kind: v.literal('endings.progress'), of: name, scope });
+const endCommand = v.strictObject({ kind: v.literal('endings.end'), of: name, scope });
+const progressQuery = v.strictObject({ kind: v.literal('endings.progress'), of: name, scope });
 export type EndCommand = v.InferOutput<typeof endCommand>;
-export type ProgressQuery = v.InferOutput<typeof progressQuery>;
+
+/** `id` is the name of one of the subject's shares of the sort `message`. */
+const ofMessage = {
+  of: name,
+  id: v.pipe(
+    v.string(),
+    v.regex(/^\d{1,16}$/),
+    v.check((id) => Number.isSafeInteger(Number(id))),
+  ),
+};
+export const commands = v.variant('kind', [
+  endCommand,
+  v.strictObject({ kind: v.literal('endings.erase'), ...ofMessage }),
+]);
+export const queries = v.variant('kind', [
+  progressQuery,
+  v.strictObject({ kind: v.literal('endings.message'), ...ofMessage }),
+]);
+export type Command = v.InferOutput<typeof commands>;
+export type Query = v.InferOutput<typeof queries>;
+
+export const messageSchema = v.optional(v.object({ run: v.string(), value: v.optional(bytes()) }));
 
 /** `sparedKind` has work that goes on, because the sender of the command is not among its hosts. */
 export const progressSchema = v.object({ isDone: v.boolean(), sparedKind: v.optional(v.string()) });

@@ -2,6 +2,7 @@
  * Cancels the work that precedes an ending. The validators do that in portions, so it needs no node to stay alive.
  * `refusal.ts` keeps out what arrives later.
  */
+
 import { numbers as taskNumbers } from '../../protocols/coordination/primitives/tasks/task.ts';
 import {
   type Answer,
@@ -18,9 +19,10 @@ import {
 import type { Sent } from '../../protocols/store/store.ts';
 import { isOnlyFor, nextAlarm, ringOf } from '../schedules/alarm-subjects.ts';
 import { schedules } from '../schedules/store.ts';
-import { findRun } from '../workflows/journal/rows/run.ts';
-import { type EndCommand, endCommand, type ProgressQuery, progressQuery, type Scope } from './commands.ts';
-import { bans, type Ending, endings, type Piece, precedes } from './rows.ts';
+import { findRun, type Run } from '../workflows/journal/rows/run.ts';
+import { type Command, commands, type Query, queries, type Scope } from './commands.ts';
+import { contentOf, erase, messageOf } from './messages.ts';
+import { bans, type Ending, endings, isOfEndedWork, type Piece, precedes } from './rows.ts';
 
 const piecesAtOnce = 32;
 /** The pause before a piece is tried again that could not end yet. */
@@ -31,14 +33,14 @@ const keptMs = 3_600_000;
 interface Pass {
   next(rows: RowReader, subject: string, after: Piece | undefined): Piece | undefined;
   /** Returns the commands that end a piece. There are none if it began after the ending. */
-  commandsFor(rows: RowReader, piece: Piece, ending: Ending, subject: string): readonly Sent[];
+  commandsFor(context: RowContext, piece: Piece, ending: Ending, subject: string): readonly Sent[];
 }
 
 const cancel = (id: string): Sent => ({ kind: 'journal.tell', id, what: 'cancel' });
 
 const ofAlarms: Pass = {
   next: nextAlarm,
-  commandsFor(rows, [name, id], { token }, subject) {
+  commandsFor({ rows }, [name, id], { token }, subject) {
     if (!isOnlyFor(rows, name, subject) || (ringOf(rows, id)?.token ?? 0) > token) return [];
     const alarm = rows.get(schedules, [name]);
     const isReplaced = alarm !== undefined && alarm.subject !== subject;
@@ -47,36 +49,50 @@ const ofAlarms: Pass = {
   },
 };
 
-const ofRuns = (commandFor: (id: string) => Sent): Pass => ({
+const ofRuns = (isMeant: (run: Run) => boolean): Pass => ({
   next: (rows, subject, after) => nextThing(rows, subject, 'openRun', after),
-  commandsFor(rows, [id], ending) {
+  commandsFor({ rows }, [id], ending) {
     const run = findRun(rows, id);
-    if (run === undefined || run.undoing !== undefined) return [];
+    if (run === undefined || run.undoing !== undefined || !isMeant(run)) return [];
     // A run that continues as new between two portions gets a later number.
-    return precedes(run, ending) || run.continued > 0 ? [commandFor(id)] : [];
+    return precedes(run, ending) || run.continued > 0 ? [cancel(id)] : [];
   },
 });
 
 const ofTasks: Pass = {
   next: (rows, subject, after) => nextThing(rows, subject, 'openTask', after),
-  commandsFor: (rows, [queue, key], { token }) =>
+  commandsFor: ({ rows }, [queue, key], { token }) =>
     (rows.get(taskNumbers, [queue, key]) ?? token) < token ? [{ kind: 'tasks.cancel', queue, key }] : [],
 };
 
+/** A call for which a run waits is cancelled with that run. */
+const ofMessages: Pass = {
+  next: (rows, subject, after) => nextThing(rows, subject, 'message', after),
+  commandsFor(context, [id], _, subject) {
+    const message = messageOf(context.rows, subject, id);
+    const isOver =
+      message?.kind === 'call' &&
+      message.sender.call === undefined &&
+      isOfEndedWork(context, subject, message.sender.since);
+    return isOver ? [{ kind: 'endings.erase', of: subject, id }] : [];
+  },
+};
+
 /** The queued calls go first. Otherwise the end of a running call would begin the next. */
-const ofQueued = ofRuns((id) => ({ kind: 'journal.withdraw', id }));
+const ofQueued = ofRuns(({ token, continued, source }) => token === 0 && continued === 0 && source === undefined);
+const ofOthers = ofRuns(() => true);
 const passes: Record<Scope, readonly Pass[]> = {
   unstored: [],
-  open: [ofQueued, ofRuns(cancel), ofTasks],
-  all: [ofQueued, ofAlarms, ofRuns(cancel), ofTasks],
+  open: [ofQueued, ofOthers, ofTasks, ofMessages],
+  all: [ofQueued, ofAlarms, ofOthers, ofTasks, ofMessages],
 };
 
 type Guard = NonNullable<RowReducer['guard']>;
 
-export class EndingsReducer implements RowReducer<EndCommand, ProgressQuery> {
+export class EndingsReducer implements RowReducer<Command, Query> {
   readonly name = 'endings';
-  readonly commands = since(9, endCommand);
-  readonly queries = since(9, progressQuery);
+  readonly commands = since(9, commands);
+  readonly queries = since(9, queries);
   readonly #guard: Guard;
 
   /** `guard` keeps a node from ending through its subject what it could not end directly. */
@@ -88,7 +104,9 @@ export class EndingsReducer implements RowReducer<EndCommand, ProgressQuery> {
     return 'end';
   }
 
-  apply({ of: subject, scope }: EndCommand, context: RowCommandContext): Answer {
+  apply(command: Command, context: RowCommandContext): Answer {
+    if (command.kind === 'endings.erase') return erase(context, command.of, command.id);
+    const { of: subject, scope } = command;
     const { rows, time, client: by } = context;
     const former = rows.get(endings, [subject, scope]);
     if (former !== undefined) context.unschedule(deadlineOf(subject, scope, former));
@@ -99,7 +117,9 @@ export class EndingsReducer implements RowReducer<EndCommand, ProgressQuery> {
     return done();
   }
 
-  query({ of, scope }: ProgressQuery, rows: RowReader): Answer {
+  query(query: Query, rows: RowReader): Answer {
+    if (query.kind === 'endings.message') return done(contentOf(messageOf(rows, query.of, query.id)));
+    const { of, scope } = query;
     const ending = rows.get(endings, [of, scope]);
     return done({ isDone: ending === undefined || isDone(scope, ending), sparedKind: ending?.sparedKind });
   }
@@ -120,7 +140,7 @@ export class EndingsReducer implements RowReducer<EndCommand, ProgressQuery> {
       const { next, commandsFor } = all[ending.pass] as Pass;
       const piece = next(context.rows, subject, ending.after);
       if (piece === undefined) ending.pass += 1;
-      else if (!commandsFor(context.rows, piece, ending, subject).every((one) => this.#run(one, ending, context)))
+      else if (!commandsFor(context, piece, ending, subject).every((one) => this.#run(one, ending, context)))
         return againMs;
       ending.after = piece;
     }

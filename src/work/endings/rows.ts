@@ -3,7 +3,7 @@
  * after that point.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { table } from '../../protocols/store/declare.ts';
+import { type RowContext, table, timeOfDate } from '../../protocols/store/declare.ts';
 import type { Run } from '../workflows/journal/rows/run.ts';
 import type { Scope } from './commands.ts';
 
@@ -33,3 +33,11 @@ export const bans = table<[subject: string], Point & { readonly bannedAt: number
 
 /** Returns whether a run began before a point, or its parent did. */
 export const precedes = (run: Run, { token }: Point): boolean => (run.parent ?? run.number) < token;
+
+/** Returns whether a subject's work that began at this date, in any home, has been ended in this one. */
+export function isOfEndedWork(context: RowContext, subject: string, since: number | undefined): boolean {
+  if (since === undefined) return false;
+  const { rows } = context;
+  const points = [rows.get(bans, [subject]), rows.get(endings, [subject, 'open']), rows.get(endings, [subject, 'all'])];
+  return points.some((point) => point !== undefined && timeOfDate(since, context) <= point.at);
+}

@@ -41,7 +41,15 @@ export function callCycle(cycle: readonly string[], advice: string): QuorateErro
 
 const wayOutOfCycle = 'Use send or flow.send for one of them, and hold no lock that the callee needs.';
 
+const notAHostSchema = v.object({ notAHostOf: v.string() });
+
+function unprovedSubject(kind: string): QuorateError {
+  const text = `Only the hosts of the kind '${kind}' may send it a message for a subject, and not from a home. Call it in a step, on one of its hosts.`;
+  return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
+}
+
 export function failureOf(value: Value): Thrown {
+  if (v.is(notAHostSchema, value)) return describeThrown(unprovedSubject(value.notAHostOf));
   if (v.is(deadlockSchema, value)) return describeThrown(callCycle(value.deadlock, wayOutOfCycle));
   if (v.is(lostCalleeSchema, value)) return describeThrown(lostCallee(value));
   if (!v.is(lostLockSchema, value)) return thrownIn(value);

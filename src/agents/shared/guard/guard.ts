@@ -7,6 +7,7 @@
  *
  * Every command has an entry in `checks`, or belongs to a reducer that needs none. A test lists those reducers.
  */
+import * as v from 'valibot';
 import type { Answer, GuardContext } from '../../../protocols/store/declare.ts';
 import type { ChannelCommand } from '../../../work/channels/commands.ts';
 import { refusalOfEnded } from '../../../work/endings/refusal.ts';
@@ -17,6 +18,7 @@ import { alarmsQueue, type ScheduleCommand } from '../../../work/schedules/comma
 import type { StreamCommand } from '../../../work/streams/commands.ts';
 import type { JournalCommand } from '../../../work/workflows/journal/commands.ts';
 import type { InviteeCommand } from '../../../work/workflows/journal/invitees.ts';
+import { isFromHome, message } from '../../../work/workflows/journal/messages/message.ts';
 import { agentOf, findRun } from '../../../work/workflows/journal/rows/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
 import { dissolved, homeRules, isElsewhere } from '../homes/rows.ts';
@@ -91,6 +93,16 @@ function ofAdoption(parentId: string, id: string, { rows }: GuardContext): Answe
   return kindAbove(agentOf(known) ?? '') === kind
     ? undefined
     : refused('ALREADY_EXISTS', { id, workflow: known.workflow });
+}
+
+/** Returns the names for which a message from a home speaks. A kind with hosts has no home, so it is never among them. */
+function namesSpokenFor({ message: given }: { readonly message: unknown }): readonly string[] {
+  if (!v.is(message, given)) return [];
+  if (given.kind === 'result') return [given.id];
+  if (given.kind !== 'call' && given.kind !== 'cancel') return [];
+  const { id, agent } = given;
+  const callee = isFromHome(id) && kindAbove(id) === kindAbove(agent) ? [] : [id, agent];
+  return given.kind === 'call' ? [...callee, given.sender.agent ?? given.sender.run] : callee;
 }
 
 const ownerOfSchedule = (name: string): string => (isAlarm(name) ? name.slice(alarmsPrefix.length) : name);
@@ -186,8 +198,8 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
 
   'channels.post': internal,
   'channels.discard': ({ unit }, sender) => unlessValidator(sender, ofName(unit, sender)),
-  // No group knows the validators of another. The journal sees which node has delivered a message.
-  'channels.deliver': open,
+  // No group knows the validators of another. So any member may deliver what a home could have sent.
+  'channels.deliver': ({ envelopes }, sender) => ofNames(envelopes.flatMap(namesSpokenFor), sender),
   'channels.dismiss': open,
   // The reducer takes these only from validators.
   'channels.route': open,

@@ -299,8 +299,8 @@ export function rerun(
   const run = create(change, { id: as, workflow, starter: node, parent: undefined, isGenerated: generated === true });
   Object.assign(run, { version, source: source.number, rerunOf: id, reused, copying: 1 });
   giveTo(run, source);
-  // The caller of a message has had its one result.
-  run.sender = source.sender && { ...source.sender, call: undefined };
+  // The caller of a message has had its one result, and a rerun is new work of its subject.
+  run.sender = source.sender && { ...source.sender, call: undefined, since: undefined };
   takeTurn(rows, run);
   add(rows, run, { kind: 'started', at: date, node, value: entryAt(rows, source, 0).value });
   const hasNoRetention = isFailedMessage(source);

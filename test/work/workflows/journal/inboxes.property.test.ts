@@ -5,6 +5,8 @@ import { StatesReducer } from '../../../../src/agents/shared/states/reducer.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
+import type { ChannelState, RowsPage } from '../../../../src/work/channels/commands.ts';
+import { ChannelsReducer } from '../../../../src/work/channels/reducer.ts';
 import { JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { day, Journals, nodes, type Owned } from './journals.ts';
@@ -21,7 +23,9 @@ interface Open {
 }
 
 class Box {
-  readonly journals = new Journals(new CoordinationMachine([new JournalReducer(), new StatesReducer()]));
+  readonly journals = new Journals(
+    new CoordinationMachine([new JournalReducer(), new StatesReducer(), new ChannelsReducer()]),
+  );
   /** In the order of arrival. */
   open: Open[] = [];
   serial = 0;
@@ -111,4 +115,28 @@ it('one call runs, and stays first; each sender keeps its order, and holds up no
     expect(box.journals.keys().filter((key) => /^journal\.(?!used|turnKind)/.test(key))).toEqual([]);
   });
   fc.assert(property, { numRuns: runs(200) });
+});
+
+it('a call that a restored caller repeats runs once, and answers the latest wait', () => {
+  const box = new Box();
+  const call = (run: number) => {
+    const sender = { home: 'shop', run: 'till/shop/sell:1', call: [run, 0] };
+    const messages = [{ kind: 'call', id: `${agent}/put:1~m`, agent, method: 'put', input, sender }];
+    box.say({ kind: 'journal.receive', home: '', messages });
+  };
+  call(1);
+  call(2);
+  box.append({ kind: 'ended', name: 'done' });
+  call(3);
+  expect(box.owned).toEqual([]);
+  box.say({ kind: 'states.delete', id: agent });
+  call(4);
+  const channel = ['shop', 'results'];
+  const { version } = box.journals.ask({ kind: 'channels.get', channel }) as ChannelState;
+  const page = box.journals.ask({ kind: 'channels.read', channel, version, after: 0, until: 9 }) as RowsPage;
+  expect(page.envelopes.map(({ message }) => message)).toMatchObject([
+    { call: [2, 0], state: 'done' },
+    { call: [3, 0], state: 'done' },
+    { call: [4, 0], state: 'deleted' },
+  ]);
 });

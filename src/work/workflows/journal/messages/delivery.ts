@@ -44,7 +44,8 @@ function deliver(change: Change, { message, route, node }: Letter): void {
     to: to === home ? undefined : to,
     delayMs,
     message,
-    ...(message.kind === 'call' && { subject: message.subject, awaited: message.sender.call && message.id }),
+    ...('subject' in message && { subject: message.subject }),
+    ...(message.kind === 'call' && { awaited: message.sender.call && message.id }),
   };
   if (!change.context.forward(command, node).ok) throw new Error('The channels have refused a message.');
 }

@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { runIdOf } from '../../../../base/access/owned-ids.ts';
-import { name, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
+import { name, node, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
 import { bounceReasons } from '../../../channels/commands.ts';
 
 /** The name of a run has its kind, a dot and its method. */
@@ -32,6 +32,9 @@ const sender = v.strictObject({
   agent: v.optional(name),
   /** The call that waits for the result. A one-way message has none. */
   call: v.optional(runCall),
+  /** With a subject: the node that vouches for it, and the date of the first run in this chain of messages. */
+  node: v.optional(node),
+  since: v.optional(whole()),
   /** Set if the message is an item of this topic. Then `run` is no run's id, and only names the inbox. */
   topic: v.optional(topic),
 });
@@ -76,6 +79,7 @@ export const message = v.variant('kind', [
     /** A run is `deleted` with its agent. The other states say why the channels have given up the call or its result. */
     state: v.picklist(['done', 'failed', 'cancelled', 'deleted', ...bounceReasons]),
     value: v.optional(storedValue),
+    subject: v.optional(name),
   }),
   v.strictObject({ kind: v.literal('cancel'), id: name, agent }),
   ...topicRequest.options,
@@ -94,10 +98,13 @@ export type Message = v.InferOutput<typeof message>;
 export type MessageOf<Kind extends Message['kind']> = Extract<Message, { kind: Kind }>;
 
 /** Returns the id of the run that a message becomes. No idempotency key leads to an id with this ending. */
-export const messageIdOf = (agent: string, method: string, origin: readonly (string | number)[]): string =>
-  `${runIdOf(agent, method, JSON.stringify(origin))}~m`;
+export const messageIdOf = (agent: string, method: string, origin: readonly (string | number)[], home = ''): string =>
+  `${runIdOf(agent, method, JSON.stringify(origin))}${home === '' ? '' : 'h'}~m`;
 
 export const isMessageId = (id: string): boolean => id.endsWith('~m');
+
+/** Any member can claim to deliver for a home. The mark keeps it from taking the id of a message within the root. */
+export const isFromHome = (id: string): boolean => id.endsWith('h~m');
 
 export const route = v.strictObject({
   /** The home that posts the message. A group does not know its own name. */

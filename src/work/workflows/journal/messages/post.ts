@@ -52,7 +52,7 @@ export function postResult(change: Change, run: Run): void {
   if (sender?.topic !== undefined) finishItem(change, run, sender.topic);
   if (sender?.call === undefined) return;
   const { kind, value } = entryAt(rows, run, run.length - 1);
-  const outcome = kind === 'ended' ? { state: ended, value } : { state: 'deleted' as const };
+  const outcome = kind === 'ended' ? { state: ended, value, subject: run.subject } : { state: 'deleted' as const };
   const route = { from: run.home ?? sender.home, to: sender.home };
   letters.push(letterOf(run, { kind: 'result', id, caller: sender.run, call: sender.call, ...outcome }, route));
 }

@@ -1,14 +1,20 @@
 /** Stores a message as a durable call. That needs no record of the agent, which becomes due and is woken. */
 
+import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { kindAbove } from '../../../host-rules.ts';
-import { enqueue } from '../owners.ts';
+import type { RowReader } from '../../../../protocols/store/declare.ts';
+import { isOfEndedWork } from '../../../endings/rows.ts';
+import { hostsOfKind, kindAbove } from '../../../host-rules.ts';
+import { end, enqueue } from '../owners.ts';
+import { forget } from '../retention.ts';
 import type { Change } from '../rows/change.ts';
 import { add } from '../rows/entries.ts';
 import { firstInInbox, joinQueue } from '../rows/inboxes.ts';
+import type { Run } from '../rows/run.ts';
 import { spent } from '../rows/tables.ts';
 import { createCall } from '../starts.ts';
-import type { MessageOf } from './message.ts';
+import { isFromHome, type MessageOf } from './message.ts';
+import { postResult } from './post.ts';
 
 export interface Arrival {
   /** The node that pays for the rows. */
@@ -20,8 +26,12 @@ export interface Arrival {
 export function receiveCall(change: Change, message: MessageOf<'call'>, { node, home }: Arrival): void {
   const { rows, runs, date } = change;
   const { id, agent, method, input, subject, trace, sender } = message;
-  if (runs.find(id) !== undefined || rows.has(spent, [id])) return;
   const workflow = `${kindAbove(agent)}.${method}`;
+  const known = runs.find(id);
+  if (known !== undefined || rows.has(spent, [id])) {
+    answerRepeat(change, known, message, { node, home });
+    return;
+  }
   const run = createCall(change, node, {
     id,
     workflow,
@@ -33,9 +43,43 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   run.sender = sender;
   if (home !== sender.home) run.home = home;
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
-  if (firstInInbox(rows, run) === undefined) {
+  if (subject !== undefined && isOfEndedWork(change.context, subject, sender.since)) {
+    add(rows, run, { kind: 'ended', at: date, node, name: 'cancelled' });
+    end(change, run);
+    // The subject may have been erased, so nothing of its message must stay.
+    forget(change, run);
+  } else if (subject !== undefined && !mayNameSubject(rows, message)) {
+    const value = encodeValue({ notAHostOf: kindAbove(agent) });
+    add(rows, run, { kind: 'ended', at: date, node, name: 'failed', value });
+    end(change, run);
+  } else if (firstInInbox(rows, run) === undefined) {
     joinQueue(change, run);
     enqueue(change, run, agent, false);
   }
   runs.saveOne(run);
+}
+
+/** A restored caller calls again, and its run may have another number. `known` is undefined if the agent was deleted. */
+function answerRepeat(
+  change: Change,
+  known: Run | undefined,
+  message: MessageOf<'call'>,
+  { node, home }: Arrival,
+): void {
+  const { id, agent, sender } = message;
+  const { run: caller, call } = sender;
+  if (call === undefined) return;
+  if (known === undefined) {
+    const result = { kind: 'result', id, caller, call, state: 'deleted' } as const;
+    change.letters.push({ message: result, route: { from: home, to: sender.home }, node, name: kindAbove(agent) });
+  } else if (known.sender?.call !== undefined) {
+    known.sender = { ...known.sender, call };
+    if (known.ended !== undefined) postResult(change, known);
+  }
+}
+
+/** A kind that names its hosts believes only them. Nothing proves which node of a home has sent a message. */
+function mayNameSubject(rows: RowReader, { id, agent, sender }: MessageOf<'call'>): boolean {
+  const hosts = hostsOfKind(rows, kindAbove(agent));
+  return hosts === undefined || (!isFromHome(id) && hosts.some((host) => host === sender.node));
 }

@@ -19,9 +19,11 @@ function callOf({ rows }: Change, run: Run, outgoing: Outgoing, place: string, c
   const { agent, method, input, route, trace = entryAt(rows, run, 0).name } = outgoing;
   // The id of a message is never used for other work. Its run has another number if it arrives again after a restore.
   const life = run.sender === undefined ? run.number : run.continued;
-  const id = messageIdOf(agent, method, [route.from, run.id, life, place]);
+  const id = messageIdOf(agent, method, [route.from, run.id, life, place], route.from);
   const waiting = call === undefined ? undefined : ([run.number, call] as const);
-  const sender = { home: route.from, run: run.id, agent: run.agent, call: waiting };
+  const since = run.sender?.since ?? Math.floor(run.startedAt);
+  const ofSubject = run.subject !== undefined && { node: run.owner ?? run.starter, since };
+  const sender = { home: route.from, run: run.id, agent: run.agent, call: waiting, ...ofSubject };
   return { kind: 'call', id, agent, method, input, subject: run.subject, trace, sender };
 }
 

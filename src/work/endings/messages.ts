@@ -1,0 +1,29 @@
+/** The messages of a subject that the channels hold: delayed, on their way, or kept in case of a restore. */
+import { type Answer, done, type RowCommandContext, type RowReader, refused } from '../../protocols/store/declare.ts';
+import { eraseMessage, letters, stopAwaiting } from '../channels/rows.ts';
+import { hostsOfKind, kindAbove } from '../host-rules.ts';
+import type { Message } from '../workflows/journal/messages/message.ts';
+
+/** Returns the message that a share of the sort `message` names, if it is this subject's. */
+export function messageOf(rows: RowReader, subject: string, id: string): Message | undefined {
+  const letter = rows.get(letters, [Number(id)]);
+  return letter?.subject === subject ? (letter.message as Message) : undefined;
+}
+
+/** Returns what an export shows of a message: the run that it starts or answers, and its input or result. */
+export function contentOf(message: Message | undefined) {
+  if (message?.kind === 'call') return { run: message.id, value: message.input };
+  return message?.kind === 'result' ? { run: message.id, value: message.value } : undefined;
+}
+
+/** Only its hosts may erase the messages from and to a kind that names them. */
+export function erase({ rows, client }: RowCommandContext, subject: string, id: string): Answer {
+  const message = messageOf(rows, subject, id);
+  if (message?.kind !== 'call' && message?.kind !== 'result') return done();
+  const caller = message.kind === 'call' ? (message.sender.agent ?? message.sender.run) : message.caller;
+  const kind = [message.id, caller].map(kindAbove).find((one) => hostsOfKind(rows, one)?.includes(client) === false);
+  if (kind !== undefined) return refused('NOT_PERMITTED', { reason: 'not-a-host', kind });
+  stopAwaiting(rows, message.id);
+  eraseMessage(rows, id);
+  return done();
+}
