@@ -197,6 +197,7 @@ const runFields = {
   rerunOf: maybeText,
   rerunAs: maybeText,
   caller: maybeText,
+  topic: maybeText,
   sent: v.optional(list(text)),
 };
 export const run = named('Run', v.object(runFields));

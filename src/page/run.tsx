@@ -60,6 +60,7 @@ function Summary(run: RunPage) {
         {duration(Math.max(0, (endedAt ?? now) - startedAt))}
         {version !== undefined && ` · version ${version}`}
         {continued > 0 && ` · continued as new ${continued === 1 ? 'once' : `${count(continued)} times`}`}
+        {run.topic !== undefined && ` · for an item of the topic ${run.topic}`}
         {Object.entries(relatives).map(
           ([relation, other]) =>
             other !== undefined && (

@@ -50,6 +50,9 @@ class RunStatus:
     started_at: datetime
     ended_at: datetime | None
     delay: Delay | None = None
+    caller: str | None = None
+    sent: tuple[str, ...] = ()
+    topic: str | None = None
 
 
 def _delay_of(delay: dict[str, Any]) -> Delay:
@@ -61,7 +64,10 @@ def _status_of(run: dict[str, Any]) -> RunStatus:
     waits = tuple(Wait(one["id"], one["kind"], one["name"], one.get("question")) for one in run["waitsFor"])
     started, ended = moment(run["startedAt"]), moment(run["endedAt"]) if run.get("endedAt") else None
     reason, delay = run.get("reason"), _delay_of(run["delay"]) if run.get("delay") else None
-    return RunStatus(run["id"], run["workflow"], run["state"], reason, run["steps"], waits, started, ended, delay)
+    links: dict[str, Any] = {"caller": run.get("caller"), "sent": tuple(run.get("sent", ())), "topic": run.get("topic")}
+    return RunStatus(
+        run["id"], run["workflow"], run["state"], reason, run["steps"], waits, started, ended, delay, **links
+    )
 
 
 class Run(Generic[T]):

@@ -7,7 +7,18 @@ import { allNames, needs } from '../operation.ts';
 import { demand } from './guard.ts';
 
 /** They name other workflows and runs, or quote errors. */
-const hidden = ['reason', 'delay.message', 'delay.run', 'defined', 'parent', 'rerunOf', 'rerunAs', 'caller', 'sent'];
+const hidden = [
+  'reason',
+  'delay.message',
+  'delay.run',
+  'defined',
+  'parent',
+  'rerunOf',
+  'rerunAs',
+  'caller',
+  'topic',
+  'sent',
+];
 
 export const onRun = (verb: Verbs['runs']) => ({ ...needs(verb, 'runs', 'id'), hidden });
 

@@ -75,6 +75,7 @@ export function describeRun(status: Status & { readonly error?: Thrown | undefin
   const relatives = [
     parent && `child of ${parent}`,
     caller && `called by ${caller}`,
+    status.topic && `for an item of the topic ${status.topic}`,
     continued > 0 && `continued as new ${plural(continued, 'time')}`,
     rerunOf && `rerun of ${rerunOf}`,
     rerunAs && `run again as ${rerunAs}`,

@@ -92,9 +92,10 @@ A durable call that is shown as 'queued' counts as 'waiting' for --state and
       ]);
       // Runs that wait for the same workflow have similar reasons. A call behind a listed one has the reason of that.
       const listed = new Set(runs.map((run) => run.id));
-      const troubled = runs.filter(
-        ({ delay, reason }) => (delay?.needsRepair ?? reason) && !listed.has(delay?.run ?? ''),
-      );
+      // In a deadlock every run waits for another, so a lock or a call gives its own reason.
+      const isExplained = ({ delay }: Status): boolean =>
+        (delay?.kind === 'queued' || delay?.kind === 'child') && listed.has(`${delay.run}`);
+      const troubled = runs.filter((run) => (run.delay?.needsRepair ?? run.reason) && !isExplained(run));
       const halted = new Map(troubled.map((run) => [`${run.state} ${run.workflow}`, `${delayOf(run)}`]));
       const reasons = [...halted.values()].map((reason) => `${paint.yellow(printable(reason))}\n`);
       return table(['RUN', 'WORKFLOW', 'STATE', 'STEPS', 'NODE', 'FOR', 'WAITS FOR'], rows) + reasons.join('');

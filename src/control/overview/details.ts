@@ -29,6 +29,7 @@ export interface RunPage extends Pick<RunRow, 'workflow' | 'state' | 'node' | 's
   readonly rerunAs: string | undefined;
   /** As in its status. */
   readonly caller?: string;
+  readonly topic?: string;
   readonly sent?: readonly string[];
   /** The child, callee or holder of a lock for which it waits. */
   readonly awaited: string | undefined;

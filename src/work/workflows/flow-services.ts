@@ -23,8 +23,8 @@ export interface WaitingRun {
 export interface DeadlockWatch {
   /** Lets searches pass through a run that waits for another. */
   onWait(run: WaitingRun): void;
-  /** Like `onWait`, for a wait that may have closed a cycle. A search begins from the run if it lasts. */
-  suspect(run: WaitingRun): void;
+  /** Like `onWait`, for a wait that may have closed a cycle. A search begins from the run if it has not `ended` soon. */
+  suspect(run: WaitingRun, ended: Promise<unknown>): void;
 }
 
 /** What flows need of their node besides the store: `execution.run.store.services`. */

@@ -345,6 +345,8 @@ export interface WorkflowStatus {
   readonly rerunAs: string | undefined;
   /** The id of the run that has called or sent this one, in any home. A client with a grant does not get it. */
   readonly caller?: string;
+  /** The topic whose item has caused this run. A client with a grant does not get it. */
+  readonly topic?: string;
   /**
    * The ids of the runs of the first 16 messages that the action has committed with `send`. `steps` lists those of
    * `flow.call` and `flow.send`. A client with a grant does not get them.

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { runCli } from '../../../src/cli/program.ts';
-import { createMesh, type Mesh } from '../../../src/index.ts';
+import { createMesh, defineAgent, type Mesh } from '../../../src/index.ts';
 import { type RuntimeFolder, runtimeFolder } from '../../cli/runtime-folder.ts';
 import { apiOf } from '../../integrations/http/api.ts';
 import { defineAccounts } from './accounts.ts';
@@ -96,6 +96,34 @@ it('searches awake and sleeping agents by criteria, and for a client only below 
   expect((await ask('judge/b')).body).toMatchObject({ agents: [{ id: 'judge/bob' }] });
   for (const prefix of [undefined, 'judge/', 'judge/ada']) expect((await ask(prefix)).status).toBe(403);
   await mesh.agents.deleteAll('judge');
+});
+
+it('shows an operator who called whom and who holds a lock, and a client neither', async () => {
+  const greedy = defineAgent({
+    name: 'greedy',
+    actions: { take: async ({ flow }) => void (await Promise.all([flow.lock('gpu'), flow.lock('gpu')])) },
+  });
+  const boss = defineAgent({ name: 'boss', actions: { order: ({ send }) => send(greedy, 'bob').take() } });
+  mesh.agents.host(greedy);
+  const order = await mesh.agents.host(boss).get('ada').order.start();
+  await order.result();
+  const [taking] = (await order.status()).sent ?? [];
+  await expect.poll(() => quorate('workflows list'), { timeout: 20_000 }).toContain("greedy/bob.take → lock 'gpu'");
+  expect(await quorate(`workflows show ${order.id}`)).toContain(`sent ${taking}`);
+  expect(await quorate(`workflows show ${taking}`)).toContain(`called by ${order.id}`);
+  expect(await quorate('lock list')).toMatch(/gpu +lock +greedy\/bob +1: greedy\/bob/);
+
+  const api = await apiOf(mesh);
+  const token = await mesh.access.grant({ subject: 'eve', runs: [order.id, `${taking}`], locks: ['gpu'] });
+  const seen = async (route: string, input: Record<string, string>): Promise<string> => {
+    const { status, body } = await api.ask(route, input, { authorization: `Bearer ${token}` });
+    expect(status).toBe(200);
+    return JSON.stringify(body);
+  };
+  expect(await seen('workflows/status', { id: order.id })).not.toContain('greedy');
+  expect(await seen('workflows/status', { id: `${taking}` })).not.toMatch(/boss|gpu/);
+  expect(await seen('lock/show', { name: 'gpu' })).not.toContain('"agent"');
+  await mesh.workflows.get(`${taking}`).cancel();
 });
 
 it.each(['get', 'delete', 'pause', 'resume', 'groups', 'limit'])("'tasks %s' alone lists that queue", async (name) => {

@@ -50,6 +50,21 @@ it.each([
   expect(read).toEqual(['Rome']);
 });
 
+it('health names a cycle through a sub-agent, although Stop could end it', async () => {
+  const { model, tools } = team({ Rome: 1 });
+  const needy = defineAgent({ name: 'researcher', actions: { study: ({ flow }) => flow.lock('desk').then(() => '') } });
+  const chat = defineChat({
+    name: 'chat',
+    settings: () => ({ model, tools }),
+    beforeTurn: async ({ flow }) => void (await flow.lock('desk')),
+  });
+  const t = await chatWorld(chat, { others: [needy] });
+  await t.begin('a');
+  await t.sim.advance(12_000);
+  const findings = t.sim.nodes.flatMap((node) => node.health().findings);
+  expect(findings.find(({ check }) => check === 'deadlocks')?.advice).toContain("researcher/Rome.study → lock 'desk'");
+});
+
 it('Stop cancels the sub-agents that were called before a crash, for good', async () => {
   const { read, model, chatWith, others } = team({ Rome: 30, Oslo: 30 });
   const t = await chatWorld(chatWith(), { others });

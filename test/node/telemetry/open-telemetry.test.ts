@@ -3,7 +3,7 @@ import { context, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { type CallContext, createMesh, type MeshOptions, type TraceContext } from '../../../src/index.ts';
+import { type CallContext, createMesh, defineAgent, type MeshOptions, type TraceContext } from '../../../src/index.ts';
 
 const exporter = new InMemorySpanExporter();
 beforeEach(() => {
@@ -56,6 +56,37 @@ it.each([
   const seen = await look(mesh, { traceparent, tracestate: ',=;\n'.repeat(100) });
   expect(seen?.traceparent).toMatch(/^00-[\da-f]{32}-[\da-f]{16}-01$/);
   expect(seen?.traceparent).not.toContain(id);
+});
+
+it('has the run of a message below its sender, and sends no span again in a replay', async () => {
+  const quiet = () => {};
+  await using mesh = await createMesh({ logger: { debug: quiet, info: quiet, warn: quiet, error: quiet } });
+  const ledger = defineAgent({ name: 'ledger', actions: { count: () => Promise.reject(new RangeError('Closed.')) } });
+  const writer = defineAgent({
+    name: 'writer',
+    actions: {
+      async write({ flow, send }) {
+        await flow.step('think', () => 1);
+        send(ledger, 'all').count();
+      },
+    },
+  });
+  mesh.agents.host(ledger);
+  mesh.agents.host(writer);
+  let executions = 0;
+  const job = mesh.workflows.define('job', async (flow) => {
+    await flow.call(writer, 'ada').write();
+    await flow.step('file', () => 1);
+    if (++executions === 1) await flow.replay();
+  });
+  await (await job.start(undefined)).result();
+  const named = (name: string) => spans().filter(({ span }) => span.name === name);
+  await expect.poll(() => named('ledger/count')[0]?.span.attributes['error.type']).toBe('RangeError');
+  const parentOf = (name: string) =>
+    spans().find(({ ids }) => ids.spanId === named(name)[0]?.parent?.spanId)?.span.name;
+  const chain = ['ledger/count', 'send ledger/count', 'writer/write', 'call writer/write'];
+  expect(chain.map(parentOf)).toEqual([...chain.slice(1), `${parentOf('job file')}`]);
+  expect([parentOf('writer.write think'), named('call writer/write').length]).toEqual(['writer/write', 1]);
 });
 
 it('has a span for a stream, from its opening to its end', async () => {

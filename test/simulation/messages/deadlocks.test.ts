@@ -10,8 +10,12 @@ interface Actor {
 
 const hour = 3_600_000;
 const address = (who: string) => [who.startsWith('shop/') ? 'till' : 'clerk', who] as const;
-const call = (flow: MeshFlow, who: string, script: string, options?: { timeoutMs?: number; signal?: AbortSignal }) =>
-  flow.call<Actor>(...address(who)).act(script, options);
+const call = (
+  flow: MeshFlow,
+  who: string,
+  script: string,
+  options?: { timeoutMs?: number; delayMs?: number; signal?: AbortSignal },
+) => flow.call<Actor>(...address(who)).act(script, options);
 
 const locking =
   (first: string, second: string): Script =>
@@ -107,6 +111,15 @@ describe('a cycle with a flow.call', () => {
     expect([[first, second].sort(), outside]).toEqual([['CONFLICT call-cycle', 'served'], 'served']);
   });
 
+  it('is cut for each of many callees that call back', async () => {
+    const callees = ['b', 'c', 'd', 'e', 'f', 'g'];
+    await using all = await company({
+      fan: (flow) => flow.map(callees, (who) => call(flow, who, 'back')),
+      back: (flow) => call(flow, 'a', 'nothing').catch(() => 'cut'),
+    });
+    expect(await all.agent('a').act('fan', { timeoutMs: 3_000 })).toEqual(callees.map(() => 'cut'));
+  });
+
   it('is only named while an abort signal may end it', async () => {
     const { signal } = new AbortController();
     await using all = await company({ self: (flow) => call(flow, 'a', 'nothing', { signal }) }, { idleMs: hour });
@@ -158,16 +171,23 @@ describe('a cycle of locks', () => {
     expect([(await twice.status()).delay?.needsRepair, all.findings().length]).toEqual([true, 1]);
   });
 
-  it('is found behind more holders and locks than one page has', async () => {
-    const many = Array.from({ length: 260 }, (_, index) => `lock ${index}`);
-    const permit = (flow: MeshFlow) => flow.semaphore('pool', { permits: many.length });
+  it('within a home is reported to the office', async () => {
+    const take = (flow: MeshFlow) => flow.lock('drawer', { scope: 'home' });
+    await using all = await company({ twice: (flow) => take(flow).then(() => take(flow)) }, { hasShop: true });
+    await all.start('shop/a', 'twice');
+    await all.sim.advance(40_000);
+    for (const node of all.sim.nodes) expect(JSON.stringify(node.health().findings)).toContain('because of a deadlock');
+  });
+
+  it('is found behind more holders and contended locks than one page has', async () => {
+    const names = Array.from({ length: 60 }, (_, index) => `lock ${index}`);
+    const permits = 260;
     await using all = await company({
-      async greedy(flow) {
-        await Promise.all(many.flatMap((name) => [flow.lock(name), permit(flow)]));
-        await permit(flow);
-      },
+      busy: (flow) =>
+        Promise.race([flow.event('go'), Promise.all([...names, ...names].map((name) => flow.lock(name)))]),
+      greedy: (flow) => Promise.all(Array.from({ length: permits + 1 }, () => flow.semaphore('pool', { permits }))),
     });
-    await all.start('a', 'greedy');
+    await Promise.all([all.start('a', 'busy'), all.start('b', 'greedy')]);
     await all.sim.advance(25_000);
     for (let looks = 0; looks < 2; looks++) {
       await all.sim.advance(10_000);
@@ -228,6 +248,13 @@ describe('who called whom', () => {
     expect((await asking.status()).delay).toMatchObject({ kind: 'call', run: ids[1], message });
     sim.crash(sim.nodes[1]);
     expect((await asking.status()).delay?.message).toContain('The home of that agent does not answer.');
+  });
+
+  it('shows a delayed call as a sleep until it is due', async () => {
+    await using all = await company({ later: (flow) => call(flow, 'a', 'nothing', { delayMs: hour }) });
+    const run = await all.start('a', 'later');
+    await all.sim.advance(3_000);
+    expect([(await run.status()).delay, await run.steps()]).toMatchObject([{ kind: 'sleep' }, [{ kind: 'call' }]]);
   });
 
   it('gives a caller the trouble of its callee', async () => {

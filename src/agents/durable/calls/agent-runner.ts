@@ -17,6 +17,7 @@ import { notOwner, type RunEnd } from '../../../work/workflows/failures.ts';
 import { type Entry, foundSchema, type NextCall, type Written } from '../../../work/workflows/journal/commands.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
+import { traceReceiver } from '../../../work/workflows/run/spans.ts';
 import type { Assignment, OwnedRuns } from '../../../work/workflows/worker/owned-runs.ts';
 import type { WorkflowWorker } from '../../../work/workflows/worker/workflow-worker.ts';
 import { type Commit, drafts, type Memory } from '../../shared/instance/memory.ts';
@@ -312,6 +313,7 @@ export class AgentRunner {
         if (code === undefined) return execution.lacksCode(method);
         await untilReady?.();
         const receiver = isMessage && { config, agent: record.id, method, policy: policy() };
+        if (receiver && worker.store.telemetry) traceReceiver(worker.store.telemetry, execution, receiver);
         const input = receiver ? await admit(receiver, execution, flow, stored) : stored;
         return code.call(handler, withCheckedSteps(flow, draft, execution), input);
       },

@@ -107,7 +107,7 @@ export class CallCycles {
     let cycle: PlainCall[] | undefined;
     const search = async (retries: number): Promise<void> => {
       // The call may also have closed a cycle that passes a lock or a `flow.call`.
-      if (retries === 0 && step !== undefined) deadlocks.suspect(step.run);
+      if (retries === 0 && step !== undefined) deadlocks.suspect(step.run, sending);
       const heldUp = run === undefined ? undefined : await this.#laneHeldUpBy(run);
       if (run !== undefined && heldUp === undefined) return;
       cycle = await this.#cycleBlamedOn(edge, heldUp);

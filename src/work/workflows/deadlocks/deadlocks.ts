@@ -5,7 +5,7 @@
  * what that misses, as after a crash, under load, or while all involved sleep: they sweep what has a queue.
  */
 
-import { reportUnless } from '../../../base/catching.ts';
+import { reportUnless, whenSettled } from '../../../base/catching.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { isExpected, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
@@ -22,12 +22,21 @@ const maxSearchesPerSecond = 50;
 /** The most deadlocks that a sweep keeps in sight. */
 const maxKept = 50;
 
+/** A run that has waited for a lock or a call. */
+interface Suspect {
+  readonly run: WaitingRun;
+  readonly alarm: Alarm;
+  openWaits: number;
+  /** The searches since one of those waits last began or ended. */
+  searches: number;
+}
+
 export class Deadlocks implements DeadlockWatch {
   readonly live: LiveWaits;
   readonly #homes: Homes;
   /** A search must not count as a call or a command of the code that has begun to wait. */
   readonly #context = new OwnContext();
-  readonly #suspects = new Map<WaitingRun, { readonly alarm: Alarm; searches: number }>();
+  readonly #suspects = new Map<WaitingRun, Suspect>();
   #budget = { until: 0, left: 0 };
 
   constructor(homes: Homes, parts: LiveParts) {
@@ -43,30 +52,42 @@ export class Deadlocks implements DeadlockWatch {
     this.live.addRun(run);
   }
 
-  suspect(run: WaitingRun): void {
+  suspect(run: WaitingRun, ended: Promise<unknown>): void {
     if (run.over.aborted) return;
+    const suspect = this.#suspects.get(run) ?? this.#addSuspect(run);
+    suspect.openWaits += 1;
+    this.#searchLater(suspect, 0);
+    // The wait that ends may have been the last one that could.
+    void whenSettled(ended).then(() => {
+      suspect.openWaits -= 1;
+      this.#searchLater(suspect, 0);
+    });
+  }
+
+  #addSuspect(run: WaitingRun): Suspect {
+    const alarm = new Alarm(this.#homes.root.store.clock, () => this.#context.run(this.#searchFrom, this, suspect));
+    const suspect: Suspect = { run, alarm, openWaits: 0, searches: 0 };
     this.live.addRun(run);
-    if (!this.#suspects.has(run)) {
-      const alarm = new Alarm(this.#homes.root.store.clock, () => this.#context.run(this.#searchFrom, this, run));
-      this.#suspects.set(run, { alarm, searches: 0 });
-      run.over.listen(() => {
-        alarm.cancel();
-        this.#suspects.delete(run);
-      });
-    }
-    this.#searchLater(run, 0);
+    this.#suspects.set(run, suspect);
+    run.over.listen(() => {
+      alarm.cancel();
+      this.#suspects.delete(run);
+    });
+    return suspect;
   }
 
-  #searchLater(run: WaitingRun, searches: number): void {
-    const suspect = this.#suspects.get(run);
-    if (suspect === undefined) return;
+  #searchLater(suspect: Suspect, searches: number): void {
+    const { run, alarm, openWaits } = suspect;
+    const pauseMs = pausesMs[searches];
     suspect.searches = searches;
-    suspect.alarm.set(this.#homes.root.store.clock.now() + (pausesMs[searches] ?? Number.POSITIVE_INFINITY));
+    if (pauseMs === undefined || openWaits === 0 || run.over.aborted) alarm.cancel();
+    else alarm.set(this.#homes.root.store.clock.now() + pauseMs);
   }
 
-  #searchFrom(run: WaitingRun): void {
+  #searchFrom(suspect: Suspect): void {
     const { clock, onError } = this.#homes.root.store;
-    this.#searchLater(run, (this.#suspects.get(run)?.searches ?? 0) + 1);
+    const { run, searches } = suspect;
+    this.#searchLater(suspect, searches + 1);
     if (clock.now() >= this.#budget.until) this.#budget = { until: clock.now() + 1_000, left: maxSearchesPerSecond };
     if (this.#budget.left === 0 || run.rest === undefined) return;
     this.#budget.left -= 1;

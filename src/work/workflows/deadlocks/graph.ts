@@ -7,6 +7,7 @@
 
 import { agentOfRun, runIdOf } from '../../../base/access/owned-ids.ts';
 import { ignoring } from '../../../base/catching.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import type { Homes } from '../../homes/homes.ts';
@@ -144,7 +145,7 @@ export class WaitGraph {
   }
 
   #shared({ waiter, pass }: Read<Vertex>): Promise<Waiting<Vertex> | undefined> {
-    return once(this.#reads[pass], waiter.key, async () => {
+    return getOrInsert(this.#reads[pass], waiter.key, async () => {
       const waiting = await this.#read(waiter, pass);
       // A second pass proves something only with reads that began after all those of the first.
       if (pass === 'first') this.#reads.second.clear();
@@ -194,7 +195,7 @@ export class WaitGraph {
 
   #rowsOf(waiter: Stored, pass: Pass): Promise<Rows | undefined> {
     if (pass === 'second') return this.#ask(waiter, this.#options);
-    return once(this.#rows, waiter.key, () => this.#ask(waiter, { ...this.#options, consistency: 'local' }));
+    return getOrInsert(this.#rows, waiter.key, () => this.#ask(waiter, { ...this.#options, consistency: 'local' }));
   }
 
   async #ask(waiter: Stored, options: ReadOptions): Promise<Rows | undefined> {
@@ -233,9 +234,4 @@ export function nameOfRun(id: string): string {
 function shortened(names: readonly string[]): readonly string[] {
   const excess = names.length - maxCycleNames + 1;
   return excess > 1 ? names.toSpliced(maxCycleNames / 2, excess, `${excess} more`) : names;
-}
-
-function once<T>(known: Map<string, T>, key: string, make: () => T): T {
-  if (!known.has(key)) known.set(key, make());
-  return known.get(key) as T;
 }

@@ -10,6 +10,8 @@
  * - A waiter that cannot be read, or lies beyond the limit, counts as free.
  */
 
+import { getOrInsert } from '../../../base/collections/maps.ts';
+
 export interface Waiter {
   /** Identifies the waiter in the graph. */
   readonly key: string;
@@ -91,7 +93,7 @@ class Reduction<W extends Waiter> {
       return;
     }
     this.blocked.set(waiter.key, { ...waiting, waiter, lacks: needs === 'any' ? 1 : open.length });
-    for (const { key } of open) append(this.#awaitedBy, key, waiter.key);
+    for (const { key } of open) getOrInsert(this.#awaitedBy, key, () => []).push(waiter.key);
   }
 
   #release(first: string): void {
@@ -109,12 +111,6 @@ class Reduction<W extends Waiter> {
   }
 }
 
-function append(lists: Map<string, string[]>, key: string, item: string): void {
-  const list = lists.get(key) ?? [];
-  list.push(item);
-  lists.set(key, list);
-}
-
 function reachable<W extends Waiter>(all: Deadlocked<W>, start: string): Deadlocked<W> {
   const keys = new Set([start]);
   for (const key of keys) for (const next of all.get(key)?.on ?? []) keys.add(next.key);
@@ -127,7 +123,7 @@ function reachable<W extends Waiter>(all: Deadlocked<W>, start: string): Deadloc
  */
 export function knotIn<W extends Waiter>(all: Deadlocked<W>): Deadlocked<W> {
   const awaitedBy = new Map<string, string[]>();
-  for (const [key, { on }] of all) for (const next of on) append(awaitedBy, next.key, key);
+  for (const [key, { on }] of all) for (const next of on) getOrInsert(awaitedBy, next.key, () => []).push(key);
   // Each round takes away a waiter with all that wait for it. So the last one waits only for those that wait for it.
   const left = new Set(all.keys());
   let last = '';

@@ -26,6 +26,7 @@ import {
 } from '../journal/messages/message.ts';
 import type { Way } from '../messages.ts';
 import type { Execution } from '../run/execution.ts';
+import { traced } from '../run/spans.ts';
 import { agentNamed } from './addressing.ts';
 import { timeFrom, type Wait, type Waits } from './waits.ts';
 
@@ -78,7 +79,8 @@ export class Messenger {
       timeoutMs,
       signal,
       send: (call) => {
-        const write = (): void => this.#write({ kind: 'waits', call, name: label, timeoutMs, message });
+        const write = (): void =>
+          this.#write({ kind: 'waits', call, name: label, timeoutMs, message: traced(execution, 'call', message) });
         if (delayMs) execution.sleep(call, delayMs, label, write);
         else write();
       },
@@ -100,7 +102,8 @@ export class Messenger {
     this.#refuseOvertaking('flow.send', message);
     const name = labelOf('flow.send', addressed);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const begin = (call: number): void => this.#write({ kind: 'done', call, name, message });
+    const begin = (call: number): void =>
+      this.#write({ kind: 'done', call, name, message: traced(this.#execution, 'send', message) });
     this.#execution.register(name, { begin, resolve: () => resolve(), reject });
     return promise;
   }
@@ -167,7 +170,7 @@ export class Messenger {
   async #completeEnd(end: Written): Promise<Written> {
     this.#refuseUnawaited();
     await this.#resumed;
-    const sends = this.#uncommitted;
+    const sends = this.#uncommitted.map((one) => ('agent' in one ? traced(this.#execution, 'send', one) : one));
     if (sends.length === 0 || (end.kind !== 'ended' && end.kind !== 'continued')) return end;
     if (sends.length <= maxReleased && bytesOfMessages(sends) <= maxEndBytes) return { ...end, sends };
     this.#execution.tell({ type: 'effect' });

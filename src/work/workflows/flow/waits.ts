@@ -167,7 +167,7 @@ export class Wait {
     }
     if (signal !== undefined) failOnAbort(execution, { call, name }, signal, this.signal);
     const mayDeadlock = timeoutMs === undefined && (send !== undefined || name.startsWith('lock '));
-    if (mayDeadlock) execution.run.store.services?.deadlocks.suspect(execution);
+    if (mayDeadlock) execution.run.store.services?.deadlocks.suspect(execution, this.signal);
     if (timeoutMs === undefined) return;
     void Promise.resolve(written).then(() => {
       const since = execution.state.calls.waitingSince(call);

@@ -166,6 +166,7 @@ function statusOf(head: Head, delay: Delay | undefined): WorkflowStatus {
     rerunOf,
     rerunAs,
     ...(head.caller && { caller: head.caller }),
+    ...(head.topic && { topic: head.topic }),
     ...(head.sent && { sent: head.sent }),
   };
 }

@@ -1,5 +1,8 @@
 /** What running runs are doing, as the ends of their journals and their children show it. A status says that. */
+
 import * as v from 'valibot';
+import { decodeValue } from '../../../base/encoding/codec.ts';
+import { fieldOf } from '../../../base/thrown-fields.ts';
 import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
 import { findRun, isHalted, isOutOfQueue, type Run, readRun, stateOf } from './rows/run.ts';
 import { children, doubts, entries, open, part } from './rows/tables.ts';
@@ -75,10 +78,16 @@ function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
     if (kind !== 'began') explained.add(call);
     if (kind === 'retrying') found.retry ??= { name, tries, at, error: value };
     if (kind !== 'began' || (child !== undefined && name.startsWith('run '))) continue;
-    if (name !== 'sleep') begun.add(call);
+    if (name !== 'sleep' && !isDelayedCall(name, value)) begun.add(call);
     else if (value !== undefined && value.length <= maxSleepBytes) found.sleep ??= value;
   }
   return { ...found, isWorking: begun.difference(explained).size > 0 };
+}
+
+/** A `flow.call` with a delay first sleeps. A step may have such a name too, but its note has no date. */
+function isDelayedCall(name: string, value: Uint8Array | undefined): boolean {
+  const note = name.startsWith('call ') && value && value.length <= maxSleepBytes ? decodeValue(value) : undefined;
+  return note?.ok === true && fieldOf(note.value, 'until') !== undefined;
 }
 
 function childOf(rows: RowReader, { number }: Run, budget: Budget): string | undefined {

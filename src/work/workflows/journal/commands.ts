@@ -352,7 +352,7 @@ const reading = {
   token: v.optional(whole(1)),
 };
 
-/** Asks for `caller` and `sent` in each head. */
+/** Asks for `caller`, `topic` and `sent` in each head. */
 const links = since(9, flag);
 
 export const journalQueries = v.variant('kind', [
@@ -520,6 +520,7 @@ export const headSchema = v.strictObject({
   rerunAs: v.optional(v.string()),
   // These come only with `links`.
   caller: v.optional(v.string()),
+  topic: v.optional(v.string()),
   sent: v.optional(v.array(v.string())),
 });
 export type Head = v.InferOutput<typeof headSchema>;

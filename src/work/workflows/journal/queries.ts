@@ -117,7 +117,7 @@ function headOf(rows: RowReader, run: Run, { details, links }: Pick<Listing, 'de
       rerunOf: run.rerunOf,
       rerunAs: run.rerunAs,
     }),
-    ...(links && run.sender && { caller: run.sender.run }),
+    ...(links && run.sender && (run.sender.topic ? { topic: run.sender.topic } : { caller: run.sender.run })),
     ...(links && run.sent && { sent: run.sent }),
   };
 }

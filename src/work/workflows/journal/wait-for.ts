@@ -198,8 +198,7 @@ export function pageOfContended(
 type Contended = Iterable<readonly [cursor: string | number, id: string | undefined]>;
 
 function contendedLocks(rows: RowReader, after: string): Contended {
-  const locks = new LockReader(rows);
-  return locks.names(after).map((name) => [name, locks.resource(name)?.waiting === 0 ? undefined : name]);
+  return new LockReader(rows).contended(after).map((name) => [name, name]);
 }
 
 function contendedRuns(rows: RowReader, after: string | number | undefined): Contended {

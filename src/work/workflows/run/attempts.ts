@@ -14,6 +14,7 @@ import type { StepContext } from '../calls.ts';
 import { encodeAbort, encodeFailure, tooLate } from '../failures.ts';
 import type { Activity } from './core/parking.ts';
 import type { OwnJournal } from './own-journal.ts';
+import { parentSpanIn } from './spans.ts';
 import { inRun, type Step, type Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
 
@@ -310,13 +311,11 @@ export class Attempts {
 
   #workOn(step: string, key: string): Work {
     const { workflow, id } = this.#tenure.run;
-    // The process that started the run may be gone, so the parent span comes from the journal.
-    const { name: traceparent } = this.#tenure.state.entries[0] ?? {};
     const labels = { 'quorate.workflow': workflow, 'quorate.step': step };
     return {
       name: `${workflow} ${step}`,
       kind: 'internal',
-      parent: traceparent === undefined ? undefined : { traceparent },
+      parent: parentSpanIn(this.#tenure),
       details: { 'quorate.run': id, 'quorate.key': key },
       duration: { metric: 'quorate.step.duration', labels },
     };

@@ -89,6 +89,11 @@ it('a lock goes to its claims in order, each once, and ended runs leave nothing 
       expect([...(found?.holders ?? []), ...(found?.waiters ?? [])].map(({ run }) => run)).toEqual(
         queue.map(([run]) => run),
       );
+      const holders = queue.slice(0, 1).map(([run]) => ({ of: 'run', id: run }));
+      expect(journals.ask({ kind: 'journal.waits', of: 'lock', id: 'gpu' })).toMatchObject({ on: holders });
+      expect(journals.ask({ kind: 'journal.contended', of: 'lock' })).toEqual({ ids: queue.length > 1 ? ['gpu'] : [] });
+      const awaited = queue.slice(1).flatMap(([run]) => (run === open[which] ? { of: 'lock', id: 'gpu' } : []));
+      expect(journals.ask({ kind: 'journal.waits', of: 'run', id: open[which] })).toMatchObject({ on: awaited });
       for (const [at, [run, call]] of queue.entries()) {
         const entries = journals.all<Value[]>({ kind: 'journal.read', id: run }, 'entries');
         expect(entries.filter((entry) => entry[4] === call).map(([kind]) => kind)).toEqual(

@@ -204,6 +204,12 @@ export class LockReader {
     return this.#rows.range(resources, [], after === undefined ? {} : { after: [after] }).map(([[name]]) => name);
   }
 
+  /** Yields the names of the resources that have waiters, in order. Each takes one lookup, however long its queue is. */
+  *contended(after: string): Generator<string, void> {
+    const next = (name: string): string | undefined => this.#rows.first(waiters, [], { after: [name] })?.[0][0];
+    for (let name = next(after); name !== undefined; name = next(name)) yield name;
+  }
+
   /** Yields them in the order in which they were granted. */
   holders(name: string, afterPosition?: number): IteratorObject<LockEntry> {
     const range = afterPosition === undefined ? {} : { after: [name, afterPosition] as [string, number] };
