@@ -89,6 +89,10 @@ async def change(agent, move):
             await quorate.send(Member, id=receiver, **in_python(dict(*terms))).act(script)
         case ["announce", item]:
             await agent.flow.step("announce", agent.streams.get("news").append, item)
+        case ["subscribe", topic]:
+            await quorate.subscribe(topic, agent.act)
+        case ["unsubscribe", topic]:
+            await quorate.unsubscribe(topic)
         case ["alarm", name, timing, script]:
             await agent.alarms.set(name, script, method="act", **in_python(timing))
         case ["disarm", name]:

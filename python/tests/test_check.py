@@ -5,6 +5,7 @@ import os
 import runpy
 import subprocess
 import sys
+from functools import partial
 
 import pytest
 from conftest import CLI, ROOT
@@ -43,6 +44,15 @@ async def bill(flow, ids: list[str]):
 """
 
 
+def checked(node, file, code):
+    file.write_text(code)
+    env = {"QUORATE_RUNTIME_DIR": f"{node.home}/run", "QUORATE_PYTHON": sys.executable}
+    env |= {"PYTHONPATH": str(ROOT / "python/src"), "PYTHONDONTWRITEBYTECODE": "1"}
+    ended = subprocess.run([*CLI, "check", file], env=os.environ | env, capture_output=True, text=True)
+    assert "EFFECT" not in ended.stdout + ended.stderr
+    return ended.returncode, ended.stdout + ended.stderr
+
+
 async def test_it_names_what_a_deploy_would_break(start_node, tmp_path):
     node, file = start_node(), tmp_path / "app.py"
     file.write_text(APP)
@@ -56,14 +66,7 @@ async def test_it_names_what_a_deploy_would_break(start_node, tmp_path):
                 while not (await run.status()).waits_for:
                     await asyncio.sleep(0.02)
 
-    def check(code):
-        file.write_text(code)
-        env = {"QUORATE_RUNTIME_DIR": f"{node.home}/run", "QUORATE_PYTHON": sys.executable}
-        env |= {"PYTHONPATH": str(ROOT / "python/src"), "PYTHONDONTWRITEBYTECODE": "1"}
-        ended = subprocess.run([*CLI, "check", file], env=os.environ | env, capture_output=True, text=True)
-        assert "EFFECT" not in ended.stdout + ended.stderr
-        return ended.returncode, ended.stdout + ended.stderr
-
+    check = partial(checked, node, file)
     code, said = check(APP.replace("in ids:", "in ids[::-1] if flow.patched('back') else ids:"))
     assert (code, said.splitlines()[0]) == (0, "Checked 2 open runs and 2 stored states: all fit this code."), said
 
@@ -83,3 +86,40 @@ async def test_it_names_what_a_deploy_would_break(start_node, tmp_path):
     code, said = check("import missing_module")
     assert code != 0
     assert "missing_module" in said
+
+
+MESSAGING = """
+import quorate
+
+@quorate.agent("desk")
+class Desk(quorate.Agent):
+    @quorate.action
+    async def ask(self) -> None:
+        await self.flow.send(Desk, "back").file(1)
+        await quorate.send(Desk, "side").file(2)
+        await self.flow.call(Desk, "back").stamp(3)
+
+    @quorate.action
+    async def file(self, page: int) -> None:
+        await self.flow.event("go")
+
+    @quorate.action
+    def stamp(self, form: int) -> None: ...
+"""
+
+
+async def test_it_names_a_waiting_message_that_new_code_would_refuse(start_node, tmp_path):
+    node, file = start_node(), tmp_path / "app.py"
+    file.write_text(MESSAGING)
+    desk = runpy.run_path(file)["Desk"]
+    async with node.connect() as mesh:
+        mesh.host(desk)
+        async with mesh.serving():
+            await mesh.agents.get(desk, "front").ask.start()
+            while len(await mesh.workflows.list(agent="desk/back")) < 2:
+                await asyncio.sleep(0.02)
+
+    code, said = checked(node, file, MESSAGING)
+    assert code == 0, said
+    code, said = checked(node, file, MESSAGING.replace("form: int", "form: str"))
+    assert code == 1 and "stamp" in said, said

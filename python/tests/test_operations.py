@@ -24,7 +24,7 @@ LEFT_OUT = {
         tasks/pause tasks/resume tasks/groups tasks/limit""",
     "They show an operator what goes on.": """
         agents/kinds agents/saved agents/inspect breakers/list limits/list lock/show lock/list streams/list
-        tasks/list tasks/questions workflows/show workflows/steps workflows/input""",
+        streams/subscriptions tasks/list tasks/questions workflows/show workflows/steps workflows/input""",
     "They are the operator's forms of votes/ and barriers/.": "barrier propose vote proposals",
     "A worker gets its tasks through serving/open.": "tasks/take tasks/progress tasks/finish tasks/fail",
     "Supervised agents run in a member.": "agents/start agents/stop agents/move agents/resume place rebalance",

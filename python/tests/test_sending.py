@@ -211,3 +211,32 @@ async def test_a_node_without_messages_fails_the_action_that_sends(mesh, Ledger,
     async with mesh.serving():
         with pytest.raises(quorate.HandlerFailedError, match="The node is too old"):
             await mesh.agents.get(Ledger, "all").send(Sale(item="tea"))
+
+
+async def test_an_agent_gets_typed_items_of_the_topics_that_its_host_may_read(node, mesh, name):
+    @quorate.agent(name)
+    class Kitchen(quorate.Agent[Book]):
+        @quorate.action
+        async def subscribe(self, topic: str, action: str | None = None) -> None:
+            await quorate.subscribe(topic, action or self.cook, since="start")
+
+        @quorate.action
+        def cook(self, sale: Sale) -> None:
+            self.state.sales.append(sale)
+
+        @quorate.query
+        def cooked(self) -> list[Sale]:
+            return self.state.sales
+
+    await mesh.streams.get(name).append(Sale(item="tea"))
+    kitchen = mesh.agents.get(Kitchen, "all")
+    token = await mesh.access.grant(name, agents=[{"prefix": f"{name}/", "can": ["serve"]}], streams=[name])
+    async with node.connect(token=token) as host:
+        host.host(Kitchen)
+        async with host.serving():
+            with pytest.raises(quorate.HandlerFailedError, match="does not allow 'read' on 'wages'"):
+                await kitchen.subscribe("wages")
+            with pytest.raises(quorate.HandlerFailedError, match="It has cook, subscribe"):
+                await kitchen.subscribe(name, "cooked")
+            await kitchen.subscribe(name)
+            assert await until(kitchen.cooked) == [Sale(item="tea")]

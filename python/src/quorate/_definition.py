@@ -3,7 +3,7 @@
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 if TYPE_CHECKING:
@@ -30,6 +30,11 @@ class Definition:
     @property
     def name(self) -> str:
         return str(self.offer["name"])
+
+    @cached_property
+    def actions(self) -> dict[str, Callable[..., Any]]:
+        offered = self.offer.get("methods", {})
+        return {name: self.methods[name].function for name, method in offered.items() if method["durable"]}
 
     def serves(self, message: Mapping[str, Any]) -> bool:
         offer = self.offer

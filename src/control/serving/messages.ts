@@ -97,6 +97,14 @@ const flowCall = v.variant('type', [
     value,
     options: v.strictObject({ delayMs: number, timeoutMs: number }),
   }),
+  v.object({
+    type: v.literal('subscribe'),
+    call,
+    name: v.string(),
+    action: v.string(),
+    options: v.strictObject(unchecked('from')),
+  }),
+  v.object({ type: v.literal('unsubscribe'), call, name: v.string() }),
   v.object({ type: v.literal('withdraw'), call }),
   v.object({
     type: v.literal('patch'),

@@ -13,7 +13,7 @@ import { type Flow, MeshCalls } from './mesh-calls.ts';
 import type { FlowCall } from './messages.ts';
 import { needOf } from './offers.ts';
 import { openStep } from './open-steps.ts';
-import { sendMessage } from './sending.ts';
+import { changeSubscription, sendMessage } from './sending.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 
 type StepContext = Parameters<Parameters<Flow['step']>[1]>[0];
@@ -231,6 +231,9 @@ class RunProxy {
       }
       case 'message':
         return sendMessage(flow, this.#worker.client, made, (wait) => this.#withdrawable(call, wait));
+      case 'subscribe':
+      case 'unsubscribe':
+        return changeSubscription(flow, this.#worker.client, made);
       default:
         return this.#meshCalls.perform(made, this.#worker.client);
     }

@@ -1,8 +1,8 @@
-/** The durable messages of a served run. Each is checked against the grant of the client. */
+/** The durable messages and subscriptions of a served run. Each is checked against the grant of the client. */
 import type { Principal } from '../../base/access/access.ts';
 import { isQuorateError } from '../../base/errors.ts';
-import { type Messaging, messaging } from '../../base/forwarding.ts';
-import { notGranted } from '../access/guard.ts';
+import { type Messaging, messaging, type Subscribing, subscribing } from '../../base/forwarding.ts';
+import { demand, notGranted } from '../access/guard.ts';
 import { redacted } from '../access/redact.ts';
 import { refuseInternal } from '../internal-names.ts';
 import type { Flow } from './mesh-calls.ts';
@@ -10,6 +10,7 @@ import type { FlowCall } from './messages.ts';
 import { needOf } from './offers.ts';
 
 type Sending = Extract<FlowCall, { type: 'message' }>;
+type Subscription = Extract<FlowCall, { type: 'subscribe' | 'unsubscribe' }>;
 
 /** Resolves with the result of a call. `withdrawable` lets the client cancel that call. */
 export async function sendMessage(
@@ -39,4 +40,16 @@ function demandAction(client: Principal, agent: string, method: string): void {
   if (client.may(need)) return;
   const text = `This token allows no message to '${method}' of agent '${agent}'. Ask for a grant with 'serve' on its kind, or with 'call' on the agent and that action in 'methods'. The latter opens no action of 'serverOnly'.`;
   throw notGranted(text, need);
+}
+
+export function changeSubscription(flow: Flow, client: Principal | undefined, made: Subscription): void {
+  const ofFlow: () => Subscribing = Reflect.get(flow, subscribing);
+  const { name } = made;
+  if (made.type === 'unsubscribe') {
+    ofFlow().unsubscribe(name);
+    return;
+  }
+  refuseInternal({ topic: name });
+  if (client !== undefined) demand(client, { verb: 'read', resource: 'streams', name });
+  ofFlow().subscribe(name, made.action, made.options);
 }

@@ -56,7 +56,11 @@ type Change =
   | readonly ['add', amount: number]
   | readonly ['join', team: string]
   | readonly ['send', agent: string, script: Script, terms?: Delay]
-  | readonly ['announce', item: string]
+  /** Appends to the agent's topic `news`. */
+  | readonly ['announce', item: string | Script]
+  /** The agent plays each item of the topic as a script. */
+  | readonly ['subscribe', topic: string]
+  | readonly ['unsubscribe', topic: string]
   | readonly ['alarm', name: string, timing: { delayMs: number } | { everyMs: number }, script: Script]
   | readonly ['disarm', name: string];
 
@@ -65,7 +69,9 @@ interface State {
   team: string;
 }
 
-interface Player extends Partial<Pick<ActionContext<State>, 'state' | 'lists' | 'alarms' | 'streams' | 'send'>> {
+type OfAction = 'state' | 'lists' | 'alarms' | 'streams' | 'send' | 'subscribe' | 'unsubscribe';
+
+interface Player extends Partial<Pick<ActionContext<State>, OfAction>> {
   readonly flow: MeshFlow;
   readonly agents: Agents;
 }
@@ -149,8 +155,9 @@ async function make(player: Player, move: Move): Promise<unknown> {
   }
 }
 
-async function change({ flow, state, lists, alarms, streams, send }: Player, move: Change): Promise<unknown> {
-  assert(state && lists && alarms && streams && send, `Only an action can ${move[0]}.`);
+async function change(player: Player, move: Change): Promise<unknown> {
+  const { flow, state, lists, alarms, streams, send, subscribe, unsubscribe } = player;
+  assert(state && lists && alarms && streams && send && subscribe && unsubscribe, `Only an action can ${move[0]}.`);
   switch (move[0]) {
     case 'add':
       state.total += move[1];
@@ -166,6 +173,10 @@ async function change({ flow, state, lists, alarms, streams, send }: Player, mov
     case 'announce':
       await flow.step('announce', () => streams.get('news').append(move[1]));
       return undefined;
+    case 'subscribe':
+      return subscribe(move[1], 'act');
+    case 'unsubscribe':
+      return unsubscribe(move[1]);
     case 'alarm': {
       const [, name, timing, input] = move;
       return alarms.set(name, { ...timing, method: 'act', input });

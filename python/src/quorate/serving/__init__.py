@@ -5,7 +5,7 @@ from ._defining import agent, worker, workflow
 from ._flow import Approval, Flow
 from ._handles import FlowVariable, RunLock
 from ._link import NonRetryableError
-from ._messages import Recipient, send
+from ._messages import Recipient, send, subscribe, unsubscribe
 from ._serving import Serving
 from ._work import Work, current
 
@@ -26,6 +26,8 @@ __all__ = [
     "durable",
     "query",
     "send",
+    "subscribe",
+    "unsubscribe",
     "voter",
     "worker",
     "workflow",

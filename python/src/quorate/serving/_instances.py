@@ -44,6 +44,7 @@ class Instances:
         current()._flow = flow
         flow._revives_standard = not self._definition(message).is_lenient
         flow._run.listed_patches = self._definition(message).offer.get("patches")
+        flow._run.actions = self._definition(message).actions
         code, state = self._bound(message, flow), current()._state
         if state and state.has_made_defaults:
             # A replay would make others, and only the end of the run stores the state.

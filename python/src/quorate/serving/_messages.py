@@ -3,7 +3,7 @@
 from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
 from types import MethodType
-from typing import Any, NoReturn, TypedDict, Unpack, overload
+from typing import Any, Literal, NoReturn, TypedDict, Unpack, overload
 
 from .._definition import Definition, definition_of
 from .._fields import Duration, T, given, milliseconds, one_message, refuse_unknown, typed
@@ -42,14 +42,14 @@ class _DefinedAction:
     """An action of a definition. It takes the parameters of its method, and returns that method's type."""
 
     def __init__(self, deliver: _Deliver, definition: Definition, name: str) -> None:
-        actions = [name for name, method in definition.offer["methods"].items() if method["durable"]]
+        actions = definition.actions
         if name not in actions:
             raise AttributeError(
                 f"'{definition.name}' has no action '{name}'. It has {', '.join(actions) or 'none'}. "
                 "For a query, use mesh.agents.get inside of flow.step."
             )
         self._deliver = deliver
-        self._without_self: Action[..., Any] = Action(MethodType(definition.methods[name].function, self))
+        self._without_self: Action[..., Any] = Action(MethodType(actions[name], self))
         self._returns = definition.result_type(name)
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
@@ -123,7 +123,7 @@ def _running_action(function: str) -> Run:
     return run
 
 
-# These are no methods of `Agent`, because many agents have an action of their own named `send` or `subscribe`.
+# The functions below are no methods of `Agent`, because many agents have an action named `send` or `subscribe`.
 @overload
 def send(kind: str, key: str | None = None, **options: Unpack[SendOptions]) -> Recipient: ...
 @overload
@@ -135,3 +135,41 @@ def send(kind: object, key: str | None = None, **options: Unpack[SendOptions]) -
     check, and gives None, whatever a type checker says. The arguments and the grant are those of `flow.send`.
     """
     return Recipient(_running_action("send"), "send", kind, key, options)
+
+
+def subscribe(
+    topic: str, action: str | Callable[..., object], *, since: Literal["now", "start"] = "now"
+) -> Coroutine[Any, Any, None]:
+    """In an action, have its agent called with each item of a topic: `await quorate.subscribe("orders", self.cook)`.
+
+    The subscription is stored with the state, as `send` is. Each item runs once and in order, as a message with the
+    subject that has appended it. An agent has one subscription to each topic, and subscribing again keeps its position.
+
+    The host's grant needs `read` on the stream at this moment. Check a topic that a user names.
+
+    Args:
+        topic: A name in `mesh.streams`, which need not exist yet.
+        action: An action of this agent, or its name.
+        since: Begin with the next item, or with the oldest that is kept.
+    """
+    run = _running_action("subscribe")
+    if since not in ("now", "start"):
+        raise ValueError(f"since cannot be {since!r}. Pass 'now' or 'start'.")
+    name = _name_among(run.actions, action)
+    code = partial(run.add_to_commit, "subscribe", name=topic, action=name, options={"from": since})
+    return run.messaging(f"subscribe('{topic}')", code)
+
+
+def unsubscribe(topic: str) -> Coroutine[Any, Any, None]:
+    """End this agent's subscription to a topic, if any, when the action returns. Its queued calls are cancelled."""
+    run = _running_action("unsubscribe")
+    return run.messaging(f"unsubscribe('{topic}')", partial(run.add_to_commit, "unsubscribe", name=topic))
+
+
+def _name_among(actions: Mapping[str, object], action: object) -> str:
+    method = action._function if isinstance(action, Action) else action
+    function = method.__func__ if isinstance(method, MethodType) else method
+    for name, code in actions.items():
+        if function in (name, code):
+            return name
+    raise TypeError(f"subscribe needs an action of this agent, but got {action!r}. It has {', '.join(actions)}.")

@@ -33,6 +33,7 @@ class Run:
         self._eager = EagerSteps(link.loop, start["run"])
         self.steps[EAGER_CALL] = "eager", self._eager.perform
         self.listed_patches: list[str] | None = None
+        self.actions: dict[str, Callable[..., Any]] = {}
         self.refuses_input = False
         self._patches: dict[str, bool] = {}
         self._calls_ahead: int = start.get("ahead", 0)
@@ -90,10 +91,10 @@ class Run:
         self._calls.append(frozen({"type": kind, "call": number, **fields}))
         return number, self._open.setdefault(number, self.loop.create_future())
 
-    def add_to_commit(self, kind: str, /, **fields: object) -> asyncio.Future[Any]:
+    async def add_to_commit(self, kind: str, /, **fields: object) -> None:
         """Like `call`, for what is stored with the action's end. The node answers at once."""
         self._calls_ahead += 1  # The journal has no such call, so it must not count as retraced.
-        return self.call(kind, **fields)[1]
+        await self.call(kind, **fields)[1]
 
     def messaging(self, label: str, code: Callable[[], Coroutine[Any, Any, Any]]) -> Coroutine[Any, Any, Any]:
         """Return the coroutine that makes a message or subscription, and remember it for `check_awaited`."""

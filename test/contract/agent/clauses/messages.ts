@@ -1,4 +1,4 @@
-/** Calls and messages between agents. Where a placement has two zones, `bo` lives in another than `ada` and `cy`. */
+/** Calls, messages and subscriptions. Where a placement has two zones, `bo` lives apart from `ada` and `cy`. */
 import assert from 'node:assert/strict';
 import { type Clauses, eventually } from '../scene.ts';
 
@@ -63,5 +63,28 @@ export const messages: Clauses = {
     );
     await interlude();
     assert.deepEqual(await run.result(), ['TIMED_OUT', [0]]);
+  },
+
+  async 'A subscriber gets each item once and in order, until it unsubscribes'({ stage, ada, bo, cy, interlude }) {
+    const topic = `${bo.id}/news`;
+    // A crash can repeat the step that announces, so only the topic says what must arrive.
+    const announced = (): Promise<number[]> =>
+      stage.ask((mesh) => {
+        const items = mesh.streams.get<[['add', number]]>(topic).items({ live: false });
+        return Array.fromAsync(items, ({ value: [[, amount]] }) => amount);
+      });
+    await ada.act(['subscribe', topic]);
+    await cy.act(['subscribe', topic]);
+    await bo.act(['announce', [['add', 1]]], ['announce', [['add', 2]]]);
+    await interlude(ada, cy);
+    await bo.act(['announce', [['add', 3]]]);
+    const whileSubscribed = await announced();
+    await eventually(stage, async () => (await ada.read()).added, whileSubscribed);
+    await ada.act(['unsubscribe', topic]);
+    await bo.act(['announce', [['add', 4]]]);
+    await eventually(stage, async () => (await cy.read()).added, await announced());
+    await cy.act(['unsubscribe', topic]);
+    assert.deepEqual([...new Set(whileSubscribed)], [1, 2, 3]);
+    assert.deepEqual((await ada.read()).added, whileSubscribed);
   },
 };
