@@ -350,7 +350,8 @@ async function deleteEnded(
 
 /** The reasons of runs that need repair are too long for a cell, and follow the table. */
 function describeDelay(run: Status): string {
-  const inWords = run.delay?.needsRepair === false ? delayOf(run) : undefined;
+  const awaited = run.delay?.kind === 'call' || run.delay?.kind === 'lock' ? run.delay.run : undefined;
+  const inWords = run.delay?.needsRepair === false ? delayOf(run) : awaited;
   const all = [run.waitsFor.map(describeWait).join(', '), inWords && printable(preview(inWords, 120))];
   return queuedBehind(run) ?? all.filter(Boolean).join('; ');
 }
