@@ -1,4 +1,5 @@
 /** One-way messages within one group, and the mistakes that all three ways of sending refuse. */
+import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import { defineAgent } from '../../../src/index.ts';
 import { size } from '../seeds.ts';
@@ -79,6 +80,38 @@ it('a sender whose store is full goes on by itself when there is room', async ()
   expect([await sender.count(), await logged()]).toEqual([1, [850_000]]);
 });
 
+it('a message that the schema of the sender refuses fails there, and a replay keeps each verdict', async () => {
+  await using scene = await probing();
+  const { sim, mesh, agent } = scene;
+  let least = 1;
+  const fits = (amount: number): boolean => amount >= least;
+  const bank = defineAgent({
+    name: 'bank',
+    actions: { pay: (_, amount: number) => amount, payLater: (_, amount: number) => amount },
+    methods: {
+      pay: { input: v.pipe(v.number(), v.check(fits, 'too little')) },
+      payLater: { input: v.pipeAsync(v.number(), v.check(fits, 'too little')) },
+    },
+  });
+  mesh.agents.host(bank);
+  const refused: Code[] = [
+    ({ send }) => send(bank, 'a').pay(0),
+    ({ flow }) => flow.send(bank, 'a').pay(0),
+    ({ flow }) => void flow.send(bank, 'a').pay(0),
+    ({ flow }) => flow.call(bank, 'a').pay(0),
+    ({ flow }) => flow.call(bank, 'a').payLater(0),
+  ];
+  for (const code of refused) await expect(agent('a', code).run()).rejects.toThrow('too little');
+  const run = await agent('a', async ({ flow }) => {
+    const { pay } = flow.call(bank, 'a');
+    return [await pay(0).catch(() => pay(1)), await flow.event('go')];
+  }).run.start();
+  await sim.advance(4_000);
+  least = 5;
+  await run.signal('go', 2);
+  expect(await run.result()).toEqual([1, 2]);
+});
+
 it('a mistake fails at once, and says what to write', async () => {
   await using scene = await probing();
   const { agent, logged } = scene;
@@ -97,6 +130,8 @@ it('a mistake fails at once, and says what to write', async () => {
     ['idempotencyKey', ({ flow }) => flow.call(log, 'a').add(1, { idempotencyKey: 'k' })],
     // @ts-expect-error
     ['Write clear(undefined, { delayMs })', ({ send }) => send(log, 'a').clear({ delayMs: 5 })],
+    // @ts-expect-error
+    ['takes only a kind and a key', ({ send }) => void send(log, 'a', 'add', 1)],
     ['delayMs', ({ send }) => send(log, 'a').add(1, { delayMs: Number.NaN })],
     ['needs a key', ({ send }) => send(log, '').add(1)],
     ["'$vote' cannot be called", ({ send }) => send<{ $vote(): void }>('log', 'a').$vote()],

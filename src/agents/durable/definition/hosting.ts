@@ -13,7 +13,7 @@ import { callNames } from '../../../protocols/messaging/outgoing.ts';
 import { ruleOfOption } from '../../../work/homes/names.ts';
 import type { Flow } from '../../../work/workflows/calls.ts';
 import { onlyActionsSend, onlyActionsSubscribe } from '../../../work/workflows/failures.ts';
-import { isAgentDefinition, recipientOf } from '../../../work/workflows/flow/addressing.ts';
+import { isAgentDefinition, type Naming, recipientOf } from '../../../work/workflows/flow/addressing.ts';
 import { type AgentDefinition, definitionMark } from '../../../work/workflows/messages.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import type { Agents } from '../../api/agents.ts';
@@ -161,7 +161,7 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
   for (const [name, action] of Object.entries(defined.actions)) {
     const method = durable((flow, message) => {
       if (action.length < 2 && isOnlyOptions(message)) throw optionsAsMessage(name);
-      const send = (of: string | AgentDefinition, key: unknown): unknown => recipientOf(flow, 'send', of, key);
+      const send = (...naming: Naming): unknown => recipientOf(flow, 'send', naming);
       const { subscribe, unsubscribe } = subscribingOf(flow, defined);
       return action(
         { ...common, local, flow, send, subscribe, unsubscribe, subject: flow.subject, alarms: asSteps(alarms, flow) },

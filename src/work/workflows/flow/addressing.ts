@@ -1,13 +1,16 @@
 /** The form `send(kind, key).action(message, options)`, and the mistakes that can be found in it at once. */
 
+import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
 import { checked, invalid, text } from '../../../base/checks/arguments.ts';
 import { didYouMean } from '../../../base/checks/known-names.ts';
+import { copyPayload } from '../../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { extraArgument, hasExtraArgument } from '../../../base/extra-argument.ts';
-import { type Messaging, messaging } from '../../../base/forwarding.ts';
+import { type Addressed, type Messaging, messaging } from '../../../base/forwarding.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { checkAgentId } from '../../../crdt/registry/record.ts';
+import { handlerFailed, invalidMessage } from '../../../protocols/messaging/outcome.ts';
 import { type AgentDefinition, definitionMark, type Way } from '../messages.ts';
 
 const keyText = 'must be a number, or a string that is not empty';
@@ -39,13 +42,15 @@ function keyIn(kind: string, which: unknown): unknown {
   });
 }
 
+/** The arguments of `send`, `flow.send` and `flow.call`. */
+export type Naming = [of: string | AgentDefinition, key: unknown, extra?: unknown];
+
 /** Returns an object on which each action of an agent is a method. `flow` is one that the mesh has made. */
-export function recipientOf<Recipient>(
-  flow: object,
-  way: Way,
-  of: string | AgentDefinition,
-  which: unknown,
-): Recipient {
+export function recipientOf<Recipient>(flow: object, way: Way, [of, which, extra]: Naming): Recipient {
+  if (extra !== undefined) {
+    const text = `${way} takes only a kind and a key. Write ${way}(kind, key).action(message, options).`;
+    throw new QuorateError('INVALID_ARGUMENT', text, { reason: 'extra-argument' });
+  }
   const { kind, id } = agentNamed(way, of, which);
   const send: Messaging = Reflect.get(flow, messaging);
   const livesInRoot = isAgentDefinition(of) && fieldOf(of[definitionMark], 'home') === undefined;
@@ -57,7 +62,8 @@ export function recipientOf<Recipient>(
       return (message: unknown, options?: object, ...further: unknown[]) => {
         if (hasExtraArgument(options, further)) throw extraArgument(method);
         if (isAgentDefinition(of)) checkAction(way, of, method, message);
-        return send(way, { kind, key: id.slice(kind.length + 1), method, message, options, livesInRoot });
+        const misfit = isAgentDefinition(of) ? misfitOf(of, id, method, message) : undefined;
+        return send(way, { kind, key: id.slice(kind.length + 1), method, message, options, livesInRoot, misfit });
       };
     },
   }) as Recipient;
@@ -65,6 +71,17 @@ export function recipientOf<Recipient>(
 
 /** What this file reads of a definition. */
 type Methods = Readonly<Record<'actions' | 'queries', Readonly<Record<string, { readonly length: number }>>>>;
+
+/** The receiver would keep such a message until its schema changes, and the sender's later ones behind it. */
+function misfitOf(definition: AgentDefinition, agent: string, method: string, message: unknown): Addressed['misfit'] {
+  const { methods } = definition[definitionMark] as { methods?: Record<string, { input?: StandardSchemaV1 }> };
+  const errorIn = (result: StandardSchemaV1.Result<unknown> | undefined): Error | undefined =>
+    result?.issues && invalidMessage(agent, method, result.issues);
+  // A transform may change its argument.
+  const result = methods?.[method]?.input?.['~standard'].validate(copyPayload(message));
+  if (result instanceof Promise) return result.then(errorIn, (error: unknown) => handlerFailed(agent, method, error));
+  return errorIn(result);
+}
 
 function checkAction(way: Way, definition: AgentDefinition, method: string, message: unknown): void {
   const { name: kind } = definition;

@@ -14,10 +14,9 @@ import { kindAbove } from '../../host-rules.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from '../calls.ts';
 import { decoded, notApproved, onlyActionsSend, onlyActionsSubscribe, replaysForever } from '../failures.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
-import type { AgentDefinition } from '../messages.ts';
 import type { Execution } from '../run/execution.ts';
 import { type Call, hasHome, type Undo } from '../run/tenure.ts';
-import { recipientOf } from './addressing.ts';
+import { type Naming, recipientOf } from './addressing.ts';
 import { Coordinator } from './coordinating.ts';
 import { flowFind } from './flow-find.ts';
 import { flowVariable } from './flow-variable.ts';
@@ -168,8 +167,8 @@ export function flowOver(
     propose: handedOut((name, options) => coordinator().propose(name, options), true),
     auction: handedOut((name, options) => coordinator().auction(name, options), true),
     [coordinating]: coordinator,
-    call: (of: string | AgentDefinition, key: unknown) => recipientOf<never>(flow, 'flow.call', of, key),
-    send: (of: string | AgentDefinition, key: unknown) => recipientOf<never>(flow, 'flow.send', of, key),
+    call: (...naming: Naming) => recipientOf<never>(flow, 'flow.call', naming),
+    send: (...naming: Naming) => recipientOf<never>(flow, 'flow.send', naming),
     [messaging](way, addressed) {
       if (way === 'flow.call') return handedOut(() => messenger().call(addressed), true)();
       if (way === 'flow.send') return handedOut(() => messenger().sendNow(addressed))();

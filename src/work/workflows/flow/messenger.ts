@@ -4,14 +4,14 @@
  */
 
 import * as v from 'valibot';
-import { checkOptions, invalid, oneOf } from '../../../base/checks/arguments.ts';
+import { checkCall, invalid, oneOf } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { type Addressed, labelOf } from '../../../base/forwarding.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { handlerFailed } from '../../../protocols/messaging/outcome.ts';
 import { encodeInput, signalArguments } from '../../../protocols/store/store.ts';
-import { waitedTooLong } from '../failures.ts';
+import { encodeFailure, waitedTooLong } from '../failures.ts';
 import type { Written } from '../journal/commands.ts';
 import {
   bytesOfMessages,
@@ -34,9 +34,9 @@ import { timeFrom, type Wait, type Waits } from './waits.ts';
 const maxEndBytes = 16 * 1024;
 const maxStagedBytes = 32 * 1024;
 
-const subscribeOptions = v.strictObject({ from: v.optional(oneOf('now', 'start'), 'now') });
-const sendOptions = v.strictObject({ delayMs: v.optional(timeFrom(0)) });
-const callOptions = v.strictObject({
+const subscribeOptions = v.object({ from: v.optional(oneOf('now', 'start'), 'now') });
+const sendOptions = v.object({ delayMs: v.optional(timeFrom(0)) });
+const callOptions = v.object({
   ...sendOptions.entries,
   ...signalArguments.entries,
   timeoutMs: v.optional(timeFrom(1)),
@@ -58,6 +58,8 @@ export class Messenger {
   readonly #receivers = new Set<string>();
   /** The latest call, and the index of the last outcome that the code had received before it. */
   #latest: { readonly wait: Wait; readonly signal: AbortSignal | undefined; readonly after: number } | undefined;
+  /** Likewise, the latest `flow.send` that its schema has refused. */
+  #refused: { readonly misfit: Error; readonly after: number } | undefined;
   /** Resolves when the messages that a pause has held back are written. */
   #resumed: Promise<void> | undefined;
 
@@ -70,22 +72,29 @@ export class Messenger {
   /** A delayed call waits in its own run, so that no cancellation can arrive before it. */
   call(addressed: Addressed): Promise<Value> {
     const execution = this.#execution;
-    const { delayMs, timeoutMs, signal } = checkOptions('options of flow.call', callOptions, addressed.options ?? {});
+    const { delayMs, timeoutMs, signal } = checkCall('flow.call', callOptions, addressed.options);
     const message = this.#outgoing('flow.call', addressed);
     this.#refuseOvertaking('flow.call', message);
     const label = labelOf('flow.call', addressed);
+    const { misfit } = addressed;
     const wait = this.#waits.begin({
       label,
       timeoutMs,
       signal,
       send: (call) => {
-        const write = (): void =>
+        const write = (): void => {
+          // A timer that has rung would bring a parked run back at once.
+          execution.clock.cancel(call);
           this.#write({ kind: 'waits', call, name: label, timeoutMs, message: traced(execution, 'call', message) });
-        if (delayMs) execution.sleep(call, delayMs, label, write);
+        };
+        // Later messages must not wait for a slow schema. If that refuses, the failure cancels the callee.
+        if (misfit instanceof Promise) void misfit.then((error) => error && this.#fail(call, label, error));
+        if (misfit instanceof Error) this.#fail(call, label, misfit);
+        else if (delayMs) execution.sleep(call, delayMs, label, write);
         else write();
       },
       errorOf(failure, { tries, value }) {
-        if (value === undefined) return waitedTooLong(execution.id, label, timeoutMs ?? 0);
+        if ((value ?? tries) === undefined) return waitedTooLong(execution.id, label, timeoutMs ?? 0);
         const cause = reviveThrown(failure);
         if (tries === undefined) return cause;
         const failed = handlerFailed(message.agent, message.method, cause);
@@ -97,26 +106,36 @@ export class Messenger {
   }
 
   sendNow(addressed: Addressed): Promise<void> {
-    const { delayMs } = checkOptions('options of flow.send', sendOptions, addressed.options ?? {});
+    const { delayMs } = checkCall('flow.send', sendOptions, addressed.options);
     const message = this.#outgoing('flow.send', addressed, delayMs);
     this.#refuseOvertaking('flow.send', message);
     const name = labelOf('flow.send', addressed);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const begin = (call: number): void =>
-      this.#write({ kind: 'done', call, name, message: traced(this.#execution, 'send', message) });
-    this.#execution.register(name, { begin, resolve: () => resolve(), reject });
+    const { misfit } = addressed;
+    if (misfit instanceof Error) this.#refused = { misfit, after: this.#execution.state.lastOutcome };
+    const begin = (call: number): void => {
+      if (misfit instanceof Error) this.#fail(call, name, misfit);
+      else this.#write({ kind: 'done', call, name, message: traced(this.#execution, 'send', message) });
+    };
+    this.#execution.register(name, {
+      begin,
+      resolve: () => resolve(),
+      reject,
+      errorOf: (failure) => reviveThrown(failure),
+    });
     return promise;
   }
 
   sendAtEnd(addressed: Addressed): void {
-    const { delayMs } = checkOptions('options of send', sendOptions, addressed.options ?? {});
+    const { delayMs } = checkCall('send', sendOptions, addressed.options);
     const message = this.#outgoing('send', addressed, delayMs);
+    if (addressed.misfit instanceof Error) throw addressed.misfit;
     this.#uncommitted.push(message);
     if (!delayMs) this.#receivers.add(message.agent);
   }
 
   subscribe(topic: string, method: string, options: object = {}): void {
-    const { from } = checkOptions('options of subscribe', subscribeOptions, options);
+    const { from } = checkCall('subscribe', subscribeOptions, options);
     checkMethod(method);
     this.#uncommitted.push({ kind: 'subscribe', topic, method, from, route: this.#routeToTopic('subscribe', topic) });
   }
@@ -142,21 +161,29 @@ export class Messenger {
     }
   }
 
-  #outgoing(way: Way, { kind, key, method, message }: Addressed, delayMs = 0): Outgoing {
+  #outgoing(way: Way, { kind, key, method, message, livesInRoot }: Addressed, delayMs = 0): Outgoing {
     const { run } = this.#execution;
     this.#assertMaySend(way);
     const { id: agent } = agentNamed(way, kind, key);
     if (kind.includes('/')) throw invalid(`${way} needs a key and a kind`, { kind: 'must have no slash' });
     checkMethod(method);
     const input = encodeInput('A message', message);
-    const to = run.store.services?.homes.known(agent)?.name;
+    const homes = run.store.services?.homes;
+    // A kind of which this node has not heard may have a home.
+    const to = livesInRoot || homes?.isDeclared(kind) ? homes?.known(agent)?.name : undefined;
     return { agent, method, input, route: { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) } };
   }
 
+  /** A delay does not help a call, because the action cannot return before the result. */
   #refuseOvertaking(way: Way, { agent, method, route }: Outgoing): void {
     if (route.delayMs !== undefined || !this.#receivers.has(agent)) return;
     const text = `${way} of '${method}' would reach '${agent}' before an earlier send(), which leaves only when the action returns. Write 'await flow.send(…)' for the earlier message, or send it after this one.`;
     throw new QuorateError('NOT_PERMITTED', text, { id: this.#execution.id, agent, reason: 'overtakes' });
+  }
+
+  /** A schema may judge otherwise in a replay, so its refusal is recorded. */
+  #fail(call: number, name: string, error: Error): void {
+    this.#write({ kind: 'failed', call, name, value: encodeFailure(error) });
   }
 
   /** A paused run begins no step, and so it sends nothing either. */
@@ -181,6 +208,7 @@ export class Messenger {
   /** The end cancels the open calls. That is what the loser of a race needs, but a forgotten `await` would lose work. */
   #refuseUnawaited(): void {
     const { id, state } = this.#execution;
+    if (this.#refused?.after === state.lastOutcome) throw this.#refused.misfit;
     if (this.#latest?.after !== state.lastOutcome) return;
     const { wait, signal } = this.#latest;
     if (wait.withdrawal !== undefined || signal?.aborted) return;

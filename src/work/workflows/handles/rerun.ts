@@ -10,6 +10,13 @@ import { isApproval } from '../journal/rows/questions.ts';
 /** An error lists this many steps. */
 const maxListed = 20;
 
+/** A call may also have closed a deadlock, or have been refused by its schema. */
+const failuresOfWait = (label: string): readonly string[] => [
+  'TIMED_OUT',
+  abortCode,
+  ...(label.startsWith('call ') ? ['CONFLICT', 'REJECTED'] : []),
+];
+
 /** The failure of a callee has `tries`, and counts like that of a step. */
 const isWait = (label: string, tries: number | undefined): boolean =>
   isApproval(label) || label.startsWith('event ') || (label.startsWith('call ') && tries === undefined);
@@ -46,7 +53,7 @@ export class RerunPlan {
     this.#name(call, name);
     if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && !isWait(name, tries)))
       this.#faults.add(call);
-    else if (kind === 'failed') this.#lastWaits.set('TIMED_OUT', call).set(abortCode, call);
+    else if (kind === 'failed') for (const code of failuresOfWait(name)) this.#lastWaits.set(code, call);
     else if (kind === 'done' && isApproval(name)) this.#lastWaits.set('NOT_PERMITTED', call);
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
-import { isQuorateError, type QuorateError } from '../../../base/errors.ts';
+import { isQuorateError } from '../../../base/errors.ts';
 import { outsideOfRuns } from '../../../base/run-scope.ts';
 import { delay } from '../../../base/runtime/clock.ts';
 import { maxValueBytes } from '../../../protocols/store/declare.ts';
@@ -213,7 +213,7 @@ export class OwnJournal {
         if (upToResult < batch.length) continue;
         if (refusals === 0) this.#tenure.warn(error);
         refusals += 1;
-        if (isUnstorable(error) && this.#givesUp(error, refusals)) continue;
+        if (this.#givesUp(error, refusals)) continue;
         await delay(run.store.clock, refusedMs, over.share());
       }
     }
@@ -221,10 +221,15 @@ export class OwnJournal {
     done();
   }
 
-  /** Drops the entries that need room, if the run can end without them or has waited enough. Returns whether it did. */
-  #givesUp(error: QuorateError, refusals: number): boolean {
-    // Nobody may be waiting for a sender who could resume it, so messages wait for room.
-    if (!this.#tenure.halted.aborted && this.#queue.some(messagesIn)) return false;
+  /** Drops refused entries, if the run can end without them or has waited enough for room. Returns whether it did. */
+  #givesUp(error: unknown, refusals: number): boolean {
+    // A stuck sender would need a person. So messages wait for room or an upgrade, until their run is cancelled.
+    if (this.#queue.some(messagesIn)) {
+      const { aborted } = this.#tenure.halted;
+      if (aborted) this.#replaceQueue(this.#queue.filter((entry) => messagesIn(entry) === undefined));
+      return aborted;
+    }
+    if (!isUnstorable(error)) return false;
     // The end of a durable call carries its agent's state, and that of an optimistic run builds on the results before it.
     const hasLoad = this.#tenure.isOfAgent || this.#queue.some(isEarly);
     const needsRoom = (entry: Written): boolean =>
@@ -233,11 +238,15 @@ export class OwnJournal {
     const rest = this.#queue.filter((entry) => !needsRoom(entry));
     const isEnding = rest.some((entry) => !isNote(entry)) || this.#tenure.halted.aborted;
     if (first === undefined || (!isEnding && refusals <= maxRoomRetries)) return false;
-    this.#queue = rest;
-    this.#queuedBytes = rest.reduce((sum, entry) => sum + bytesOf(entry), 0);
+    this.#replaceQueue(rest);
     const { call = -1, name: was = '' } = 'call' in first ? first : {};
     if (!isEnding) this.#tenure.tell({ type: 'refuse', why: { call: call + 1, was, cause: causeIn(error) } });
     return true;
+  }
+
+  #replaceQueue(entries: Written[]): void {
+    this.#queue = entries;
+    this.#queuedBytes = entries.reduce((sum, entry) => sum + bytesOf(entry), 0);
   }
 
   #nextBatch(): Written[] {

@@ -18,7 +18,7 @@ import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
 function callOf({ rows }: Change, run: Run, outgoing: Outgoing, place: string, call?: number): MessageOf<'call'> {
   const { agent, method, input, route, trace = entryAt(rows, run, 0).name } = outgoing;
   // The id of a message is never used for other work. Its run has another number if it arrives again after a restore.
-  const life = run.sender === undefined ? run.number : run.continued;
+  const life = run.sender === undefined || run.rerunOf !== undefined ? run.number : run.continued;
   const id = messageIdOf(agent, method, [route.from, run.id, life, place], route.from);
   const waiting = call === undefined ? undefined : ([run.number, call] as const);
   const since = run.sender?.since ?? Math.floor(run.startedAt);
