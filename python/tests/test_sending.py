@@ -95,6 +95,18 @@ async def test_cancelling_a_task_cancels_its_call(mesh, name, Ledger):
     assert await play(mesh, name, code) == 1
 
 
+async def test_the_status_explains_a_delayed_call(mesh, name):
+    @mesh.workflow(name)
+    async def code(flow):
+        await flow.call("ts-account", name, delay=3600).pay(5)
+
+    async with mesh.serving():
+        caller = await mesh.workflows.start(name)
+        while not (found := (await caller.status()).delay) or found.until is None:
+            await asyncio.sleep(0.01)
+        assert found.kind == "sleep"
+
+
 async def test_a_replay_sends_nothing_again_and_notices_another_order(node, mesh, name):
     def paying(*amounts):
         async def code(flow):

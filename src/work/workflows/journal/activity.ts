@@ -78,7 +78,10 @@ function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
     if (kind !== 'began') explained.add(call);
     if (kind === 'retrying') found.retry ??= { name, tries, at, error: value };
     if (kind !== 'began' || (child !== undefined && name.startsWith('run '))) continue;
-    if (name !== 'sleep' && !isDelayedCall(name, value)) begun.add(call);
+    const isDelayed = isDelayedCall(name, value);
+    // An earlier note of this call has only the marks of a serving client, and must not count as work.
+    if (isDelayed) explained.add(call);
+    if (name !== 'sleep' && !isDelayed) begun.add(call);
     else if (value !== undefined && value.length <= maxSleepBytes) found.sleep ??= value;
   }
   return { ...found, isWorking: begun.difference(explained).size > 0 };
