@@ -160,6 +160,23 @@ it('each message becomes one run, in order; a callee lives only while it is awai
   fc.assert(property, { numRuns: runs(200) });
 });
 
+it('a later call and its cancellation stay behind a release, which outlasts its sender', () => {
+  const world = new World();
+  const { journals } = world;
+  const stored = () => journals.list({ agent: idOf(1) }).map(({ state }) => state);
+  world.take(0);
+  world.start(0);
+  world.start(0);
+  const messages = Array.from({ length: 250 }, () => messageTo(1, 0));
+  for (const from of [0, 250, 500, 750]) world.append(0, { kind: 'stages', from, messages });
+  world.append(0, { kind: 'ended', name: 'done', sends: 1_000 });
+  world.append(0, { kind: 'waits', call: 0, name: 'call', message: messageTo(1, 0) });
+  journals.say(0, { kind: 'journal.drop', agent: idOf(0) });
+  expect(stored().length).toBeLessThan(1_000);
+  journals.catchUp();
+  expect(stored()).toEqual(['cancelled', ...Array(1_000).fill('waiting')]);
+});
+
 it('no client can give the journal a message, and the last release knows none', () => {
   expect(journalsIn().say(0, { kind: 'journal.receive', home: '', messages: [] })[0]).toBe('NOT_PERMITTED');
   const message = messageTo(0, 1);
