@@ -12,14 +12,19 @@ export interface RunScope {
     readonly run: {
       readonly id: string;
       readonly subject?: string | undefined;
-      readonly store: { readonly load?: LoadControl | undefined };
+      readonly token: number;
+      readonly store: {
+        readonly home: string;
+        readonly load?: LoadControl | undefined;
+        readonly client: { isKnownToSupport(feature: 'messages'): boolean };
+      };
     };
     readonly isOfAgent: boolean;
     readonly over: { readonly aborted: boolean };
     beforeEffect(): Promise<void> | undefined;
     beforeRead(): Promise<unknown> | undefined;
   };
-  readonly step?: { readonly isUndo: boolean };
+  readonly step?: { readonly call: number; readonly isUndo: boolean };
 }
 
 export const runScope = new AsyncLocalStorage<RunScope>();
@@ -35,6 +40,24 @@ export function isInRunOf(subject: string | undefined): boolean {
 export function causeFor(subject: string | undefined): string | undefined {
   const place = isInRunOf(subject) ? runScope.getStore() : undefined;
   return place?.step?.isUndo ? undefined : place?.tenure.run.id;
+}
+
+/** Work that has sent a key, and may send it again. Another home keeps the key's run until that work has ended. */
+export type Dependent = {
+  readonly home: string;
+  readonly run: string;
+  /** A token of that run. It tells the run from a later one with the same id. */
+  readonly token: number;
+  /** The call of a step. An undo, and code outside of steps, may be repeated until the run has ended. */
+  readonly call?: number | undefined;
+};
+
+/** Returns the calling code as a dependent, unless it is in no run, or its validators could not report its end. */
+export function currentDependent(): Dependent | undefined {
+  const { tenure, step } = runScope.getStore() ?? {};
+  if (!tenure?.run.store.client.isKnownToSupport('messages')) return undefined;
+  const { id, token, store } = tenure.run;
+  return { home: store.home, run: id, token, call: step?.isUndo ? undefined : step?.call };
 }
 
 /** Set in the handlers of tasks. */

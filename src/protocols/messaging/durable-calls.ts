@@ -5,6 +5,7 @@
 import { isGeneratedKey, startSuffix } from '../../base/access/owned-ids.ts';
 import { whenSettled } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';
+import type { Dependent } from '../../base/run-scope.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import { type Invocation, senderOf } from './invocation.ts';
@@ -34,6 +35,7 @@ export interface DurableCall {
   readonly subject?: string | undefined;
   readonly hasBegun?: boolean | undefined;
   readonly cause?: string | undefined;
+  readonly dependent?: Dependent | undefined;
   /** When this node got the call, on the monotonic clock. */
   readonly beganAt: number;
   /** Its caller waits for the result, and not only for it to be stored. */
@@ -86,7 +88,7 @@ export async function answerDurably(
   method: string,
   sender: string | undefined,
 ): Promise<void> {
-  const { agent, trace, subject, hasBegun, cause, beganAt } = invocation;
+  const { agent, trace, subject, hasBegun, cause, dependent, beganAt } = invocation;
   const key = sender ?? keyOf(invocation);
   const isAwaited = method === invocation.method && (invocation.expectsReply || invocation.takesStream);
   invocation.phase = 'running';
@@ -99,6 +101,7 @@ export async function answerDurably(
       subject,
       hasBegun: hasBegun && subject !== undefined,
       cause,
+      dependent,
       beganAt,
       isAwaited,
       message: invocation.message,

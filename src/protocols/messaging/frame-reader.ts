@@ -8,6 +8,7 @@ import { addCount } from '../../base/collections/maps.ts';
 import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
+import type { Dependent } from '../../base/run-scope.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
@@ -144,8 +145,10 @@ function readMessage<Type>(
 ): RequestFrame & { readonly type: Type; readonly id: number } {
   const flags = reader.u8();
   const first = reader.text(maxAgentIdBytes);
-  const cause = first === '' && flags & flag.begun ? reader.text(maxSubjectBytes) : undefined;
-  const agent = cause === undefined ? first : reader.text(maxAgentIdBytes);
+  const hasOrigin = first === '';
+  const cause = hasOrigin ? reader.text(maxSubjectBytes) || undefined : undefined;
+  const dependent = hasOrigin ? readDependent() : undefined;
+  const agent = hasOrigin ? reader.text(maxAgentIdBytes) : first;
   if (agent === '') throw new MalformedFrame('An empty agent id.');
   return {
     type,
@@ -161,9 +164,19 @@ function readMessage<Type>(
     subject: flags & flag.subject ? reader.text(maxSubjectBytes) : undefined,
     hasBegun: flags & flag.begun ? true : undefined,
     cause,
+    dependent,
     message: isHere(agent) ? reader.value() : undefined,
     memoryBytes: reader.memoryBytes,
   };
+}
+
+function readDependent(): Dependent | undefined {
+  const run = reader.text(maxSubjectBytes);
+  if (run === '') return undefined;
+  const home = reader.text(maxSubjectBytes);
+  const token = reader.u64();
+  const call = reader.u32();
+  return { home, run, token, call: call === noBound ? undefined : call };
 }
 
 /** Reads the remaining time of a call. It must be finite, or the resources of the call might never be freed. */

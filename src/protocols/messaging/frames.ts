@@ -142,11 +142,7 @@ function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader, hasBe
       (subject === undefined ? 0 : flag.subject) |
       (hasBegun ? flag.begun : 0),
   );
-  if (hasBegun && header.cause !== undefined) {
-    // All flags are taken, so an empty text in the place of the agent announces this field.
-    out.text('');
-    out.text(header.cause);
-  }
+  if ((hasBegun && header.cause !== undefined) || header.dependent !== undefined) putOrigin(out, header);
   out.text(agent);
   if (method !== '') out.text(method);
   if (idempotencyKey !== undefined) out.text(idempotencyKey);
@@ -157,6 +153,17 @@ function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader, hasBe
   }
   if (claim !== undefined) out.u64(claim);
   if (subject !== undefined) out.text(subject);
+}
+
+/** Writes which run sends a message. All flags are taken, so an empty text in the place of the agent announces that. */
+function putOrigin(out: PayloadWriter, { cause, dependent }: SentHeader): void {
+  out.text('');
+  out.text(cause ?? '');
+  out.text(dependent?.run ?? '');
+  if (dependent === undefined) return;
+  out.text(dependent.home);
+  out.u64(dependent.token);
+  out.u32(dependent.call ?? noBound);
 }
 
 /** Writes the remaining time in whole milliseconds, at least 1, so that rounding cannot make a deadline expire. */

@@ -203,6 +203,7 @@ abstract class InboundInvocation extends Invocation {
       subject: frame.subject,
       hasBegun: frame.hasBegun,
       cause: frame.cause,
+      dependent: frame.dependent,
       claim: frame.claim,
       beganAt: host.clock.now(),
     };

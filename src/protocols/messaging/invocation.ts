@@ -13,6 +13,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Activity, TraceContext } from '../../base/reporting/telemetry.ts';
+import type { Dependent } from '../../base/run-scope.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { KindRules } from './limits.ts';
@@ -30,6 +31,7 @@ export interface MessageHeader {
   readonly hasBegun?: boolean | undefined;
   /** That run, unless it has sent the message from an undo. */
   readonly cause?: string | undefined;
+  readonly dependent?: Dependent | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
   /** The `claimedAt` of the only registration that may take the message (see `send-queues.ts`). */
@@ -89,6 +91,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   readonly subject: string | undefined;
   readonly hasBegun: boolean | undefined;
   readonly cause: string | undefined;
+  readonly dependent: Dependent | undefined;
   readonly idempotencyKey: string | undefined;
   trace: TraceContext | undefined;
   readonly claim: number | undefined;
@@ -144,6 +147,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.subject = header.subject;
     this.hasBegun = header.hasBegun;
     this.cause = header.cause;
+    this.dependent = header.dependent;
   }
 
   /** Whether the handler may reply with a stream. */

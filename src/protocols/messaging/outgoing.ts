@@ -1,10 +1,11 @@
 /** An outgoing message with its options, and the validation of those options. */
 
+import { isGeneratedKey } from '../../base/access/owned-ids.ts';
 import { invalid, type OptionNames, type Problems, refuseUnknown } from '../../base/checks/arguments.ts';
 import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
-import { causeFor, isInRunOf, isInWork } from '../../base/run-scope.ts';
+import { causeFor, currentDependent, type Dependent, isInRunOf, isInWork } from '../../base/run-scope.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { Invocation, TimedHeader } from './invocation.ts';
@@ -32,6 +33,7 @@ export class Outgoing implements TimedHeader {
   hasBegun: boolean;
   readonly cause: string | undefined;
   readonly idempotencyKey: string | undefined;
+  readonly dependent: Dependent | undefined;
   readonly trace: TraceContext | undefined;
   /** `beganAt` and `deadlineAt` are on the monotonic clock. */
   readonly beganAt: number;
@@ -72,6 +74,8 @@ export class Outgoing implements TimedHeader {
       this.trace = defensiveCopy(options.trace) ?? scope?.trace;
       this.signal = options.signal;
     }
+    const key = this.idempotencyKey;
+    this.dependent = key === undefined || isGeneratedKey(key) ? undefined : currentDependent();
   }
 
   /** Notes how far a copy of this call has come. A stored call is no longer new work, so overload does not refuse it. */

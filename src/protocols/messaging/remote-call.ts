@@ -43,7 +43,7 @@ export interface RemoteCallHost {
   readonly dispatcher: Dispatcher;
   readonly limits: MessagingLimits;
   readonly clock: Clock;
-  /** Returns false for a peer of 0.3.0, which would take the mark of a generated key for a part of it, and refuse a `cause`. */
+  /** Returns false for a peer of 0.3.0, which would take the mark of a generated key for a part of it, and refuse an origin. */
   readsMarks(peer: NodeId): boolean;
   /** Reports that the peer replied, and is therefore alive. */
   onHeard(peer: NodeId): void;
@@ -126,6 +126,7 @@ export class RemoteCall implements LinkedCall {
           : {
               ...outgoing,
               cause: undefined,
+              dependent: undefined,
               idempotencyKey: outgoing.idempotencyKey && withoutMark(outgoing.idempotencyKey),
             },
         remaining,

@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
+import { currentDependent } from '../../base/run-scope.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { RetryOptions } from '../../protocols/store/store.ts';
@@ -20,7 +21,9 @@ import { acrossHomes } from '../homes/listing.ts';
 import { type HandleParts, runHandle } from './handles/run-handle.ts';
 import { RunReader } from './handles/run-reader.ts';
 import { states } from './journal/commands.ts';
+import { dependentField } from './journal/messages/dependents.ts';
 import { accepted } from './journal/refusals.ts';
+import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
 import type { Child } from './run/children.ts';
 import { hasHome, type RunStore, untilStored } from './run/tenure.ts';
@@ -124,6 +127,11 @@ export class MeshWorkflows implements Workflows {
   async #start(started: Child, waiting: RetryOptions, parent?: readonly [id: string, token: number]): Promise<void> {
     const { id, workflow, input, isGenerated, isUndoable, subject } = started;
     const { client, telemetry } = this.#store;
+    // A parent keeps its children, and a stand-in that is gone is replaced (`stand-in-reconciler.ts`).
+    const isKeyed = !isGenerated && parent === undefined && workflow !== standInWorkflow;
+    const dependent = isKeyed ? currentDependent() : undefined;
+    // This start may be the first request to that home, which would not know its features yet.
+    if (dependent !== undefined && dependent.home !== this.#store.home) await client.supports('messages', waiting);
     const onAnswer = this.worker.claim(started);
     const command = {
       kind: 'journal.start',
@@ -133,6 +141,7 @@ export class MeshWorkflows implements Workflows {
       ...(parent !== undefined && { parent }),
       ...(parent === undefined ? startFields(client, subject) : subjectField(subject)),
       ...(isGenerated && { generated: true }),
+      ...(dependent !== undefined && dependentField(this.#store, dependent)),
       ...(isUndoable && { undoable: true }),
       ...(onAnswer !== undefined && { claim: true }),
     };

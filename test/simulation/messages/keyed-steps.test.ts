@@ -69,6 +69,75 @@ async function fill({ coordination }: Mesh, map: string): Promise<() => Promise<
 const waiting = (why: RegExp) => ({ state: 'running', delay: { kind: 'home', message: expect.stringMatching(why) } });
 const healthOf = async (node: Mesh): Promise<string> => JSON.stringify(await node.health());
 
+describe('the run that a step of another home has started', () => {
+  const gone = { code: 'NOT_FOUND' };
+  const tally = defineAgent({ name: 'tally', eager: true, keepMs: 60_000, actions: { add(_, _price: number) {} } });
+
+  it('outlasts its keepMs while the step is open, and no longer', async () => {
+    const { sim, office, shop, all, report, count } = await officeAndShop({ keepMs: 60_000 });
+    office.agents.host(tally);
+    office.workflows.define('restock', (flow, isLast) => isLast || flow.continueAsNew(true), { keepMs: 1_000 });
+    await sim.advance(1_000);
+    const outage = Promise.withResolvers<void>();
+    let attempts = 0;
+    const work: Work = async (key) => {
+      await count(key);
+      await all.count.start(3, { idempotencyKey: `${key}/started` });
+      await shop.call('ledger/all', 3, { method: 'count', idempotencyKey: `${key}/plain` });
+      // The first of these is stored with the agent's wake, and the second with its own end.
+      for (const n of [1, 2]) await shop.agents.get(tally, 'all').add(3, { idempotencyKey: `${key}/${n}` });
+      await shop.workflows.start('restock', false, { id: `for-${key}` });
+      if (++attempts === 1) await outage.promise;
+    };
+    const run = await report(work, { retries: 1 });
+    const kept = async () => (await office.workflows.list()).filter(({ workflow }) => workflow !== 'courier.report');
+    await sim.advance(90_000);
+    expect(await kept()).toHaveLength(6);
+    outage.reject(new Error('The answers were lost.'));
+    await run.result();
+    expect(await all.sales()).toBe(4);
+    await sim.advance(15_000);
+    expect(await kept()).toEqual([]);
+  });
+
+  it('is kept for a start outside of steps until that run continues as new', async () => {
+    const { sim, office, shop } = await officeAndShop();
+    shop.agents.host(tally, { home: 'byKey' });
+    const { add } = office.agents.get(tally, 'north');
+    const loop = office.workflows.define('loop', async (flow, isFirst) => {
+      if (isFirst) {
+        await flow.step('add', () => add(3, { idempotencyKey: 'inside' }));
+        await add.start(3, { idempotencyKey: 'outside' });
+      }
+      await flow.event('next');
+      return flow.continueAsNew(false);
+    });
+    await sim.advance(2_000);
+    const run = await loop.start(true);
+    await sim.advance(70_000);
+    await expect(add.attach('inside').status()).rejects.toMatchObject(gone);
+    expect(await add.attach('outside').status()).toMatchObject({ state: 'done' });
+    await run.signal('next');
+    await sim.advance(30_000);
+    await expect(add.attach('outside').status()).rejects.toMatchObject(gone);
+  });
+
+  it('is not forgotten for room while its home is away, but once that home is forgotten', async () => {
+    const { sim, office, shop, report, count } = await officeAndShop();
+    const { count: here } = office.agents.get(ledger, 'all');
+    await here(3, { idempotencyKey: 'web' });
+    await (await report(() => count('shop'))).result();
+    await sim.crash(shop);
+    await fill(office, 'photos');
+    await sim.advance(90_000);
+    await expect(here.attach('web').status()).rejects.toMatchObject(gone);
+    expect(await here.attach('shop').status()).toMatchObject({ state: 'done' });
+    await office.homes.forget('north');
+    await sim.advance(30_000);
+    await expect(here.attach('shop').status()).rejects.toMatchObject(gone);
+  });
+});
+
 describe('a step that another home refuses', () => {
   it('waits for room, unless it has a timeout or is cancelled', async () => {
     const { sim, office, shop, all, report, count } = await officeAndShop();

@@ -8,6 +8,7 @@ import type { DurableCall } from '../../../protocols/messaging/durable-calls.ts'
 import type { Sent } from '../../../protocols/store/store.ts';
 import type { RunEnd } from '../../../work/workflows/failures.ts';
 import { forEver } from '../../../work/workflows/journal/commands.ts';
+import { dependentField } from '../../../work/workflows/journal/messages/dependents.ts';
 import type { Terms } from '../../../work/workflows/journal/messages/message.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import type { FencedStore } from '../../shared/states/fenced-store.ts';
@@ -33,7 +34,7 @@ export function startOf(
   { id, workflow, input, call, attends }: Omit<Arrival, 'isNew' | 'stored'>,
   at?: number,
 ): Sent {
-  const { trace, subject, hasBegun, isKeyless, cause, beganAt } = call;
+  const { trace, subject, hasBegun, isKeyless, cause, dependent, beganAt } = call;
   const command = {
     kind: 'journal.start',
     id,
@@ -54,6 +55,7 @@ export function startOf(
         isRevocable: config.isStrict || undefined,
       }),
     ...(subject !== undefined && config.order === 'turns' && { takesTurns: true }),
+    ...(dependent !== undefined && dependentField(store, dependent)),
     ...(attends !== undefined && { attends }),
     ...(at !== undefined && { at }),
   };

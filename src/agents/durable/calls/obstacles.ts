@@ -40,7 +40,8 @@ export async function obstacleIn(call: KeyedCall, error: unknown, earlier?: stri
     }
     default: {
       const cause = error.code === 'HANDLER_FAILED' ? error.cause : error;
-      const isRefused = isUnstorable(cause) && cause.data['id'] === run.id;
+      // An action may itself have failed for lack of room, and that outcome is stored for good.
+      const isRefused = isUnstorable(cause) && (cause === error || cause.data['id'] === run.id);
       return stuckMessageIn(cause, run.id) ?? (isRefused ? noRoomFor(run.id) : undefined);
     }
   }

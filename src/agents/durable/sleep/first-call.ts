@@ -34,13 +34,13 @@ const trustedMs = 1_000;
 
 /** Returns undefined unless the call is one of these actions, and its key alone identifies its run. */
 export function copyOf(call: Outgoing, actions: readonly string[] | undefined, clock: Clock): CallCopy | undefined {
-  const { idempotencyKey: key, message, subject, hasBegun, cause, trace } = call;
+  const { idempotencyKey: key, message, subject, hasBegun, cause, dependent, trace } = call;
   const method = calledMethod(call);
   // The host asks an alarm whether its call is still wanted, and gives the message of an outbox another key.
   const isDirect = call.callerAgent === undefined && !call.isForwarded && readTicket(key) === undefined;
   if (key === undefined || !isDirect || !actions?.includes(method) || inputOf(message) === undefined) return undefined;
   const sentAt = Math.floor(clock.wallNow());
-  return { method, key, message, subject, hasBegun, cause, trace: trace?.traceparent, sentAt };
+  return { method, key, message, subject, hasBegun, cause, dependent, trace: trace?.traceparent, sentAt };
 }
 
 function inputOf(message: unknown): Uint8Array | undefined {

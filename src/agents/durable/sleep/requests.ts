@@ -5,6 +5,7 @@ import { numberFrom, text } from '../../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import { agentIdProblem } from '../../../crdt/registry/record.ts';
 import { maxKeyBytes, maxTimeoutMs, maxTraceBytes } from '../../../protocols/messaging/limits.ts';
+import { dependent } from '../../../work/workflows/journal/messages/message.ts';
 
 export const hostId = 'quorate\thost';
 
@@ -29,6 +30,7 @@ const callCopy = v.object({
   subject: v.optional(text(256)),
   hasBegun: v.boolean(),
   cause: v.optional(text(256)),
+  dependent: v.optional(dependent),
   trace: v.optional(text(maxTraceBytes)),
   sentAt: claim,
 });

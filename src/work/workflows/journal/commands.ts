@@ -17,6 +17,7 @@ import {
 import {
   type Committed,
   committed,
+  dependent,
   homeName,
   maxStaged,
   message,
@@ -214,6 +215,8 @@ export const startCommand = v.strictObject({
   generated: flag,
   /** For a durable method: the retention of its kind. */
   keepMs: since(9, v.optional(whole(1))),
+  /** The work in another home that may send this start again, and the name of this group's home. */
+  keptFor: since(9, v.optional(v.strictObject({ dependent, home: homeName }))),
   /** The parent may undo this child after it has ended. */
   undoable: flag,
   /** If the sender gets the run, the answer says so in the place of an event. It wins a tie with other nodes. */

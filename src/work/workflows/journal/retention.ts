@@ -1,8 +1,10 @@
 /** How long an ended run is kept. */
 
+import type { Dependent } from '../../../base/run-scope.ts';
 import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { forEver } from './commands.ts';
+import { letterOf } from './messages/post.ts';
 import { bitsOf } from './rows/bloom.ts';
 import type { Change } from './rows/change.ts';
 import { isFailedMessage, mayReopen, payerOf, type Run } from './rows/run.ts';
@@ -14,6 +16,8 @@ const keptMs = 7 * 24 * 3_600_000;
 const readMs = 60_000;
 /** The time that a running parent gets to store the result of its child. */
 const collectMs = 3_600_000;
+/** The time that a dependent gets to store its result, before its home is asked whether it has ended. */
+const inquiryMs = 10_000;
 /** An undoable run with more undoable ancestors than this is kept until one of them is forgotten. */
 const maxAncestors = 16;
 
@@ -26,7 +30,7 @@ const mayGoEarly = ({ keepMs, isKeyless }: Run): boolean => keepMs === undefined
 const expiryOf = (run: Run, at: number): RowDeadline => ({
   at,
   key: run.number,
-  kind: mayGoEarly(run) && !run.isOverdue ? 'spare' : 'retention',
+  kind: mayGoEarly(run) && !run.isOverdue && run.dependent === undefined ? 'spare' : 'retention',
 });
 
 /** Returns the agreed time of a date in a run. */
@@ -40,8 +44,19 @@ function keepUntil({ context }: Change, run: Run, at: number): void {
 /** Begins the retention of a run that has ended. */
 export function keep(change: Change, run: Run): void {
   if (isFailedMessage(run)) return;
-  if (run.keepMs !== forEver || mayGoEarly(run))
-    keepUntil(change, run, Math.min(forEver, timeOf(change, run.lastAt) + (run.keepMs ?? keptMs)));
+  if (run.keepMs === forEver && !mayGoEarly(run)) return;
+  const { keepMs = keptMs } = run;
+  if (run.dependent !== undefined) keepUntil(change, run, change.time + Math.min(keepMs, inquiryMs));
+  else keepUntil(change, run, Math.min(forEver, timeOf(change, run.lastAt) + keepMs));
+}
+
+/** Asks whether the dependent of a run has ended. The pauses double, so a year of absence leaves about 20 inquiries. */
+function inquire(change: Change, run: Run, dependent: Dependent): void {
+  const { time, letters } = change;
+  const from = run.home as string;
+  letters.push(letterOf(run, { kind: 'inquiry', id: run.id, dependent, from }, { from, to: dependent.home }));
+  unschedule(change, run);
+  keepUntil(change, run, time + Math.max(inquiryMs, time - timeOf(change, run.lastAt)));
 }
 
 /** Returns whether an open run may still undo this one, itself or through the runs between them. */
@@ -68,6 +83,10 @@ export function isAwaited(change: Change, run: Run): boolean {
 
 /** Forgets a run whose retention has ended, unless somebody may be about to read its result. */
 export function expire(change: Change, run: Run): void {
+  if (run.dependent !== undefined) {
+    inquire(change, run, run.dependent);
+    return;
+  }
   const { time } = change;
   const readBy = mayGoEarly(run) ? timeOf(change, run.lastAt) + readMs : time;
   const until = run.copiers > 0 || isAwaited(change, run) ? time + collectMs : readBy;

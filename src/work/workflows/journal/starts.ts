@@ -7,6 +7,7 @@ import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
+import { keepFor } from './messages/dependents.ts';
 import { sendAtEnd } from './messages/send.ts';
 import { assign, end, enqueue, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
@@ -58,6 +59,7 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
     if (known.workflow !== workflow || known.agent !== undefined || !beganWith(change, known, input)) {
       return refused('ALREADY_EXISTS', { id, workflow: known.workflow });
     }
+    if (command.keptFor) keepFor(change, known, command.keptFor);
     const isOwn = parent !== undefined && known.parent === parent.number;
     // The child may have been started without `undoable`.
     if (isOwn && undoable && known.ended === undefined) known.isUndoable = true;
@@ -75,6 +77,7 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
   }
   const run = create(change, { id, workflow, starter: node, parent: parent?.number, isGenerated: generated === true });
   run.subject = command.subject;
+  if (command.keptFor) keepFor(change, run, command.keptFor);
   if (parent !== undefined) {
     run.isUndoable = undoable === true;
     run.forAgent = agentOf(parent);
@@ -111,6 +114,7 @@ export function startCall(
       known.agent === agent && known.workflow === workflow && (known.isBeside || beganWith(change, known, input));
     // The answer to the first claim may have been lost.
     if (known.owner !== undefined) tellOwner(change, known);
+    if (isSame && command.keptFor) keepFor(change, known, command.keptFor);
     return isSame ? done() : refused('ALREADY_EXISTS', { id, workflow: known.workflow });
   }
   if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
@@ -143,6 +147,7 @@ export function createCall(change: Change, node: NodeId, command: Omit<Start, 'k
     keepMs,
     isKeyless: change.context.features.keysLast && command.generated === true,
   });
+  if (command.keptFor) keepFor(change, run, command.keptFor);
   return run;
 }
 
@@ -242,6 +247,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   run.rerunOf = former.rerunOf;
   run.sender = former.sender;
   run.home = former.home;
+  run.dependent = former.dependent;
   giveTo(run, former);
   takeTurn(rows, run);
   runs.add(run);
@@ -313,6 +319,8 @@ export function rerun(
     // Steps that were undone run again, and must not repeat their keys.
     Object.assign(run, { isGenerated: source.isGenerated, isReused: true, isLarge: true, rerunOf: source.rerunOf });
     run.firstInput = source.firstInput;
+    run.home = source.home;
+    run.dependent = source.dependent;
     forget(change, source);
   }
   return done();

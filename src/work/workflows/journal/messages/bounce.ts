@@ -2,6 +2,7 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Bounce } from '../../../channels/commands.ts';
 import type { Change } from '../rows/change.ts';
+import { waive } from './dependents.ts';
 import type { Message, MessageOf } from './message.ts';
 import { bounceOfTopic } from './subscribing.ts';
 
@@ -17,6 +18,7 @@ export function bounce(change: Change, node: NodeId, message: Message, { reason,
     const { home, run: caller, call } = message.sender;
     return call !== undefined && fail(home, { id: message.id, caller, call });
   }
+  if (message.kind === 'inquiry' && reason === 'forgotten') waive(change, message);
   // Any other message concerns only what is gone with its home.
   if (reason !== 'discarded') return true;
   // A result that cannot travel is replaced by a failure, which can.

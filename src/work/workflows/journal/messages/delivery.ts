@@ -11,6 +11,7 @@ import type { Change } from '../rows/change.ts';
 import { add, entryAt, watchTimeouts } from '../rows/entries.ts';
 import { ownerKeyOf, type Run } from '../rows/run.ts';
 import { calls, type Letter, part } from '../rows/tables.ts';
+import { receiveInquiry, waive } from './dependents.ts';
 import type { Message, MessageOf } from './message.ts';
 import { forgetCallee } from './post.ts';
 import { type Arrival, receiveCall } from './receive.ts';
@@ -31,8 +32,9 @@ function deliver(change: Change, { message, route, node }: Letter): void {
     return;
   }
   const { from: home, to, delayMs } = route;
-  const isResult = message.kind === 'result';
-  const receiver = isResult ? message.caller : message.agent;
+  // Only what is for an agent has to keep its place among the calls. The rest travels like a result.
+  const isResult = !('agent' in message);
+  const receiver = receiverOf(message);
   if (to === home && delayMs === undefined && (isResult || !mustBeHeld(change.context, receiver))) {
     receive(change, message, { node, home });
     return;
@@ -50,10 +52,18 @@ function deliver(change: Change, { message, route, node }: Letter): void {
   if (!change.context.forward(command, node).ok) throw new Error('The channels have refused a message.');
 }
 
+function receiverOf(message: Message): string {
+  if ('agent' in message) return message.agent;
+  if (message.kind === 'inquiry') return message.dependent.run;
+  return message.kind === 'result' ? message.caller : message.id;
+}
+
 export function receive(change: Change, message: Message, arrival: Arrival): void {
   if (message.kind === 'call') receiveCall(change, message, arrival);
   else if (message.kind === 'result') receiveResult(change, message, arrival.node);
   else if (message.kind === 'cancel') receiveCancel(change, message, arrival.node);
+  else if (message.kind === 'inquiry') receiveInquiry(change, message, arrival.node);
+  else if (message.kind === 'waiver') waive(change, message);
   else if (!needsNoChannel(change.rows, message)) receiveOfTopic(change, message, arrival);
 }
 

@@ -58,6 +58,9 @@ export const topicRequest = v.variant('kind', [
   v.strictObject({ kind: v.literal('leave'), ...subscription }),
 ]);
 
+/** See `Dependent`. */
+export const dependent = v.strictObject({ home: homeName, run: name, token: whole(), call: v.optional(whole()) });
+
 /** In each kind of message, `id` is that of the called run. */
 export const message = v.variant('kind', [
   v.strictObject({
@@ -82,6 +85,9 @@ export const message = v.variant('kind', [
     subject: v.optional(name),
   }),
   v.strictObject({ kind: v.literal('cancel'), id: name, agent }),
+  /** The home `from` asks whether a dependent has ended. If it has, the answer is a `waiver` (`dependents.ts`). */
+  v.strictObject({ kind: v.literal('inquiry'), id: name, dependent, from: homeName }),
+  v.strictObject({ kind: v.literal('waiver'), id: name, dependent }),
   ...topicRequest.options,
   /** The topic in `home` answers the request that had this `after`. */
   v.strictObject({

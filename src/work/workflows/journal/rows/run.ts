@@ -1,6 +1,7 @@
 /** The head of a run: what the journal must know about it without reading its entries. */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Dependent } from '../../../../base/run-scope.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Payer, type RowReader, shareOf } from '../../../../protocols/store/declare.ts';
 import { asHost, type Head } from '../commands.ts';
@@ -129,6 +130,8 @@ export interface Run {
   hasStaged: boolean;
   /** The ids of the first messages that left with the end, for which there are no entries. */
   sent: string[] | undefined;
+  /** The work in another home for which the run is kept (`dependents.ts`). `home` is then set too. */
+  dependent: Dependent | undefined;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -198,6 +201,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   home: undefined,
   hasStaged: false,
   sent: undefined,
+  dependent: undefined,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -212,7 +216,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
-  run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged, run.sent,
+  run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged, run.sent, run.dependent,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -244,6 +248,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   isKeyless: at[57] ?? false, isInLine: at[58] ?? false, place: at[59],
   callees: at[60] ?? 0, sender: at[61], home: at[62], hasStaged: at[63] ?? false,
   sent: at[64],
+  dependent: at[65],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
