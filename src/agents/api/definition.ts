@@ -58,7 +58,8 @@ export interface ActionContext<State, Local = unknown> extends CommonContext, Pi
    * An agent has one subscription to each topic. Subscribing again keeps its position, whatever `from` says, and
    * names the action for the items that are still in the topic. To begin anew, unsubscribe first.
    *
-   * Each call has the subject that has appended its item. No grant is checked, so check a topic that a client names.
+   * Each call has the subject that has appended its item. In a kind with `hosts`, it has none unless only those hosts
+   * can append to the topic. No grant is checked, so check a topic that a client names.
    *
    * A subscription outlasts the deletion of its topic. It ends when the agent is deleted, or either home is forgotten.
    * Of a stream with one writer, the agent gets the items of every attempt, and no notice of a restart or the end.

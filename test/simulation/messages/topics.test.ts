@@ -1,4 +1,5 @@
 /** An agent that subscribes to a topic gets each item once and in order. */
+import * as v from 'valibot';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { defineAgent, type Mesh, type SubscribeOptions } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
@@ -132,7 +133,7 @@ it('a mistake fails the action, which then subscribes to nothing', async () => {
   expect(await listed(office)).toEqual([]);
 });
 
-it('kinds with hosts subscribe to each other, also to a stream that has ended', async () => {
+it('a kind with hosts reads any stream, also one that has ended, but believes only the subjects in its own', async () => {
   await using sim = await simulateMesh({ nodes: 1, seed: 1 });
   const [mesh] = sim.nodes;
   const ada = mesh.agents.host(reader, { hosts: [mesh.id] }).get('ada');
@@ -141,4 +142,33 @@ it('kinds with hosts subscribe to each other, also to a stream that has ended', 
   await sim.advance(1_000);
   expect(await ada.seen()).toEqual([1, 2]);
   expect(await listed(mesh)).toMatchObject([{ lag: 0 }]);
+  await ada.followAll(['reader/bob/news', 'news']);
+  await mesh.streams.get('reader/bob/news').append(3, { subject: 'eve' });
+  await mesh.streams.get('news').append(4, { subject: 'eve' });
+  await sim.advance(1_000);
+  expect(await ada.seen()).toEqual([1, 2, 'eve', 4]);
+});
+
+it('an item that the code refuses holds up only its own subscription, until a deploy takes it', async () => {
+  const picky = (input: v.GenericSchema<unknown>) =>
+    defineAgent({
+      name: 'picky',
+      eager: true,
+      state: { seen: [] as unknown[] },
+      methods: { take: { input } },
+      actions: {
+        follow: ({ subscribe }, topic: string) => subscribe(topic, 'take'),
+        take: ({ state }, item: unknown) => state.seen.push(item),
+      },
+      queries: { seen: ({ state }) => state.seen },
+    });
+  const { sim, office, publish } = await start('office');
+  const ada = office.agents.host(picky(v.number())).get('ada');
+  await Promise.all([ada.follow('news'), ada.follow('other')]);
+  await publish(['text', ...upTo(40)]);
+  await publish([-1], office.streams.get('other'));
+  expect(await ada.seen()).toEqual([-1]);
+  office.agents.host(picky(v.unknown()), { replace: true });
+  await sim.advance(30_000);
+  expect(await ada.seen()).toEqual([-1, 'text', ...upTo(40)]);
 });

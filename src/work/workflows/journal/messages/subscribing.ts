@@ -85,7 +85,7 @@ function isBefore(one: Cursor | undefined, other: Cursor | undefined): boolean {
 }
 
 function receiveItem(change: Change, item: MessageOf<'item'>, arrival: Arrival): void {
-  const { topic, agent, token, cursor, input, subject } = item;
+  const { topic, agent, token, cursor, input } = item;
   const subscription = subscriptionOf(change.rows, agent, topic);
   const route = { from: arrival.home, to: item.home };
   const isStray = subscription?.token !== token;
@@ -97,16 +97,30 @@ function receiveItem(change: Change, item: MessageOf<'item'>, arrival: Arrival):
     return;
   }
   if (!isBefore(subscription.after, cursor)) return;
-  const { method } = subscription;
   const open = [...subscription.open];
   if (input !== undefined) {
-    const id = messageIdOf(agent, method, [arrival.home, token, ...cursor]);
-    const sender = { home: item.home, run: `topic ${agentInIds(topic)}`, topic };
-    receiveCall(change, { kind: 'call', id, agent, method, input, subject, sender }, arrival);
-    const run = change.runs.find(id);
-    if (run !== undefined && run.ended === undefined) open.push(id);
+    const call = callOf(change.rows, item, subscription.method, input);
+    receiveCall(change, call, arrival);
+    const run = change.runs.find(call.id);
+    if (run !== undefined && run.ended === undefined) open.push(call.id);
   }
   proceed(change, { ...subscription, route, after: cursor, open });
+}
+
+/** A kind that names its hosts believes an item's subject only if no other node can append to the topic. */
+function callOf(
+  rows: RowReader,
+  item: MessageOf<'item'>,
+  method: string,
+  input: MessageOf<'call'>['input'],
+): MessageOf<'call'> {
+  const { topic, agent, token, cursor, home } = item;
+  const hosts = hostsOf(rows, agent);
+  const writers = hostsOf(rows, topic);
+  const isBelieved = hosts === undefined || writers?.every((node) => hosts.includes(node));
+  const id = messageIdOf(agent, method, [token, ...cursor], home);
+  const sender = { home, run: `topic ${agentInIds(topic)}`, topic, node: writers?.[0] };
+  return { kind: 'call', id, agent, method, input, subject: isBelieved ? item.subject : undefined, sender };
 }
 
 /** Takes back a message that its channel has given up. Returns false if something is lost with it. */
