@@ -20,8 +20,8 @@ const reviewerWith = (model: Model) =>
     patches: [],
     retryQueries: true, // If a process dies, another one answers its queries.
     state: { question: '', credits: 100 },
-    // The winner pays, so the work goes round.
-    bid: ({ state }) => Math.floor(state.credits / 2),
+    // The winner pays, so the work goes round. Several wins at once can leave it in debt.
+    bid: ({ state }) => Math.max(0, Math.floor(state.credits / 2)),
     async vote({ state, flow }, { document, summary }: { document: string; summary: string }) {
       const prompt = `Document:\n${document}\n\nSummary:\n${summary}\n\n${state.question} Answer yes or no.`;
       const { text } = await generateText(durable(flow, { model, prompt, temperature: 0, maxOutputTokens: 20 }));
