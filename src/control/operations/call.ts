@@ -163,7 +163,8 @@ export const calls: readonly Operation[] = [
       const ofKind = messagingOf(mesh, asked);
       const send = (): Promise<Value> =>
         again ? callAgain(ofKind, target, message, options) : (ofKind ?? mesh).call(target, message, options);
-      const sending = inStep === undefined ? send() : withinStep({ inStep, timeoutMs: asked.timeoutMs }, context, send);
+      const sending =
+        inStep === undefined ? send() : withinStep(mesh, { inStep, timeoutMs: asked.timeoutMs }, context, send);
       return { result: await sending };
     },
   }),

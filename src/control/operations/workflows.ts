@@ -183,7 +183,7 @@ input', 'workflows result' or 'workflows steps --step'.`,
     input: { id, timeoutMs: timeout('none'), inStep: stepField },
     async run(mesh, asked, context) {
       const options = { timeoutMs: asked.timeoutMs, signal: context.signal };
-      return { result: await withinStep(asked, context, () => mesh.workflows.get(asked.id).result(options)) };
+      return { result: await withinStep(mesh, asked, context, () => mesh.workflows.get(asked.id).result(options)) };
     },
     text: ({ result }) => `${plainValue(result)}\n`,
   }),
@@ -204,7 +204,7 @@ input', 'workflows result' or 'workflows steps --step'.`,
     async run(mesh, { workflow, input, inStep, ...options }, context) {
       const { signal, client } = context;
       const start = () => mesh.workflows.start(workflow, input, { ...options, signal, subject: client?.subject });
-      const run = await withinStep({ inStep, timeoutMs: options.timeoutMs }, context, start);
+      const run = await withinStep(mesh, { inStep, timeoutMs: options.timeoutMs }, context, start);
       const status = await run.status({ signal });
       return { ...status, ...(status.state === 'waiting' && { defined: await mesh.workflows.defined({ signal }) }) };
     },

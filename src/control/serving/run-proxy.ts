@@ -252,7 +252,7 @@ class RunProxy {
 
   async #attempt(message: object, { key, token, attempt, signal }: StepContext, eager?: EagerStep): Promise<unknown> {
     const { of, scope } = this.#target;
-    using _open = openStep(this.#worker.client, this.#flow.id, key);
+    using _open = openStep(this.#worker, this.#flow.id, key);
     try {
       return await (eager?.adopt(signal) ??
         this.#worker.invoke(of, { ...message, parent: this.#id, key, token, attempt }, signal, scope?.()));
