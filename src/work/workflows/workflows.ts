@@ -369,8 +369,8 @@ export interface RunDelay {
    *   `message` names the cycle.
    * - `sleep`, `child`: `until` and `run` have them.
    * - `retry`: a step has failed, and is tried again. `limit`: a rate limit, a budget or a breaker holds it back.
-   * - `home`: a step calls an agent whose home cannot be reached, or cannot wake it, or `flow.find` waits for a
-   *   home. The step goes on by itself.
+   * - `home`: a step calls an agent whose home cannot be reached, cannot wake it, is full or runs other code, or
+   *   `flow.find` waits for a home. The step goes on by itself.
    * - `queued`: a durable call waits for an earlier call of its agent.
    * - `host`: no live node defines its workflow in its version, its agent's kind, or that of an agent that a step calls.
    * - `agent`: its agent is about to wake, or cannot.
