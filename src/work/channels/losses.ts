@@ -1,14 +1,14 @@
 /** What becomes of messages that cannot arrive. The journal tells whoever waits, and a row tells health of the rest. */
 import type { RowContext } from '../../protocols/store/declare.ts';
 import { accepted, type Bounce, batchSize, type Loss } from './commands.ts';
-import { awaitedRows, type Letter, losses, ofGroup, type RowKey, takeLetter } from './rows.ts';
+import { awaitedRows, losses, ofGroup, type Parcel, type RowKey, takeParcel } from './rows.ts';
 
-/** Deletes a letter, and gives its message back to the journal. Returns the letter if the journal has nobody to tell. */
-export function bounce({ rows, forward }: RowContext, id: number, why: Bounce): Letter | undefined {
-  const letter = takeLetter(rows, id);
-  if (letter === undefined) return undefined;
-  const command = { kind: 'journal.bounce', message: letter.message, ...why };
-  return accepted(forward(command, letter.node)) === true ? undefined : letter;
+/** Deletes a parcel, and gives its message back to the journal. Returns the parcel if the journal has nobody to tell. */
+export function bounce({ rows, forward }: RowContext, id: number, why: Bounce): Parcel | undefined {
+  const parcel = takeParcel(rows, id);
+  if (parcel === undefined) return undefined;
+  const command = { kind: 'journal.bounce', message: parcel.message, ...why };
+  return accepted(forward(command, parcel.node)) === true ? undefined : parcel;
 }
 
 /** Losses of one kind add up in one row, until an operator dismisses them. */

@@ -18,12 +18,12 @@ import {
   heldByAge,
   heldCount,
   isHeldBack,
-  type Letter,
-  letters,
   ofGroup,
+  type Parcel,
+  parcels,
   payerOf,
   stopAwaiting,
-  takeLetter,
+  takeParcel,
   unitOfReceiver,
 } from './rows.ts';
 import { append } from './sending.ts';
@@ -32,7 +32,7 @@ export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>
   const { rows, date, client } = context;
   const { lane, receiver, subject, message, to, delayMs = 0, awaited: key } = command;
   const id = context.nextToken();
-  const letter: Letter = {
+  const parcel: Parcel = {
     lane,
     receiver,
     message,
@@ -41,31 +41,31 @@ export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>
     ...(key !== undefined && { awaited: key }),
     ...(delayMs > 0 && { delay: [date, Math.min(date + delayMs, Number.MAX_SAFE_INTEGER)] }),
   };
-  rows.put(letters, [id], letter, { ...payerOf(letter), share: shareOf(subject, 'message', String(id)) });
+  rows.put(parcels, [id], parcel, { ...payerOf(parcel), share: shareOf(subject, 'message', String(id)) });
   if (key !== undefined) {
     stopAwaiting(rows, key);
-    rows.put(awaited, [key], [id], payerOf(letter));
+    rows.put(awaited, [key], [id], payerOf(parcel));
   }
   if (delayMs > 0) checkDelay(context, id);
-  else if (to === undefined || (lane === 'calls' && isHeldBack(rows, receiver))) hold(context, id, letter);
-  else append(context, to, id, letter);
+  else if (to === undefined || (lane === 'calls' && isHeldBack(rows, receiver))) hold(context, id, parcel);
+  else append(context, to, id, parcel);
 }
 
-/** Sets the timer of a delayed letter. One that is due is held back, because its receiver may have another home by now. */
+/** Sets the timer of a delayed parcel. One that is due is held back, because its receiver may have another home by now. */
 export function checkDelay(context: RowContext, id: number): void {
-  const letter = context.rows.get(letters, [id]);
-  if (letter?.delay === undefined) return;
-  const at = timeOfDate(endOfDelay(...letter.delay, context), context);
-  if (at <= context.time) hold(context, id, letter);
-  else context.schedule({ at, key: id, kind: 'timer' }, payerOf(letter));
+  const parcel = context.rows.get(parcels, [id]);
+  if (parcel?.delay === undefined) return;
+  const at = timeOfDate(endOfDelay(...parcel.delay, context), context);
+  if (at <= context.time) hold(context, id, parcel);
+  else context.schedule({ at, key: id, kind: 'timer' }, payerOf(parcel));
 }
 
-function hold({ rows, date, emit, nextToken }: RowContext, id: number, letter: Letter): void {
-  const unit = unitOfReceiver(letter.receiver);
+function hold({ rows, date, emit, nextToken }: RowContext, id: number, parcel: Parcel): void {
+  const unit = unitOfReceiver(parcel.receiver);
   if (!isHeldBack(rows, unit)) emit(channelsTopic, unit);
   const turn = nextToken();
-  rows.put(held, [unit, turn], id, payerOf(letter));
-  rows.put(heldByAge, [turn], [unit, Math.floor(date)], payerOf(letter));
+  rows.put(held, [unit, turn], id, payerOf(parcel));
+  rows.put(heldByAge, [turn], [unit, Math.floor(date)], payerOf(parcel));
   countHeld(rows, 1);
 }
 
@@ -75,7 +75,7 @@ function countHeld(rows: Rows, more: number): void {
   else rows.put(heldCount, [], count, ofGroup);
 }
 
-/** Removes a batch of a unit's oldest letters from those that are held back, and returns their ids. */
+/** Removes a batch of a unit's oldest parcels from those that are held back, and returns their ids. */
 function takeHeld(rows: Rows, unit: string): number[] {
   const taken = rows.range(held, [unit]).take(batchSize).toArray();
   for (const [[, turn]] of taken) {
@@ -91,14 +91,14 @@ export function route(context: RowCommandContext, { unit, from, to }: CommandOf<
   // The node that has searched may not know the rule of the kind yet.
   if (to === from && context.isElsewhere(unit))
     return refused('NOT_PERMITTED', { reason: 'other-home', kind: kindAbove(unit) });
-  const local: Letter[] = [];
+  const local: Parcel[] = [];
   for (const id of takeHeld(rows, unit)) {
-    const letter = rows.get(letters, [id]);
-    if (letter === undefined) continue;
+    const parcel = rows.get(parcels, [id]);
+    if (parcel === undefined) continue;
     if (to === from) {
-      takeLetter(rows, id);
-      local.push(letter);
-    } else append(context, to, id, letter);
+      takeParcel(rows, id);
+      local.push(parcel);
+    } else append(context, to, id, parcel);
   }
   const answer = handOver(context, from, local);
   return answer.ok ? done(isHeldBack(rows, unit)) : answer;

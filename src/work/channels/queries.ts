@@ -13,7 +13,7 @@ import {
   type RowsPage,
 } from './commands.ts';
 import { epochOf } from './history.ts';
-import { cursors, heads, held, heldByAge, heldCount, letters, losses, noLetter, sent } from './rows.ts';
+import { cursors, heads, held, heldByAge, heldCount, losses, noParcel, parcels, sent } from './rows.ts';
 import { lastPlace } from './sending.ts';
 
 export function answerTo(query: ChannelQuery, rows: RowReader): Value {
@@ -42,8 +42,8 @@ export function stateOf(rows: RowReader, channel: ChannelKey): ChannelState | un
   if (head === undefined) return undefined;
   const { version, origin, cursor, acknowledged } = head;
   const backlog = lastPlace(rows, channel, head).number - acknowledged;
-  const [id = noLetter, since] = rows.get(sent, [...channel, acknowledged + 1]) ?? [];
-  const receiver = rows.get(letters, [id])?.receiver;
+  const [id = noParcel, since] = rows.get(sent, [...channel, acknowledged + 1]) ?? [];
+  const receiver = rows.get(parcels, [id])?.receiver;
   return { channel, version, origin, cursor, acknowledged, backlog, since, receiver };
 }
 
@@ -56,8 +56,8 @@ function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }):
   let page: RowsPage | undefined;
   const later = rows.range(sent, channel, { after: [...channel, after] }).take(batchSize);
   for (const [[, , number], [id, date, digest, gapUntil]] of later) {
-    const letter = rows.get(letters, [id]);
-    const envelope = letter && { receiver: letter.receiver, subject: letter.subject, message: letter.message };
+    const parcel = rows.get(parcels, [id]);
+    const envelope = parcel && { receiver: parcel.receiver, subject: parcel.subject, message: parcel.message };
     const bytes = (page?.bytes ?? 0) + bytesOf(envelope);
     if (number > until || (page !== undefined && bytes > batchBytes)) break;
     if (envelope !== undefined) envelopes.push(envelope);

@@ -5,7 +5,7 @@ import { unitOf } from '../homes/names.ts';
 import type { ChannelKey, Envelope, Lane, Loss, Mark, Source } from './commands.ts';
 
 /** A message at its sender. Other rows name only its id, so it is stored once, and can be erased wherever it waits. */
-export interface Letter extends Envelope {
+export interface Parcel extends Envelope {
   readonly lane: Lane;
   /** The node that pays for the rows. */
   readonly node: NodeId;
@@ -40,26 +40,26 @@ export interface Head {
 
 export type RowKey = readonly [...ChannelKey, number: number];
 
-/** A row that announces a gap has no letter. */
-type SentRow = readonly [letter: number, date: number, digest: string, gapUntil?: number];
-export const noLetter = 0;
+/** A row that announces a gap has no parcel. */
+type SentRow = readonly [parcel: number, date: number, digest: string, gapUntil?: number];
+export const noParcel = 0;
 
-export const letters = table<[id: number], Letter>('channels.letter');
+export const parcels = table<[id: number], Parcel>('channels.parcel');
 export const heads = table<ChannelKey, Head>('channels.head');
 export const sent = table<RowKey, SentRow>('channels.sent');
 export const cursors = table<Source, Mark>('channels.cursor');
 export const losses = table<readonly [to: string, kind: Loss['kind']], Loss>('channels.loss');
 
-/** The letters that wait for the home of their unit. */
+/** The parcels that wait for the home of their unit. */
 export const held = table<[unit: string, turn: number], number>('channels.held');
 export const heldByAge = table<[turn: number], readonly [unit: string, since: number]>('channels.heldByAge');
 export const heldCount = table<[], number>('channels.heldCount');
 
-/** The letters for which a sender waits. Such a letter outlives its row, so that it can still come back. */
-export const awaited = table<[key: string], readonly [letter: number, row?: RowKey]>('channels.awaited');
-export const awaitedRows = table<RowKey, readonly [letter: number, date: number]>('channels.awaitedRow');
+/** The parcels for which a sender waits. Such a parcel outlives its row, so that it can still come back. */
+export const awaited = table<[key: string], readonly [parcel: number, row?: RowKey]>('channels.awaited');
+export const awaitedRows = table<RowKey, readonly [parcel: number, date: number]>('channels.awaitedRow');
 
-export const payerOf = ({ node }: Pick<Letter, 'node'>): Payer => ({ node, name: 'messages' });
+export const payerOf = ({ node }: Pick<Parcel, 'node'>): Payer => ({ node, name: 'messages' });
 /** All senders depend on the head of a channel, so none of them pays. */
 export const ofGroup = payerOf({ node: '' as NodeId });
 
@@ -81,26 +81,26 @@ export function stopAwaiting(rows: Rows, key: string): void {
   rows.delete(awaited, [key]);
   if (row === undefined) return;
   rows.delete(awaitedRows, row);
-  if (!rows.has(sent, row)) rows.delete(letters, [id]);
+  if (!rows.has(sent, row)) rows.delete(parcels, [id]);
 }
 
 /** Takes back an awaited message that is still delayed or held back. One that may have left stays awaited. */
 export function withdraw(rows: Rows, key: string): boolean {
   const [id, row] = rows.get(awaited, [key]) ?? [];
-  return id !== undefined && row === undefined && takeLetter(rows, id) !== undefined;
+  return id !== undefined && row === undefined && takeParcel(rows, id) !== undefined;
 }
 
-/** Deletes a letter and returns it. The rows that still name it count as empty. */
-export function takeLetter(rows: Rows, id: number): Letter | undefined {
-  const letter = rows.get(letters, [id]);
-  const key = letter?.awaited;
-  // A later letter may have taken over the key.
+/** Deletes a parcel and returns it. The rows that still name it count as empty. */
+export function takeParcel(rows: Rows, id: number): Parcel | undefined {
+  const parcel = rows.get(parcels, [id]);
+  const key = parcel?.awaited;
+  // A later parcel may have taken over the key.
   if (key !== undefined && rows.get(awaited, [key])?.[0] === id) stopAwaiting(rows, key);
-  rows.delete(letters, [id]);
-  return letter;
+  rows.delete(parcels, [id]);
+  return parcel;
 }
 
 /** Deletes the message that a share of the sort `message` names. If it has not been delivered, it never will be. */
 export function eraseMessage(rows: Rows, id: string): void {
-  takeLetter(rows, Number(id));
+  takeParcel(rows, Number(id));
 }

@@ -11,11 +11,11 @@ import {
   awaitedRows,
   type Head,
   heads,
-  type Letter,
-  letters,
-  noLetter,
+  noParcel,
   ofGroup,
+  type Parcel,
   type Place,
+  parcels,
   payerOf,
   type RowKey,
   sent,
@@ -60,20 +60,20 @@ function nextRow(context: RowContext, channel: ChannelKey, content: Value): read
   return [[...channel, last.number + 1], date, hash.digest('hex').slice(0, 32)];
 }
 
-export function append(context: RowContext, to: string, id: number, letter: Letter): void {
+export function append(context: RowContext, to: string, id: number, parcel: Parcel): void {
   const { rows } = context;
-  const [row, date, digest] = nextRow(context, [to, letter.lane], letter.message);
-  const payer = payerOf(letter);
+  const [row, date, digest] = nextRow(context, [to, parcel.lane], parcel.message);
+  const payer = payerOf(parcel);
   rows.put(sent, row, [id, date, digest], payer);
-  if (letter.awaited === undefined || rows.get(awaited, [letter.awaited])?.[0] !== id) return;
-  rows.put(awaited, [letter.awaited], [id, row], payer);
+  if (parcel.awaited === undefined || rows.get(awaited, [parcel.awaited])?.[0] !== id) return;
+  rows.put(awaited, [parcel.awaited], [id, row], payer);
   rows.put(awaitedRows, row, [id, date], payer);
 }
 
 /** Callers may wait for the results in a gap. The row that tells them comes last, so that all kept results arrive first. */
 function announceGap(context: RowContext, channel: ChannelKey, until: number): void {
   const [row, date, digest] = nextRow(context, channel, until);
-  context.rows.put(sent, row, [noLetter, date, digest, until], ofGroup);
+  context.rows.put(sent, row, [noParcel, date, digest, until], ofGroup);
 }
 
 /** Ends the epoch of each channel, because the numbers that follow may have been used before the restore. */
@@ -138,7 +138,7 @@ function deleteRows({ rows }: RowContext, channel: ChannelKey, head: Head, until
   let { base } = head;
   for (const [row, [id, date, digest]] of rows.range(sent, channel).take(Math.min(batchSize, until - base.number))) {
     rows.delete(sent, row);
-    if (!rows.has(awaitedRows, row)) rows.delete(letters, [id]);
+    if (!rows.has(awaitedRows, row)) rows.delete(parcels, [id]);
     base = { number: row[2], date, digest };
   }
   return base;
@@ -149,8 +149,8 @@ export function skip(context: RowContext, { channel, version, from, receiver }: 
   const { rows } = context;
   const head = rows.get(heads, channel);
   if (head?.version !== version) return false;
-  const [id = noLetter] = rows.get(sent, [...channel, head.acknowledged + 1]) ?? [];
-  if (rows.get(letters, [id])?.receiver !== receiver) return false;
+  const [id = noParcel] = rows.get(sent, [...channel, head.acknowledged + 1]) ?? [];
+  if (rows.get(parcels, [id])?.receiver !== receiver) return false;
   bounce(context, id, { reason: 'discarded', from, to: channel[0] });
   return true;
 }

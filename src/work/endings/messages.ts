@@ -1,13 +1,13 @@
 /** The messages of a subject that the channels hold: delayed, on their way, or kept in case of a restore. */
 import { type Answer, done, type RowCommandContext, type RowReader, refused } from '../../protocols/store/declare.ts';
-import { eraseMessage, letters, stopAwaiting } from '../channels/rows.ts';
+import { eraseMessage, parcels, stopAwaiting } from '../channels/rows.ts';
 import { hostsOfKind, kindAbove } from '../host-rules.ts';
 import type { Message } from '../workflows/journal/messages/message.ts';
 
 /** Returns the message that a share of the sort `message` names, if it is this subject's. */
 export function messageOf(rows: RowReader, subject: string, id: string): Message | undefined {
-  const letter = rows.get(letters, [Number(id)]);
-  return letter?.subject === subject ? (letter.message as Message) : undefined;
+  const parcel = rows.get(parcels, [Number(id)]);
+  return parcel?.subject === subject ? (parcel.message as Message) : undefined;
 }
 
 /** Returns what an export shows of a message: the run that it starts or answers, and its input or result. */

@@ -15,6 +15,7 @@ import {
 import type { Value } from '../../base/value.ts';
 import { maxNameLength } from '../../protocols/store/declare.ts';
 import { otherVersion } from '../../protocols/store/store.ts';
+import { bounceReasons } from '../channels/commands.ts';
 import type { Approval } from './calls.ts';
 import { type Head, maxCalls, maxUnread } from './journal/commands.ts';
 import { describeConflict, type PatchConflict } from './patches.ts';
@@ -25,10 +26,18 @@ export const failureIn = (value: Uint8Array | undefined): Thrown => failureOf(de
 /** The validators write these failures themselves, and their state holds no sentences. */
 const deadlockSchema = v.strictObject({ deadlock: v.array(v.string()) });
 const lostLockSchema = v.object({ lostLock: v.string() });
-const lostCalleeSchema = v.object({ callee: v.string(), state: v.picklist(['cancelled', 'deleted', 'forgotten']) });
+const lostCalleeSchema = v.object({
+  callee: v.string(),
+  state: v.picklist(['cancelled', 'deleted', ...bounceReasons]),
+});
 
 function lostCallee({ callee: id, state }: v.InferOutput<typeof lostCalleeSchema>): QuorateError {
   if (state === 'cancelled') return new QuorateError('WORKFLOW_FAILED', `Run '${id}' was cancelled.`, { id, state });
+  if (state === 'discarded' || state === 'restored') {
+    const how = state === 'discarded' ? 'discarded by an operator' : 'lost in the restore of a home';
+    const text = `The call '${id}' or its result was ${how}. Check whether it has taken effect before you repeat it.`;
+    return new QuorateError('UNKNOWN_OUTCOME', text, { id, reason: state });
+  }
   const what = state === 'deleted' ? 'agent' : 'home';
   const text = `The ${what} of run '${id}' was ${state} before that run had answered.`;
   return new QuorateError('NOT_FOUND', text, { id, reason: `${what}-${state}` });

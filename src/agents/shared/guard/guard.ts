@@ -186,6 +186,7 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   'journal.follow': byAgent,
   'journal.drop': byAgent,
   'journal.receive': internal,
+  'journal.bounce': internal,
   'journal.post': internal,
   // The journal assigns the runs of an agent only to its hosts.
   'journal.attend': open,
@@ -198,13 +199,13 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
 
   'channels.post': internal,
   'channels.discard': ({ unit }, sender) => unlessValidator(sender, ofName(unit, sender)),
+  'channels.skip': ({ receiver }, sender) => unlessValidator(sender, ofName(receiver, sender)),
   // No group knows the validators of another. So any member may deliver what a home could have sent.
   'channels.deliver': ({ envelopes }, sender) => ofNames(envelopes.flatMap(namesSpokenFor), sender),
   'channels.dismiss': open,
   // The reducer takes these only from validators.
   'channels.route': open,
   'channels.acknowledge': open,
-  'channels.skip': open,
   'channels.abandon': open,
 
   'schedules.set': bySchedule,

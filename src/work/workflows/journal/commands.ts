@@ -14,6 +14,7 @@ import {
   trace,
   whole,
 } from '../../../protocols/store/declare.ts';
+import { bounceSchema } from '../../channels/commands.ts';
 import {
   type Committed,
   committed,
@@ -338,6 +339,8 @@ export const journalCommands = v.variant('kind', [
   v.strictObject({ kind: since(7, v.literal('journal.drop')), agent: name }),
   /** Takes messages for this group, whose name is `home`. Only reducers can send it. */
   v.strictObject({ kind: since(9, v.literal('journal.receive')), home: homeName, messages: v.array(message) }),
+  /** Takes back a message that cannot arrive. Only the channels can send it. */
+  v.strictObject({ kind: since(9, v.literal('journal.bounce')), message, ...bounceSchema.entries }),
   /** Only the streams give this command, with the items for a subscriber. */
   v.strictObject({ kind: since(9, v.literal('journal.post')), route, messages: v.array(message) }),
 ]);

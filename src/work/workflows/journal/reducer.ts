@@ -48,6 +48,7 @@ import {
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { free, hold, settleHolding } from './holdings.ts';
+import { bounce } from './messages/bounce.ts';
 import { deliverLetters, receive } from './messages/delivery.ts';
 import { releasePrefix } from './messages/post.ts';
 import { releaseSome, sendAtEnd, sendNow, stage } from './messages/send.ts';
@@ -253,6 +254,8 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
     case 'journal.drop':
       dropRuns(change, command.agent);
       return done();
+    case 'journal.bounce':
+      return done(bounce(change, node, command.message, command));
     case 'journal.receive':
       for (const message of command.messages) receive(change, message, { node, home: command.home });
       return done();
