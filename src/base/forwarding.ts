@@ -69,6 +69,12 @@ export interface Addressed {
   readonly tag?: string | undefined;
 }
 
+/** Each `Flow` has its `Address` under this key. */
+export const addressing: unique symbol = Symbol.for('quorate.addressing');
+
+/** Checks a message as `flow.call` does, and does not send it. `of` is a definition, or the name of a kind. */
+export type Address = (way: 'flow.call', of: unknown, key: unknown) => (method: string, message: unknown) => Addressed;
+
 /** Returns the name of a message in its sender's journal. */
 export function labelOf(way: 'flow.call' | 'flow.send', { kind, key, method, tag }: Addressed): string {
   const label = `${way === 'flow.call' ? 'call' : 'send'} ${agentInIds(`${kind}/${key}`)}.${method}`;

@@ -110,7 +110,7 @@ it('worker: passes its test, uses the key in .env, and stops on SIGTERM', async 
 it('team: passes its tests, reviews a file with the key in .env beside another process, and stops on SIGTERM', async () => {
   const folder = join(home, 'team');
   await init(installedCli, folder, '--template', 'team');
-  expect(await run(folder, 'npm', 'test')).toContain('pass 2');
+  expect(await run(folder, 'npm', 'test')).toContain('pass 3');
   await addKey(folder);
   const node = await start(folder);
   const printed = await run(folder, 'npm', 'start', '--', 'README.md');

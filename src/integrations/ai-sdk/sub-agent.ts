@@ -30,7 +30,7 @@ export function subAgent<Api, Action extends ActionIn<Api> & string>(
   action: Action,
   options: NoInfer<SubAgentOptions<InputOf<Api[Action]>, OutputOf<Api[Action]>>>,
 ): Tool<InputOf<Api[Action]>, OutputOf<Api[Action]>>;
-/** Takes the name of a kind, such as one that Python hosts. */
+/** Takes the name of a kind, such as one in Python. An input that the action's own schema refuses is then stuck. */
 export function subAgent<Input, Output = unknown>(
   kind: string,
   action: string,
@@ -47,7 +47,7 @@ export function subAgent(
       const text = `The sub-agent '${kind}' has no run to be called from. Use it in a chat, or in durable(flow, settings) without setting its tool to false.`;
       throw new QuorateError('NOT_PERMITTED', text, { kind, method });
     }
-    return new Delegation({ kind, key: typeof key === 'function' ? key(message, call) : key, method, message });
+    return new Delegation({ of, key: typeof key === 'function' ? key(message, call) : key, method, message });
   }
   delegating.add(execute);
   return { ...settings, execute } as Tool;

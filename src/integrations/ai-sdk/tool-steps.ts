@@ -1,9 +1,9 @@
 /** Makes each call of a tool a step. */
 import type { ModelMessage, Tool, ToolExecutionOptions } from 'ai';
 import { invalid } from '../../base/checks/arguments.ts';
-import type { Addressed } from '../../base/forwarding.ts';
+import { type Address, type Addressed, addressing } from '../../base/forwarding.ts';
 import { fieldOf, isError } from '../../base/thrown-fields.ts';
-import type { StepContext, StepOptions } from '../../index.ts';
+import type { AgentDefinition, StepContext, StepOptions } from '../../index.ts';
 import { boundCopy } from '../wrappers.ts';
 import { Live, type Steps, signalOf, storable } from './steps.ts';
 
@@ -21,15 +21,27 @@ type CallOptions = ToolExecutionOptions<unknown>;
 export const stepOf = (options: { readonly toolCallId: string }): StepContext | undefined =>
   (options as { readonly step?: StepContext }).step;
 
+type AgentCall = Pick<Addressed, 'key' | 'method' | 'message'> & { readonly of: AgentDefinition | string };
+
 /**
  * The output of a tool that leaves its work to an agent. A step cannot call one, so it only records whom to call. The
  * loop then makes that call, also if the tool has been changed or removed meanwhile.
  */
 export class Delegation {
-  readonly addressed: Addressed;
+  readonly #call: AgentCall;
 
-  constructor(addressed: Addressed) {
-    this.addressed = addressed;
+  constructor(call: AgentCall) {
+    this.#call = call;
+  }
+
+  /** Rejects if the agent's definition refuses the call. The model then reads why, and can try again. */
+  async checkedBy({ flow }: Steps): Promise<Addressed> {
+    const address: Address = Reflect.get(flow, addressing);
+    const { of, key, method, message } = this.#call;
+    const { misfit, ...addressed } = address('flow.call', of, key)(method, message);
+    const refusal = await misfit;
+    if (refusal !== undefined) throw refusal;
+    return addressed;
   }
 }
 
@@ -111,7 +123,7 @@ export function toolSteps(steps: Steps, turns: Turns, name: string, tool: Tool, 
     try {
       const inStep = { ...given, abortSignal: signalOf(step, given.abortSignal), step };
       let output: unknown = await tool.execute?.(input, inStep);
-      if (output instanceof Delegation) return { delegated: output.addressed };
+      if (output instanceof Delegation) return { delegated: await output.checkedBy(steps) };
       if (isIterable(output)) {
         const outputs = output;
         output = undefined;

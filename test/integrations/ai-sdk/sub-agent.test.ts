@@ -14,6 +14,7 @@ function team(topics: Record<string, number>) {
   const read: string[] = [];
   const researcher = defineAgent({
     name: 'researcher',
+    methods: { study: { input: inputSchema.refine(({ rounds }) => rounds < 100, 'Too many rounds') } },
     actions: {
       async study({ flow }, { topic, rounds }: z.infer<typeof inputSchema>) {
         if (rounds < 0) throw new Error(`Nothing on ${topic}.`);
@@ -93,6 +94,14 @@ it('the model reads of the same failure and timeout after a crash', async () => 
   const [, before, after] = model.doStreamCalls.map(({ prompt }) => JSON.stringify(outputsIn(prompt)));
   expect(before).toMatch(/has waited 20 s.*Nothing on Atlantis/);
   expect(after).toBe(before);
+});
+
+it("the model reads why the action's schema refuses its input", async () => {
+  const { model, chatWith, others } = team({ Rome: 100 });
+  const t = await chatWorld(chatWith(), { others });
+  await t.ask('a');
+  expect(JSON.stringify(outputsIn(model.doStreamCalls[1]!.prompt))).toContain('Too many rounds');
+  expect(await t.mesh.workflows.list({ workflow: 'researcher.study' })).toEqual([]);
 });
 
 it('a deploy that adds a step to a hook repeats none of its messages, and Stop cancels its call', async () => {

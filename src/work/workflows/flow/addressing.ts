@@ -51,9 +51,8 @@ export function recipientOf<Recipient>(flow: object, way: Way, [of, which, extra
     const text = `${way} takes only a kind and a key. Write ${way}(kind, key).action(message, options).`;
     throw new QuorateError('INVALID_ARGUMENT', text, { reason: 'extra-argument' });
   }
-  const { kind, id } = agentNamed(way, of, which);
+  const addressed = address(way, of, which);
   const send: Messaging = Reflect.get(flow, messaging);
-  const livesInRoot = isAgentDefinition(of) && fieldOf(of[definitionMark], 'home') === undefined;
   return new Proxy(Object.freeze({}), {
     get(_target, method) {
       // `await` reads `then`, `JSON.stringify` reads `toJSON`, and `String` reads methods of `Object.prototype`.
@@ -61,12 +60,22 @@ export function recipientOf<Recipient>(flow: object, way: Way, [of, which, extra
       if (method in Object.prototype) return Reflect.get(Object.prototype, method);
       return (message: unknown, options?: object, ...further: unknown[]) => {
         if (hasExtraArgument(options, further)) throw extraArgument(method);
-        if (isAgentDefinition(of)) checkAction(way, of, method, message);
-        const misfit = isAgentDefinition(of) ? misfitOf(of, id, method, message) : undefined;
-        return send(way, { kind, key: id.slice(kind.length + 1), method, message, options, livesInRoot, misfit });
+        return send(way, { ...addressed(method, message), options });
       };
     },
   }) as Recipient;
+}
+
+/** Returns a function that makes the messages to one agent, with what its definition says about each. */
+export function address(way: Way, of: Naming[0], which: unknown): (method: string, message: unknown) => Addressed {
+  const { kind, id } = agentNamed(way, of, which);
+  const key = id.slice(kind.length + 1);
+  return (method, message) => {
+    if (!isAgentDefinition(of)) return { kind, key, method, message };
+    checkAction(way, of, method, message);
+    const livesInRoot = fieldOf(of[definitionMark], 'home') === undefined;
+    return { kind, key, method, message, livesInRoot, misfit: misfitOf(of, id, method, message) };
+  };
 }
 
 /** What this file reads of a definition. */

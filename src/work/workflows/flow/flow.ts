@@ -4,7 +4,14 @@ import * as v from 'valibot';
 import { ignorePromise, isThenable } from '../../../base/catching.ts';
 import { checkCall, checked, functionOf, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
-import { forwarded, type Messaging, messaging, type Subscribing, subscribing } from '../../../base/forwarding.ts';
+import {
+  addressing,
+  forwarded,
+  type Messaging,
+  messaging,
+  type Subscribing,
+  subscribing,
+} from '../../../base/forwarding.ts';
 import { sharedGetter } from '../../../base/runtime/shared-getter.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
@@ -16,7 +23,7 @@ import { decoded, notApproved, onlyActionsSend, onlyActionsSubscribe, replaysFor
 import type { MeshFlow } from '../mesh-flow.ts';
 import type { Execution } from '../run/execution.ts';
 import { type Call, hasHome, type Undo } from '../run/tenure.ts';
-import { type Naming, recipientOf } from './addressing.ts';
+import { address, type Naming, recipientOf } from './addressing.ts';
 import { Coordinator } from './coordinating.ts';
 import { flowFind } from './flow-find.ts';
 import { flowVariable } from './flow-variable.ts';
@@ -69,6 +76,7 @@ const maxShownBytes = 1_024;
 const coordinating = Symbol('coordinating');
 type OwnFlow = MeshFlow & {
   readonly [forwarded]: Execution;
+  readonly [addressing]: typeof address;
   readonly [messaging]: Messaging;
   readonly [subscribing]: () => Subscribing;
   readonly [coordinating]: () => Coordinator;
@@ -169,6 +177,7 @@ export function flowOver(
     [coordinating]: coordinator,
     call: (...naming: Naming) => recipientOf<never>(flow, 'flow.call', naming),
     send: (...naming: Naming) => recipientOf<never>(flow, 'flow.send', naming),
+    [addressing]: address,
     [messaging](way, addressed) {
       if (way === 'flow.call') return handedOut(() => messenger().call(addressed), true)();
       if (way === 'flow.send') return handedOut(() => messenger().sendNow(addressed))();
