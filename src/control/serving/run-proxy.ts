@@ -18,6 +18,7 @@ import { errorIn, type Scope, type Worker } from './worker.ts';
 
 type StepContext = Parameters<Parameters<Flow['step']>[1]>[0];
 type Performed = Exclude<FlowCall, { type: 'withdraw' | 'end' | 'patch' | 'differs' }>;
+type End = Omit<Extract<FlowCall, { type: 'end' }>, 'type'>;
 
 interface Target {
   readonly of: 'workflow' | 'kind';
@@ -155,15 +156,7 @@ class RunProxy {
     return eager;
   }
 
-  #end({
-    value,
-    error,
-    misfit,
-  }: {
-    readonly value?: unknown;
-    readonly error?: unknown;
-    readonly misfit?: boolean;
-  }): void {
+  #end({ value, error, misfit }: End): void {
     this.#hasEnded = true;
     for (const take of this.#pendingTurns.splice(0)) take([]);
     // A message waits for code that takes its input, whereas a direct call fails.
