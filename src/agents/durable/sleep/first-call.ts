@@ -40,7 +40,8 @@ export function copyOf(call: Outgoing, actions: readonly string[] | undefined, c
   const isDirect = call.callerAgent === undefined && !call.isForwarded && readTicket(key) === undefined;
   if (key === undefined || !isDirect || !actions?.includes(method) || inputOf(message) === undefined) return undefined;
   const sentAt = Math.floor(clock.wallNow());
-  return { method, key, message, subject, hasBegun, cause, dependent, trace: trace?.traceparent, sentAt };
+  const copy = { method, key, message, subject, hasBegun, cause, trace: trace?.traceparent, sentAt };
+  return dependent === undefined ? copy : { ...copy, dependent };
 }
 
 function inputOf(message: unknown): Uint8Array | undefined {
