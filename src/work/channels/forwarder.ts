@@ -6,7 +6,7 @@
  * A forwarder keeps nothing that matters, so any validator can take over at any time.
  */
 import * as v from 'valibot';
-import { ignorePromise, isOneOf } from '../../base/catching.ts';
+import { isOneOf } from '../../base/catching.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import type { Semaphore } from '../../base/runtime/semaphore.ts';
@@ -28,6 +28,8 @@ import { beginning, isSameMark } from './history.ts';
 
 /** The most batches in flight. That bounds the memory of a backlog, and is 1,600 messages for each round trip. */
 const maxBatches = 16;
+/** A window ends with the batch that brings it to this size, large values included. */
+const windowBytes = 4 << 20;
 
 const optionalState = v.optional(channelState);
 const optionalPage = v.optional(rowsPage);
@@ -35,7 +37,7 @@ const optionalPage = v.optional(rowsPage);
 export interface ForwarderParts {
   readonly store: Store;
   readonly carrier: Carrier;
-  /** A message with large values holds a slot while it is in memory. */
+  /** A window with large values holds a slot while it is in memory. */
   readonly large: Semaphore;
   readonly signal: AbortSignal;
 }
@@ -116,55 +118,49 @@ export class Forwarder {
 
   /** Sends one window, and resolves with the cursor. Rejects only if the first batch fails. */
   async #send(state: ChannelState, receiver: Receiver): Promise<Mark> {
-    const ends: Mark[] = [];
-    const deliveries: Promise<Mark>[] = [];
-    for await (const { end, envelopes, gapUntil } of this.#pages(state)) {
-      const batch = { after: ends.at(-1) ?? state.cursor, end, envelopes, gapUntil };
-      const hasLarge = referencesIn(envelopes).length > 0;
-      const delivery = hasLarge ? this.#deliverLarge(receiver, batch) : receiver.deliver(this.#channel[1], batch);
-      ignorePromise(delivery);
-      deliveries.push(delivery);
-      ends.push(end);
-      // Later batches would overtake one whose values must first be copied.
-      if (hasLarge || ends.length === maxBatches) break;
-    }
+    const { large, signal } = this.#parts;
+    const batches = await this.#readWindow(state);
+    const hasLarge = referencesIn(batches).length > 0;
+    if (hasLarge) await large.acquire(signal);
+    // No batch may overtake one whose values must first be loaded.
+    let loading: Promise<unknown> = Promise.resolve();
+    const deliveries = batches.map(async (batch) => {
+      if (hasLarge) loading = loading.then(() => this.#withValues(batch));
+      return receiver.deliver(this.#channel[1], hasLarge ? ((await loading) as Batch) : batch);
+    });
     const outcomes = await Promise.allSettled(deliveries);
-    const isTaken = (end: Mark): boolean =>
-      outcomes.some((outcome) => outcome.status === 'fulfilled' && isSameMark(outcome.value, end));
-    const reached = ends.findLast(isTaken);
-    if (reached === undefined) {
+    if (hasLarge) large.release();
+
+    const cursors = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
+    const taken = batches.findLast(({ end }) => cursors.some((cursor) => isSameMark(cursor, end)));
+    if (taken === undefined) {
       this.#window = 1;
       return deliveries[0] ?? state.cursor;
     }
     const grown = Math.min(this.#window * 4, maxBatches * batchSize);
-    this.#window = reached === ends.at(-1) ? grown : reached.number - state.acknowledged;
-    return reached;
+    this.#window = taken === batches.at(-1) ? grown : taken.end.number - state.acknowledged;
+    return taken.end;
   }
 
-  /** Yields the rows of a window. It reads this validator's own copy, unless that is behind. */
-  async *#pages({ channel, version, acknowledged, backlog }: ChannelState): AsyncGenerator<RowsPage> {
+  /** Reads the batches of a window from this validator's own copy, unless that is behind. */
+  async #readWindow({ channel, version, cursor, acknowledged, backlog }: ChannelState): Promise<Batch[]> {
     const { store, signal } = this.#parts;
     const until = acknowledged + Math.min(backlog, this.#window);
     const read = async (after: number, consistency: 'local' | 'linearizable'): Promise<RowsPage | undefined> => {
       const query = { kind: 'channels.read', channel, version, after, until };
       return parseReply(optionalPage, accepted(await store.client.query(query, { signal, consistency })));
     };
-    for (let after = acknowledged; after < until; ) {
+    const batches: Batch[] = [];
+    let room = windowBytes;
+    for (let after = acknowledged; after < until && room > 0 && batches.length < maxBatches; ) {
       const page: RowsPage | undefined = (await read(after, 'local')) ?? (await read(after, 'linearizable'));
-      if (page === undefined) return;
-      yield page;
+      if (page === undefined) break;
+      const { bytes, ...rows } = page;
+      batches.push({ ...rows, after: batches.at(-1)?.end ?? cursor });
+      room -= bytes;
       after = page.end.number;
     }
-  }
-
-  async #deliverLarge(receiver: Receiver, batch: Batch): Promise<Mark> {
-    const { large, signal } = this.#parts;
-    await large.acquire(signal);
-    try {
-      return await receiver.deliver(this.#channel[1], (await this.#withValues(batch)) as Batch);
-    } finally {
-      large.release();
-    }
+    return batches;
   }
 
   /** Replaces each reference by its value, because the receiver has a store of its own. */

@@ -97,10 +97,14 @@ describe('a channel', () => {
     expect(findingOf(shop, 'channels')).toBeUndefined();
   });
 
-  it('carries large values both ways', async () => {
+  it('carries large values both ways, in order with small ones', async () => {
     await using all = await shopAndBank();
     const bytes = noise(100_000);
     expect(Buffer.compare(await tillAt(all.shop).echo(bytes), bytes)).toBe(0);
+    const lengths = [90_000, 1, 40_000, 40_000, 2];
+    await Promise.all(lengths.map((length) => tillAt(all.shop).ship(length)));
+    await all.sim.advance(1_000);
+    expect(await itemsAt(all.bank)).toEqual(lengths);
   });
 
   it('delivers a delayed message when it is due', async () => {

@@ -74,7 +74,9 @@ export class MeshCarrier implements Carrier {
         const need = lane === 'calls' ? 'new' : 'open';
         // Only a batch of one message can be too long for a command.
         const hasManyValues = batch.envelopes.length === 1;
-        const answer = await client.submit(command, { signal, timeoutMs: deliverMs, need, hasManyValues });
+        // The commands of one lane keep their order, while their values are uploaded side by side.
+        const options = { signal, timeoutMs: deliverMs, need, hasManyValues, lane: String(command.source) } as const;
+        const answer = await client.submit(command, options);
         return parseReply(mark, valueIn(answer));
       },
     };
