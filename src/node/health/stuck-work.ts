@@ -21,7 +21,7 @@ import type { Deadlock } from '../../work/workflows/deadlocks/graph.ts';
 import { failureIn } from '../../work/workflows/failures.ts';
 import { inDeadlock } from '../../work/workflows/handles/delays.ts';
 import type { RunReader } from '../../work/workflows/handles/run-reader.ts';
-import type { FailedMessages } from '../../work/workflows/journal/commands.ts';
+import type { FailedMessages } from '../../work/workflows/journal/replies.ts';
 import type { WorkflowStatus } from '../../work/workflows/workflows.ts';
 
 export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {

@@ -4,7 +4,8 @@ import type { Gate, Need, Principal, Verbs } from '../../base/access/access.ts';
 import { isMethodOpen, ofAgents } from '../../base/access/grant.ts';
 import { limitsLastMs, parseReply, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Home } from '../../work/homes/homes.ts';
-import { callersSchema, maxActivities } from '../../work/workflows/journal/commands.ts';
+import { maxActivities } from '../../work/workflows/journal/commands.ts';
+import { callersSchema } from '../../work/workflows/journal/replies.ts';
 import { groupsOf, type SubjectParts } from './parts.ts';
 
 const restateMs = limitsLastMs / 60;

@@ -10,7 +10,7 @@ import { maxNameLength, type Sort } from '../../protocols/store/declare.ts';
 import { parseReply, type Sent, thingsSchema, unwrap } from '../../protocols/store/store.ts';
 import { messageSchema } from '../../work/endings/commands.ts';
 import type { Home } from '../../work/homes/homes.ts';
-import { callersSchema, listSchema } from '../../work/workflows/journal/commands.ts';
+import { callersSchema, listSchema } from '../../work/workflows/journal/replies.ts';
 import type { SubjectParts } from './parts.ts';
 
 export interface Found {

@@ -17,7 +17,8 @@ import { maxNameLength } from '../../protocols/store/declare.ts';
 import { otherVersion } from '../../protocols/store/store.ts';
 import { bounceReasons } from '../channels/commands.ts';
 import type { Approval } from './calls.ts';
-import { type Head, maxCalls, maxUnread } from './journal/commands.ts';
+import { maxCalls, maxUnread } from './journal/commands.ts';
+import type { Head } from './journal/replies.ts';
 import { describeConflict, type PatchConflict } from './patches.ts';
 
 /** Returns the error in an entry. Tolerates any shape, because another node may have written the entry. */

@@ -14,8 +14,9 @@ import { type Answer, maxValueBytes } from '../../../protocols/store/declare.ts'
 import { encodeInput, parseReply, type Sent } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../../work/homes/homes.ts';
 import { notOwner, type RunEnd } from '../../../work/workflows/failures.ts';
-import { type Entry, foundSchema, type NextCall, type Written } from '../../../work/workflows/journal/commands.ts';
+import type { Entry, Written } from '../../../work/workflows/journal/commands.ts';
 import { accepted } from '../../../work/workflows/journal/refusals.ts';
+import { foundSchema, type NextCall } from '../../../work/workflows/journal/replies.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import { traceReceiver } from '../../../work/workflows/run/spans.ts';
 import type { Assignment, OwnedRuns } from '../../../work/workflows/worker/owned-runs.ts';

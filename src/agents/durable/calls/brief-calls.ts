@@ -15,14 +15,9 @@ import { within } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import { parseReply, type Sent } from '../../../protocols/store/store.ts';
 import { notOwner } from '../../../work/workflows/failures.ts';
-import {
-  callersSchema,
-  type Entry,
-  maxRecorded,
-  messagesIn,
-  type Written,
-} from '../../../work/workflows/journal/commands.ts';
+import { type Entry, maxRecorded, messagesIn, type Written } from '../../../work/workflows/journal/commands.ts';
 import { bytesOfMessages, maxReleased } from '../../../work/workflows/journal/messages/message.ts';
+import { callersSchema } from '../../../work/workflows/journal/replies.ts';
 import type { Execution } from '../../../work/workflows/run/execution.ts';
 import type { Commit, Draft } from '../../shared/instance/memory.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';

@@ -28,7 +28,7 @@ import {
 } from '../../../work/workflows/deadlocks/live-waits.ts';
 import { cycleThrough } from '../../../work/workflows/deadlocks/search.ts';
 import { callCycle } from '../../../work/workflows/failures.ts';
-import { runsAgentSchema } from '../../../work/workflows/journal/commands.ts';
+import { runsAgentSchema } from '../../../work/workflows/journal/replies.ts';
 import { inRun } from '../../../work/workflows/run/tenure.ts';
 import type { Workflows } from '../../../work/workflows/workflows.ts';
 import { drafts } from '../../shared/instance/memory.ts';

@@ -6,7 +6,7 @@ import { done } from '../../../protocols/store/declare.ts';
 import { isRetryable, parseReply, type StateReader, type Store } from '../../../protocols/store/store.ts';
 import { reportAbsent } from '../../../work/homes/listing.ts';
 import { homeOption, rootName } from '../../../work/homes/names.ts';
-import { foundSchema, listSchema } from '../../../work/workflows/journal/commands.ts';
+import { foundSchema, listSchema } from '../../../work/workflows/journal/replies.ts';
 import { standInWorkflow } from '../../../work/workflows/journal/stand-in-commands.ts';
 import { ignoresPatch } from '../../../work/workflows/patches.ts';
 import { dryStallMs, openRuns, type Replayer, readingStore } from '../../../work/workflows/worker/dry-run.ts';

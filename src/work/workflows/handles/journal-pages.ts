@@ -5,8 +5,9 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { CommandClient, Sent } from '../../../protocols/store/store.ts';
 import { type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
-import { type Entry, entriesSchema } from '../journal/commands.ts';
+import type { Entry } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
+import { entriesSchema } from '../journal/replies.ts';
 
 export type Page = v.InferOutput<typeof entriesSchema>;
 export type ReadPage = (query: Sent & { readonly after?: number; readonly last?: number }) => Promise<Page>;

@@ -4,7 +4,8 @@ import { QuorateError } from '../../../base/errors.ts';
 import { thrownIn } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { abortCode, type StuckReason } from '../failures.ts';
-import type { Entry, Head } from '../journal/commands.ts';
+import type { Entry } from '../journal/commands.ts';
+import type { Head } from '../journal/replies.ts';
 import { isApproval } from '../journal/rows/questions.ts';
 
 /** An error lists this many steps. */

@@ -25,8 +25,9 @@ import {
 import { unitOf } from '../../homes/names.ts';
 import type { Approval } from '../calls.ts';
 import { decoded, type EndOf, resultOf } from '../failures.ts';
-import { type Control, type Head, runTopic } from '../journal/commands.ts';
+import { type Control, runTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
+import type { Head } from '../journal/replies.ts';
 import { hasHome, untilStored } from '../run/tenure.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from '../workflows.ts';
 import { eventsIn } from './history.ts';

@@ -6,6 +6,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { OrderingOptions, ReadOptions } from '../../../protocols/store/options.ts';
 import { type ErrorMessages, parseReply } from '../../../protocols/store/store.ts';
 import { decoded } from '../failures.ts';
+import { accepted } from '../journal/refusals.ts';
 import {
   definedSchema,
   type FailedMessages,
@@ -14,8 +15,7 @@ import {
   type Head,
   listSchema,
   questionSchema,
-} from '../journal/commands.ts';
-import { accepted } from '../journal/refusals.ts';
+} from '../journal/replies.ts';
 import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from '../workflows.ts';
 import { DelayReader, type ReaderStore } from './delay-reader.ts';
 import { type Delay, queuedBehind } from './delays.ts';

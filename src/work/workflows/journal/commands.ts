@@ -1,4 +1,4 @@
-/** Commands, queries and replies of the workflow journal. */
+/** The commands, queries and entries of the workflow journal. `replies.ts` has its answers. */
 
 import * as v from 'valibot';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
@@ -67,7 +67,7 @@ const value = v.optional(bytes(maxValueBytes));
 const call = whole(0, maxCalls - 1);
 const none = v.optional(v.undefined());
 const tookMs = v.optional(whole());
-const flag = v.optional(v.literal(true));
+export const flag = v.optional(v.literal(true));
 const sent = since(9, v.optional(sends));
 /** The run is a message that has not begun, and lets the calls of other senders pass (`rows/inboxes.ts`). */
 const stepsAside = since(9, flag);
@@ -497,123 +497,6 @@ export const entryRow = {
     entryFields.schema,
   ),
 };
-
-// Replies to clients.
-
-export const runsAgentSchema = v.object({ agent: v.optional(v.string()), holdsUp: v.boolean() });
-
-/** For each id: the workflow, agent and subject of its run, if there is one. */
-export const callersSchema = v.array(v.optional(v.tuple([v.string(), v.optional(v.string()), v.optional(v.string())])));
-
-export const headSchema = v.strictObject({
-  id: v.string(),
-  workflow: v.string(),
-  version: v.optional(integer),
-  state: v.picklist(states),
-  node: v.optional(v.string()),
-  startedAt: v.number(),
-  endedAt: v.optional(v.number()),
-  /** The number of steps and other calls that have ended. */
-  done: integer,
-  /** Each entry is [name, start time, question]. Large questions are left out. */
-  waits: v.array(v.tuple([v.string(), v.number(), v.optional(bytes())])),
-  // The rest comes only with `details`.
-  /** The id of each of `waits`, and the size of its question. */
-  asks: v.optional(v.array(v.strictTuple([v.string(), integer]))),
-  parent: v.optional(v.string()),
-  continued: v.optional(integer),
-  rerunOf: v.optional(v.string()),
-  rerunAs: v.optional(v.string()),
-  // These come only with `links`.
-  caller: v.optional(v.string()),
-  topic: v.optional(v.string()),
-  sent: v.optional(v.array(v.string())),
-});
-export type Head = v.InferOutput<typeof headSchema>;
-
-/**
- * `outcome` is the result of an ended run, or the reason why the run is stuck. For a durable method that is `waiting`,
- * it is the id of its agent's first open run.
- */
-export const foundSchema = v.strictObject({ head: headSchema, outcome: v.optional(bytes()) });
-/** `next` is the cursor for the next page. With `details`, `from` is the index of the first entry. */
-export const entriesSchema = v.strictObject({
-  entries: v.array(entryRow.schema),
-  next: v.optional(integer),
-  from: v.optional(integer),
-});
-/** [node, number of runs]. */
-export const sharesSchema = v.array(v.strictTuple([node, integer]));
-/** [oldest version, latest version] of the definitions on live nodes. */
-export const versionsSchema = v.array(v.strictTuple([integer, integer]));
-export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
-export const openRunsSchema = v.object({
-  runs: v.array(
-    v.object({
-      id: v.string(),
-      workflow: v.string(),
-      version: integer,
-      subject: v.optional(v.string()),
-      agent: v.optional(v.string()),
-      /** How many of its calls have ended. */
-      settled: integer,
-      /** It has had an owner, and has not stepped aside. */
-      hasBegun: v.boolean(),
-      isMessage: flag,
-    }),
-  ),
-  next: v.optional(integer),
-});
-/** The oldest one-way message that has failed, and how many have. With `hasMore`, the count has stopped there. */
-export const failedMessagesSchema = v.optional(
-  v.object({ id: v.string(), workflow: v.string(), error: v.optional(bytes()), count: integer, hasMore: v.boolean() }),
-);
-export type FailedMessages = v.InferOutput<typeof failedMessagesSchema>;
-export const questionSchema = v.optional(bytes());
-/** The names of the workflows that live nodes define. */
-export const definedSchema = v.array(v.string());
-const heldAgent = v.pipe(
-  v.tuple([v.string(), integer]),
-  v.transform(([id, token]) => ({ id, token })),
-);
-/**
- * [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject,
- * whether keys are named, whether its input is a message].
- */
-const ownedRow = v.tuple([
-  v.string(),
-  v.string(),
-  integer,
-  integer,
-  integer,
-  v.optional(v.array(entryRow.schema)),
-  v.optional(integer),
-  v.optional(heldAgent),
-  v.optional(v.string()),
-  flag,
-  flag,
-]);
-export type OwnedRow = v.InferOutput<typeof ownedRow>;
-/** An event of `nodeTopic`: the id of a run that has changed, the run of a message, or the result of a call. */
-export const newsSchema = v.union([
-  v.string(),
-  ownedRow,
-  v.strictObject({ id: v.string(), token: integer, index: integer, entry: entryRow.schema }),
-]);
-export const ownedSchema = v.strictObject({ runs: v.array(ownedRow), next: v.optional(integer) });
-export type OwnedPage = v.InferOutput<typeof ownedSchema>;
-/**
- * [version, token, the node's token before it, agreed time, mark, whether keys are named], if the sender of a `claim` has
- * got the run.
- */
-export const claimedSchema = v.optional(
-  v.strictTuple([integer, integer, integer, v.number(), v.optional(integer), flag]),
-);
-/** The call that an agent's holder has claimed, or `none` if the agent has no open call. */
-export type NextCall = OwnedRow | 'none';
-const nextCall = v.optional(v.union([v.literal('none'), ownedRow]));
-/** [index of the first appended entry, new length of the journal, agreed time, the answer to `claim`]. */
-export const appendedSchema = v.strictTuple([integer, integer, v.number(), nextCall]);
 
 /** Returns the name under which a node owns the runs of its agents. They do not depend on its lease as a worker. */
 export const asHost = (node: string): string => `${node}/agents`;

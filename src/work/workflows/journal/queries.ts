@@ -6,18 +6,11 @@ import type { Value } from '../../../base/value.ts';
 import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
 import { activitiesOf } from './activity.ts';
-import {
-  asHost,
-  type Head,
-  isLargeValue,
-  isNote,
-  type JournalQuery,
-  maxWaitsShown,
-  type WholeEntry,
-} from './commands.ts';
+import { asHost, isLargeValue, isNote, type JournalQuery, maxWaitsShown, type WholeEntry } from './commands.ts';
 import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
 import { aheadOf, firstEntriesOf, isDropped, ownedRowOf } from './owners.ts';
 import { refused } from './refusals.ts';
+import type { Head } from './replies.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
 import { agentOf, findRun, isHalted, type Run, readRun, stateOf, subjectOf, unpackRun } from './rows/run.ts';

@@ -14,8 +14,9 @@ import {
   resultOf,
   waitsForItself,
 } from '../failures.ts';
-import { foundSchema, runTopic } from '../journal/commands.ts';
+import { runTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
+import { foundSchema } from '../journal/replies.ts';
 import { abandoned } from './attempts.ts';
 import type { OwnedRun } from './tenure.ts';
 import type { WideAbort } from './wide-abort.ts';

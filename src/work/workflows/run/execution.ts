@@ -5,14 +5,12 @@
  */
 
 import { ignorePromise, whenSettled } from '../../../base/catching.ts';
-import { encodeLarge, encodeValue } from '../../../base/encoding/codec.ts';
+import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
 import { HostLost, type RecalledCall, type RunControl } from '../../../base/forwarding.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { pause } from '../../../base/runtime/clock.ts';
-import type { OwnContext } from '../../../base/runtime/own-context.ts';
-import type { Value } from '../../../base/value.ts';
 import {
   calledInStep,
   decoded,
@@ -26,16 +24,25 @@ import {
   stepFailed,
   tooManyCalls,
 } from '../failures.ts';
-import { type Entry, type Head, isLargeValue, type Written } from '../journal/commands.ts';
+import { type Entry, isLargeValue, type Written } from '../journal/commands.ts';
+import type { Head } from '../journal/replies.ts';
 import { Attempts, noteAfterMs } from './attempts.ts';
-import { Children, type ParentRun } from './children.ts';
+import { Children } from './children.ts';
 import { ClientCode } from './client-control.ts';
 import { lossNote } from './core/crashes.ts';
 import { nextDelivery, plainEndOf, step } from './core/machine.ts';
 import type { Input, Opened, Output, Settled } from './core/messages.ts';
-import { type Activity, letsAgentSleep, type Occupation, occupationOf, parkingEntry } from './core/parking.ts';
+import {
+  type Activity,
+  letsAgentSleep,
+  type Occupation,
+  occupationOf,
+  parkingEntry,
+  refusalEntry,
+} from './core/parking.ts';
 import { type Gate, gates, isLevel, RunState } from './core/state.ts';
 import { CrashIsolation } from './crash-isolation.ts';
+import type { Hosted } from './hosted.ts';
 import { Jobs } from './jobs.ts';
 import { OwnJournal } from './own-journal.ts';
 import { recall } from './recall.ts';
@@ -43,23 +50,7 @@ import { RunClock } from './run-clock.ts';
 import { type Call, inRun, orLost, type Step, type Tenure } from './tenure.ts';
 import { WideAbort } from './wide-abort.ts';
 
-/** A run with its code, and what its host wants to hear of it. */
-export interface HostedRun extends ParentRun {
-  readonly code: (execution: Execution, input: Value) => unknown;
-  /** The asynchronous context in which the code and the undos start. */
-  readonly context: OwnContext;
-  /** Returns this node's estimate of the agreed date. */
-  readonly agreedNow: () => number;
-  /** Replaces `defaultStallMs`. The time begins anew if the code `isExcused` at its end. */
-  readonly stall?: { readonly ms: number; isExcused(): boolean } | undefined;
-  readonly onEntry?: ((entry: Entry) => void) | undefined;
-  /** Called when the code first rests. It gets the `ended` or `failing` entry if the code has ended and used nothing. */
-  readonly onFirstRest?: ((end: Written | undefined) => void) | undefined;
-  /** Called when the code has returned or continues as new. If it throws, the run fails. */
-  readonly beforeEnd?: ((end: Written) => Promise<void> | undefined) | undefined;
-  /** Called when the journal has ended, or continues as new. */
-  readonly onEnded: () => void;
-}
+export type HostedRun = Hosted<Execution>;
 
 /** Time for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take time. */
 export const defaultStallMs = 30_000;
@@ -257,11 +248,7 @@ export class Execution implements RunControl, Tenure {
   async #giveUp(found: StuckReason): Promise<void> {
     const why: StuckReason = this.#client === undefined ? found : { ...found, isServed: true };
     if (this.run.isDry) return this.run.onVerdict?.({ differs: why });
-    const holds = why.cause?.what === 'storage' && { holds: true as const };
-    // A replay needs the state that the first execution saw, so a message that has begun keeps its place.
-    const hasBegun = holds || this.state.entries.some(({ call }) => call !== undefined);
-    const aside = this.run.terms !== undefined && !hasBegun && { stepsAside: true as const };
-    await this.#journal.write({ kind: 'refused', value: encodeValue(why), ...holds, ...aside });
+    await this.#journal.write(refusalEntry(this.state, why, this.run.terms !== undefined));
     this.stop(new Error('This run is stuck.'));
   }
 

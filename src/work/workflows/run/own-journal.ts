@@ -13,9 +13,7 @@ import { type ErrorMessages, isRetryable, parseReply } from '../../../protocols/
 import { causeIn, isUnstorable, notOwner } from '../failures.ts';
 import {
   alwaysFits,
-  appendedSchema,
   type Entry,
-  entriesSchema,
   entryOf,
   isLargeValue,
   isNote,
@@ -25,6 +23,7 @@ import {
 } from '../journal/commands.ts';
 import { bytesOfMessages } from '../journal/messages/message.ts';
 import { accepted } from '../journal/refusals.ts';
+import { appendedSchema, entriesSchema } from '../journal/replies.ts';
 import type { Outcomes, Tenure } from './tenure.ts';
 
 /**

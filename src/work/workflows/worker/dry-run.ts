@@ -13,7 +13,7 @@ import type { Value } from '../../../base/value.ts';
 import { type CommandClient, ReadingClient, type StateReader, type Store } from '../../../protocols/store/store.ts';
 import { failureIn, stuckError } from '../failures.ts';
 import { flowOver } from '../flow/flow.ts';
-import { openRunsSchema } from '../journal/commands.ts';
+import { openRunsSchema } from '../journal/replies.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import type { PatchList } from '../patches.ts';
 import type { Verdict } from '../run/core/messages.ts';

@@ -3,8 +3,8 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { isExpected, parseReply, type Store } from '../../../protocols/store/store.ts';
-import { sharesSchema } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
+import { sharesSchema } from '../journal/replies.ts';
 import type { Execution } from '../run/execution.ts';
 import type { Definition } from './definitions.ts';
 

@@ -8,17 +8,9 @@
 import type { Value } from '../../../base/value.ts';
 import { type Following, parseReply, type Store } from '../../../protocols/store/store.ts';
 import { notOwner } from '../failures.ts';
-import {
-  asHost,
-  claimedSchema,
-  type Entry,
-  newsSchema,
-  nodeTopic,
-  type OwnedPage,
-  type OwnedRow,
-  ownedSchema,
-} from '../journal/commands.ts';
+import { asHost, type Entry, nodeTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
+import { claimedSchema, newsSchema, type OwnedPage, type OwnedRow, ownedSchema } from '../journal/replies.ts';
 import type { KeyScheme } from '../run/core/calls.ts';
 import type { Execution } from '../run/execution.ts';
 

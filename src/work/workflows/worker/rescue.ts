@@ -10,7 +10,8 @@ import { pause, type Timer } from '../../../base/runtime/clock.ts';
 import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { type Following, isExpected, parseReply, type Store } from '../../../protocols/store/store.ts';
 import { decoded, type StuckReason } from '../failures.ts';
-import { foundSchema, stuckTopic } from '../journal/commands.ts';
+import { stuckTopic } from '../journal/commands.ts';
+import { foundSchema } from '../journal/replies.ts';
 import { dryStallMs, type OpenRun, openRuns, type Replayed, type Replayer, readerOf } from './dry-run.ts';
 
 /** Events tell of stuck runs. This reading only makes up for one that was lost. Milliseconds. */

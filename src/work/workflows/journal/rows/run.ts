@@ -4,8 +4,9 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Dependent } from '../../../../base/run-scope.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Payer, type RowReader, shareOf } from '../../../../protocols/store/declare.ts';
-import { asHost, type Head } from '../commands.ts';
+import { asHost } from '../commands.ts';
 import type { Sender } from '../messages/message.ts';
+import type { Head } from '../replies.ts';
 import { heads, numbers, part } from './tables.ts';
 
 export interface Run {

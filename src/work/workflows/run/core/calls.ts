@@ -7,7 +7,8 @@
  */
 
 import { hash } from 'node:crypto';
-import type { Entry, Head } from '../../journal/commands.ts';
+import type { Entry } from '../../journal/commands.ts';
+import type { Head } from '../../journal/replies.ts';
 
 export interface KeyScheme extends Pick<Head, 'id'> {
   /** A number that sets the keys apart, if an earlier run may have had this id. */

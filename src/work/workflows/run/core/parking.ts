@@ -1,5 +1,7 @@
 /** Decides whether an execution can leave memory, and what must bring its run back. */
 
+import { encodeValue } from '../../../../base/encoding/codec.ts';
+import type { StuckReason } from '../../failures.ts';
 import { forEver, maxAwaited, pollMs, type Written } from '../../journal/commands.ts';
 import { isHalted, isLevel, type RunState } from './state.ts';
 
@@ -40,6 +42,15 @@ export function occupationOf(state: RunState, activity: Activity): Occupation {
   const canLeave = isReplayable(state, activity) && !isListening;
   if (steps === 'queued') return canLeave ? 'queued' : 'working';
   return canLeave ? 'resting' : 'pinned';
+}
+
+/** Returns the entry that gives a run back as stuck. */
+export function refusalEntry(state: RunState, why: StuckReason, isMessage: boolean): Written {
+  const holds = why.cause?.what === 'storage' && { holds: true as const };
+  // A replay needs the state that the first execution saw, so a message that has begun keeps its place.
+  const hasBegun = holds || state.entries.some(({ call }) => call !== undefined);
+  const aside = isMessage && !hasBegun && { stepsAside: true as const };
+  return { kind: 'refused', value: encodeValue(why), ...holds, ...aside };
 }
 
 /** Returns the entry that parks a run at `date`. `dueAt` is the date of its next timer or attempt. */
