@@ -1,7 +1,8 @@
 /** An agent that subscribes to a topic gets each item once and in order. */
+import { randomBytes } from 'node:crypto';
 import * as v from 'valibot';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { defineAgent, type Mesh, type SubscribeOptions } from '../../../src/index.ts';
+import { defineAgent, type Mesh, type MeshOptions, type SubscribeOptions } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 type Following = SubscribeOptions & { readonly topic: string; readonly action?: string };
@@ -33,9 +34,9 @@ const listed = (mesh: Mesh) => Array.fromAsync(mesh.streams.subscriptions({ onAb
 const warnings = (mesh: Mesh): string => mesh.health().findings.reduce((all, { found }) => `${all}\n${found}`, '');
 
 /** The topic 'news' is in the office, and the readers are there too or in the shop. */
-async function start(where: 'office' | 'shop') {
+async function start(where: 'office' | 'shop', ofShop: Pick<MeshOptions, 'coordination'> = {}) {
   const sim = await simulateMesh({
-    nodes: [{ logLevel: 'error' }, { mode: 'hybrid', zone: 'shop', logLevel: 'error' }],
+    nodes: [{ logLevel: 'error' }, { mode: 'hybrid', zone: 'shop', logLevel: 'error', ...ofShop }],
     seed: 1,
   });
   onTestFinished(() => sim.stop());
@@ -114,6 +115,22 @@ it('a shop subscribes while it is cut off, and its subscriptions end when it is 
   expect(await listed(office)).toEqual([]);
 });
 
+it('a shop that is full gets its items when it has room again', async () => {
+  const { sim, office, shop, publish, ada } = await start('shop', { coordination: { quotaBytes: 2 ** 20 } });
+  await ada.follow({ topic: 'news' });
+  // The last tenth of a quota is left to other nodes, so the node that delivers must be the one that fills it.
+  const ballast = office.streams.get('reader/shop/bob/ballast', { keepMs: Number.POSITIVE_INFINITY });
+  const fill = async (): Promise<never> => {
+    for (;;) await ballast.append(new Uint8Array(randomBytes(20_000)));
+  };
+  await expect(fill()).rejects.toMatchObject({ code: 'LIMIT_EXCEEDED' });
+  await publish([new Uint8Array(30_000), ...upTo(40)]);
+  expect(await listed(office)).toMatchObject([{ lag: 41 }]);
+  await ballast.delete();
+  await sim.advance(30_000);
+  expect(await ada.seen()).toEqual([30_000, ...upTo(40)]);
+});
+
 it('a subscription finds a topic whose kind gets its home later', async () => {
   const { sim, office, shop, publish, ada } = await start('office');
   await ada.followAll([...upTo(60).map((at) => `till/shop/${at}`), 'till/shop/sales']);
@@ -128,7 +145,7 @@ it('a subscription finds a topic whose kind gets its home later', async () => {
 it('a mistake fails the action, which then subscribes to nothing', async () => {
   const { office, ada } = await start('office');
   await expect(ada.follow({ topic: 'news', action: 'seen' })).rejects.toThrow('needs the name of an action');
-  await expect(ada.follow({ topic: 'news', from: 'end' as never })).rejects.toThrow('options of subscribe');
+  await expect(ada.follow({ topic: 'news', from: 'end' as never })).rejects.toThrow('one of now, start');
   await expect(ada.followAll(['news', ''])).rejects.toThrow('needs the name of a topic');
   expect(await listed(office)).toEqual([]);
 });

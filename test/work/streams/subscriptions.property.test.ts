@@ -165,6 +165,23 @@ it('each item runs once and in order, through repeats, deletions of the topic an
   fc.assert(property, { numRuns: runs(200) });
 });
 
+it('a restore that brings back a deleted agent brings back its subscription', () => {
+  const office = new Group();
+  const shop = new Side();
+  shop.act(1_000, (group) => group.subscribe());
+  shop.act(1_001, (group) => group.do({ kind: 'states.delete', id: agent }));
+  office.receive('', shop.group.posted);
+  office.publish([1]);
+  shop.restore(1);
+  shop.group.posted.length = 0;
+  shop.act(1_002, ({ machine }) => machine.skipTo(1_000_000));
+  office.receive('', shop.group.posted);
+  office.catchUp();
+  shop.group.receive('shop', office.posted);
+  shop.group.finish(1);
+  expect(shop.group.seen).toEqual([0, 1]);
+});
+
 const askOf = (token: number) => ({
   kind: 'ask',
   topic,

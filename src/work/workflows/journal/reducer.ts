@@ -52,7 +52,7 @@ import { bounce } from './messages/bounce.ts';
 import { deliverLetters, receive } from './messages/delivery.ts';
 import { releasePrefix } from './messages/post.ts';
 import { releaseSome, sendAtEnd, sendNow, stage } from './messages/send.ts';
-import { leaveSome, unsubscribePrefix } from './messages/subscriptions.ts';
+import { askAgain, askAgainPrefix, leaveSome, onAskAgain, unsubscribePrefix } from './messages/subscriptions.ts';
 import {
   advance,
   assign,
@@ -159,6 +159,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
 
   recovered(context: RowContext): void {
     if (context.features.reclaims) changing(context, doubtAllLocks);
+    askAgain(context);
   }
 
   lost(node: NodeId, epoch: number, context: RowContext): void {
@@ -199,6 +200,7 @@ function onNamedTimer(change: Change, key: string): void {
   else if (key.startsWith(spentPrefix)) change.rows.delete(spent, [subject]);
   else if (key.startsWith(releasePrefix)) releaseSome(change, subject);
   else if (key.startsWith(unsubscribePrefix)) leaveSome(change, Number(subject));
+  else if (key.startsWith(askAgainPrefix)) onAskAgain(change, subject);
   else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {

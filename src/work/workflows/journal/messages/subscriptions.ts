@@ -6,7 +6,7 @@
  */
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { type Payer, type RowReader, table } from '../../../../protocols/store/declare.ts';
+import { type Payer, type RowContext, type RowReader, table } from '../../../../protocols/store/declare.ts';
 import { stopAwaiting } from '../../../channels/rows.ts';
 import { type Change, maxRunsAtOnce } from '../rows/change.ts';
 import type { Run } from '../rows/run.ts';
@@ -23,9 +23,11 @@ export interface Subscription extends Omit<MessageOf<'ask'>, 'kind' | 'home'> {
 
 /** An agent's subscriptions are stored under a token, so that its deletion ends any number of them at once. */
 const lists = table<[agent: string], number>('journal.subscriber');
-const subscriptions = table<[list: number, topic: string], Subscription>('journal.subscription');
+type Key = [list: number, topic: string];
+const subscriptions = table<Key, Subscription>('journal.subscription');
 
 export const unsubscribePrefix = 'unsubscribe ';
+export const askAgainPrefix = 'ask ';
 
 const paidBy = (node: NodeId): Payer => ({ node, name: 'subscriptions' });
 
@@ -90,4 +92,21 @@ export function leaveSome(change: Change, list: number): void {
     postLeave(change, subscription);
   }
   leaveLater(change, list);
+}
+
+/** Has all subscriptions repeat their requests. A restored group may have some that their topics have seen leave. */
+export function askAgain({ rows, schedule, time }: RowContext, after?: Key): void {
+  const next = rows.first(subscriptions, [], { after });
+  if (next === undefined) return;
+  const [key, { node }] = next;
+  schedule({ at: time, key: askAgainPrefix + JSON.stringify(key), kind: 'timer' }, paidBy(node));
+}
+
+export function onAskAgain(change: Change, encodedKey: string): void {
+  const { rows, context } = change;
+  const key = JSON.parse(encodedKey) as Key;
+  const subscription = rows.get(subscriptions, key);
+  // The rows of a deleted agent stay for a moment, under a token that is no longer its own.
+  if (subscription !== undefined && rows.get(lists, [subscription.agent]) === key[0]) proceed(change, subscription);
+  askAgain(context, key);
 }
