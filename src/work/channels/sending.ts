@@ -43,7 +43,7 @@ export function lastPlace(rows: RowReader, channel: ChannelKey, { base }: Head):
   return { number, date, digest };
 }
 
-export function placeAt(rows: RowReader, channel: ChannelKey, { base }: Head, number: number): Place | undefined {
+function placeAt(rows: RowReader, channel: ChannelKey, { base }: Head, number: number): Place | undefined {
   if (number === base.number) return base;
   const row = rows.get(sent, [...channel, number]);
   return row && { number, date: row[1], digest: row[2] };
