@@ -1,6 +1,8 @@
 /** Calls, streams, errors and users' values between a node of release the last release and one of today. */
+
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import * as v from 'valibot';
 import { beforeAll, expect, it } from 'vitest';
 import { callKeyOf, generatedKey, withoutMark } from '../../src/base/access/owned-ids.ts';
 import * as today from '../../src/index.ts';
@@ -116,4 +118,26 @@ each("a client's generated key names the same run at the %s host, whichever node
     agents.get(till, 'a').sell(undefined, { idempotencyKey });
   const [present, released] = version === 'present' ? [host, caller] : [caller, host];
   expect([await sell(present, marked), await sell(released, withoutMark(marked))]).toEqual([1, 1]);
+});
+
+it('a released host leaves a message to an upgraded one, and goes on with plain calls', async () => {
+  const { host: present, caller: released } = await mixed('present', {
+    coordination: { validators: ['self'], durable: false },
+  });
+  const counterOf = (version: Version) =>
+    versions[version].defineAgent({
+      name: 'counter',
+      state: { sum: 0 },
+      actions: { add: ({ state }, more: number) => (state.sum += more) },
+      methods: { add: { input: v.pipe(v.number(), v.transform(Math.abs)) } },
+    });
+  const counter = counterOf('present');
+  const old = released.agents.host(counterOf('released')).get('a');
+  await old.add(1);
+  present.workflows.define('adding', (flow) => flow.call(counter, 'a').add(-10));
+  const run = await present.workflows.start('adding', undefined);
+  await expect.poll(() => present.workflows.list({ state: 'stuck' }), { timeout: 30_000 }).toHaveLength(1);
+  expect(await old.add(1)).toBe(2);
+  present.agents.host(counter);
+  expect(await run.result()).toBe(12);
 });

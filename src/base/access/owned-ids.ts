@@ -55,6 +55,9 @@ export const runIdOf = (agent: AgentId, method: string, key: string): string =>
 export const isRunOf = (reply: unknown, agent: AgentId, method: string): reply is string =>
   typeof reply === 'string' && reply.startsWith(`${agentInIds(agent)}/${short(method)}:`);
 
+/** Reports whether a run began as a message from another run, or as the item of a topic. */
+export const isMessageId = (id: string): boolean => id.endsWith('~m');
+
 /** Returns the `agentInIds` of a durable call, or undefined for another run. */
 export function agentOfRun(id: string): string | undefined {
   const slash = id.lastIndexOf('/');

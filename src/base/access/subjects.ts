@@ -24,7 +24,7 @@ export interface SubjectDataOptions extends SubjectOptions {
 
 /**
  * `key` is that of a task in its queue or of an entry in its map, or the name of an agent's list. A `message` is delayed,
- * or in a channel to another home, and is named by the run that it starts or answers.
+ * or in a channel to another home, and is named by the run that it starts or answers, or by its topic.
  */
 export interface SubjectItem {
   readonly type:

@@ -1,5 +1,5 @@
 /** The concerns about runs, queues and schedules. Pure. */
-import { agentOfRun } from '../../base/access/owned-ids.ts';
+import { agentOfRun, isMessageId } from '../../base/access/owned-ids.ts';
 import { few, plural } from '../text.ts';
 import { act, answerTo, approvalsOf, cancellingOf } from './actions.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
@@ -16,7 +16,8 @@ const aboutRun = (id: string): Concern['about'] => ({ sort: 'run', id });
 export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
   yield* runs.flatMap(questionsOf).slice(0, maxEach);
   for (const { id, reason: why, startedAt: since } of runs.filter(({ state }) => state === 'stuck').slice(0, maxEach)) {
-    const acts = [act('Resume', 'workflows resume', { id })];
+    // A message goes on by itself when code that fits arrives.
+    const acts = [isMessageId(id) ? cancellingOf(id) : act('Resume', 'workflows resume', { id })];
     yield { sort: 'stuck', what: `${id} is stuck`, why, since, acts, about: aboutRun(id) };
   }
   const waiting = runs.filter(({ state }) => state === 'waiting');

@@ -40,7 +40,7 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
 };
 
 /** Any member chooses names, and advice is pasted into a shell. */
-export const asWord = (name: string): string => (/^\w[\w./:-]*$/.test(name) ? name : 'NAME');
+export const asWord = (name: string): string => (/^\w[\w./:~-]*$/.test(name) ? name : 'NAME');
 
 const named = (nodes: readonly string[], nameOf: NameOf): string => nodes.map(nameOf).sort().join(', ');
 

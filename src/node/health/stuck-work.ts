@@ -23,6 +23,7 @@ import { inDeadlock } from '../../work/workflows/handles/delays.ts';
 import type { RunReader } from '../../work/workflows/handles/run-reader.ts';
 import type { FailedMessages } from '../../work/workflows/journal/replies.ts';
 import type { WorkflowStatus } from '../../work/workflows/workflows.ts';
+import { asWord } from './storage.ts';
 
 export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {
   readonly clock: Clock;
@@ -148,13 +149,10 @@ export class StuckWork {
 
 function ofFailedMessages({ id, error, count, hasMore }: NonNullable<FailedMessages>): Finding {
   const others = count > 1 ? ` and ${hasMore ? 'at least ' : ''}${count - 1} more have` : ' has';
-  const commands = `Run it again with: quorate workflows rerun ${quoted(id)}. Or dismiss it with: quorate workflows delete ${quoted(id)}.`;
+  const commands = `Run it again with 'quorate workflows rerun ${asWord(id)}', or dismiss it with 'quorate workflows delete ${asWord(id)}'.`;
   const why = failureIn(error).message.slice(0, maxErrorLength).toWellFormed();
   return warn('messages', printable(`message '${id}'${others} failed`), printable(`${commands} Its error: ${why}`));
 }
-
-/** A user may have chosen the key of an agent, so a command must quote its id for the shell. */
-const quoted = (id: string): string => `'${id.replaceAll("'", "'\\''")}'`;
 
 function ofGap({ agent, topic }: Gap): Finding {
   const found = printable(`agent '${agent}' has missed items of the topic '${topic}'`);

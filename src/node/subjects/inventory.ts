@@ -67,7 +67,7 @@ export class Inventory {
     if (!(await this.home.store.client.supports('messages', this.options))) return;
     for await (const [key] of this.things('message')) {
       const found = await this.message(key);
-      if (found !== undefined) yield { item: { type: 'message', name: found.run, key }, isOwn: true };
+      if (found !== undefined) yield { item: { type: 'message', name: found.name, key }, isOwn: true };
     }
   }
 

@@ -104,6 +104,8 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.read'), ...asRead, after: whole(), until: whole() }),
   v.strictObject({ kind: v.literal('channels.cursor'), source }),
   v.strictObject({ kind: v.literal('channels.held') }),
+  /** A page of the messages that are delayed beyond this date. */
+  v.strictObject({ kind: v.literal('channels.delayed'), date: whole(), after: v.optional(whole()) }),
   v.strictObject({ kind: v.literal('channels.units'), after: v.optional(name) }),
   v.strictObject({ kind: v.literal('channels.losses'), after: v.optional(v.strictTuple([home, lossKind])) }),
 ]);

@@ -16,6 +16,8 @@ import { epochOf } from './history.ts';
 import { cursors, heads, held, heldByAge, heldCount, losses, noParcel, parcels, sent } from './rows.ts';
 import { lastPlace } from './sending.ts';
 
+const maxScanned = 1_000;
+
 export function answerTo(query: ChannelQuery, rows: RowReader): Value {
   switch (query.kind) {
     case 'channels.get':
@@ -30,6 +32,8 @@ export function answerTo(query: ChannelQuery, rows: RowReader): Value {
       const [unit, since] = rows.first(heldByAge, [])?.[1] ?? [];
       return unit === undefined ? undefined : { backlog: rows.get(heldCount, []), unit, since };
     }
+    case 'channels.delayed':
+      return pageOfDelayed(rows, query);
     case 'channels.units':
       return unitsAfter(rows, query.after).take(pageSize).toArray();
     case 'channels.losses':
@@ -65,6 +69,21 @@ function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }):
     if (gapUntil !== undefined) break;
   }
   return page;
+}
+
+/** Only the check of a deploy asks this, so delayed messages have no index. */
+function pageOfDelayed(rows: RowReader, { date, after = 0 }: ChannelQuery & { kind: 'channels.delayed' }): Value {
+  const messages: Value[] = [];
+  let room = batchBytes;
+  let next: number | undefined;
+  for (const [[id], { message, delay }] of rows.range(parcels, [], { after: [after] }).take(maxScanned)) {
+    next = id;
+    if (delay === undefined || delay[1] <= date) continue;
+    messages.push(message);
+    room -= encodeValue(message).length;
+    if (room <= 0) break;
+  }
+  return { messages, next };
 }
 
 const bytesOf = (value: Value): number =>

@@ -35,7 +35,7 @@ export const queries = v.variant('kind', [
 export type Command = v.InferOutput<typeof commands>;
 export type Query = v.InferOutput<typeof queries>;
 
-export const messageSchema = v.optional(v.object({ run: v.string(), value: v.optional(bytes()) }));
+export const messageSchema = v.optional(v.object({ name: v.string(), value: v.optional(bytes()) }));
 
 /** `sparedKind` has work that goes on, because the sender of the command is not among its hosts. */
 export const progressSchema = v.object({ isDone: v.boolean(), sparedKind: v.optional(v.string()) });

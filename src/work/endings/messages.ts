@@ -10,20 +10,28 @@ export function messageOf(rows: RowReader, subject: string, id: string): Message
   return parcel?.subject === subject ? (parcel.message as Message) : undefined;
 }
 
-/** Returns what an export shows of a message: the run that it starts or answers, and its input or result. */
+/** Returns what an export shows of a message: the run that it starts or answers, or its topic, and its value. */
 export function contentOf(message: Message | undefined) {
-  if (message?.kind === 'call') return { run: message.id, value: message.input };
-  return message?.kind === 'result' ? { run: message.id, value: message.value } : undefined;
+  if (message?.kind === 'item') return { name: message.topic, value: message.input };
+  if (message?.kind === 'call') return { name: message.id, value: message.input };
+  return message?.kind === 'result' ? { name: message.id, value: message.value } : undefined;
+}
+
+function endsOf(message: Message): readonly string[] {
+  if (message.kind === 'call') return [message.sender.agent ?? message.sender.run, message.agent];
+  if (message.kind === 'result') return [message.id, message.caller];
+  return message.kind === 'item' ? [message.topic, message.agent] : [];
 }
 
 /** Only its hosts may erase the messages from and to a kind that names them. */
 export function erase({ rows, client }: RowCommandContext, subject: string, id: string): Answer {
   const message = messageOf(rows, subject, id);
-  if (message?.kind !== 'call' && message?.kind !== 'result') return done();
-  const caller = message.kind === 'call' ? (message.sender.agent ?? message.sender.run) : message.caller;
-  const kind = [message.id, caller].map(kindAbove).find((one) => hostsOfKind(rows, one)?.includes(client) === false);
+  if (message === undefined) return done();
+  const kind = endsOf(message)
+    .map(kindAbove)
+    .find((one) => hostsOfKind(rows, one)?.includes(client) === false);
   if (kind !== undefined) return refused('NOT_PERMITTED', { reason: 'not-a-host', kind });
-  stopAwaiting(rows, message.id);
+  if (message.kind === 'call') stopAwaiting(rows, message.id);
   eraseMessage(rows, id);
   return done();
 }

@@ -1,6 +1,7 @@
 /** Failures of a run: their form in the journal, and the errors that its code and the callers of `result` get. */
 
 import * as v from 'valibot';
+import { isMessageId } from '../../base/access/owned-ids.ts';
 import { decodeLarge, encodePayload } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
@@ -301,8 +302,9 @@ export function stuckError({ id, workflow, state }: Ended, reason: Value): Quora
     const text = `Run '${id}' cannot continue: ${describeConflict({ ...conflict })} The run then goes on by itself.`;
     return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, patch });
   }
-  if (misfit !== undefined) {
-    const text = `Run '${id}' cannot begin. Deploy code that takes its message, and it goes on. Or cancel it. ${misfit}`;
+  if (misfit !== undefined || (call === 0 && isMessageId(id))) {
+    const why = misfit ?? `Its agent has no action '${was}'.`;
+    const text = `Deploy code that takes the message '${id}', and it goes on. Or cancel it. ${why}`;
     return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, reason: 'invalid-message' });
   }
   if (call === 0) {

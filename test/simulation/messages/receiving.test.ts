@@ -25,6 +25,7 @@ const ledgerWith = (options: object = {}, broken = new Set<unknown>()) =>
     queries: { all: ({ state }) => state.items },
     ...options,
   });
+const quiet = { debug() {}, info() {}, warn() {}, error() {} };
 const ledger = ledgerWith();
 const onlyNumbers = { methods: { add: { input: v.number() } } };
 
@@ -85,7 +86,7 @@ it('a message waits for its kind, for an agent that can start and for its method
   expect((await findings()).join()).toMatch(/wakes: .*No database/);
   const add = ({ state }: { state: { items: unknown[] } }, item: unknown) => state.items.push(item);
   deploy({ actions: { add }, metadata: () => ({ isLedger: true }) });
-  expect(await findings()).toEqual([expect.stringMatching(/no durable method 'mark'/)]);
+  expect(await findings()).toEqual([expect.stringMatching(/no action 'mark'/)]);
   expect((await mesh.agents.find({ kind: 'ledger', custom: { isLedger: true } })).agents).toHaveLength(1);
   await mesh.workflows.get(`${(await open())[0]?.id}`).cancel();
   expect(await items()).toEqual([1]);
@@ -118,9 +119,9 @@ it('a failed message stays, and health names it, until it is run again or delete
   const [first = ''] = await findings(120_000);
   expect(first).toMatch(/^messages: .* and 1 more have failed.*Cannot add 1/);
   broken.clear();
-  await mesh.workflows.get(`${/workflows rerun '(.*?)'/.exec(first)?.[1]}`).rerun();
+  await mesh.workflows.get(`${/workflows rerun (.*?)'/.exec(first)?.[1]}`).rerun();
   const [second = ''] = await findings();
-  await mesh.workflows.get(`${/workflows delete '(.*?)'/.exec(second)?.[1]}`).delete();
+  await mesh.workflows.get(`${/workflows delete (.*?)'/.exec(second)?.[1]}`).delete();
   expect([await findings(), await items()]).toEqual([[], [3, 1]]);
 });
 
@@ -166,4 +167,30 @@ it.each([
     await sendAll(from, [from], subject);
   await running.signal('go');
   expect((await items()).slice(2)).toEqual(expected);
+});
+
+it('the check of a deploy tries delayed messages', async () => {
+  await using scene = await office();
+  const { mesh, deploy, agent } = scene;
+  deploy();
+  await agent('a', ({ send }) => send(ledger, 'all').add('one', { delayMs: 60_000 })).run();
+  const check = (options: object) => checkDeploy(mesh, (next: Mesh) => void next.agents.host(ledgerWith(options)));
+  expect(await check({})).toMatchObject({ runs: 1, broken: 0 });
+  expect((await check(onlyNumbers)).problems[0]?.message).toMatch('Expected number');
+  expect((await check({ actions: { other() {} } })).problems[0]?.message).toMatch("no action 'add'");
+});
+
+it('a message whose step finds no room goes on when there is some', async () => {
+  await using scene = await probing({ nodes: [{ coordination: { quotaBytes: 2 ** 20 }, logger: quiet }] });
+  const { sim, mesh, probe, codes, agent, runsOf } = scene;
+  await mesh.coordination.map('ballast').set('a', 'a'.repeat(800_000));
+  codes['b'] = async ({ flow, state }) => {
+    state.count = (await flow.step('grow', () => 'b'.repeat(850_000))).length;
+  };
+  await agent('a', ({ send }) => send(probe, 'b').run()).run();
+  await sim.advance(120_000);
+  expect(await runsOf('b')).toMatchObject([{ state: 'running' }]);
+  await mesh.coordination.map('ballast').delete('a');
+  await sim.advance(120_000);
+  expect(await mesh.agents.get(probe, 'b').count()).toBe(850_000);
 });

@@ -41,7 +41,7 @@ export interface Receiver {
   readonly policy?: Pick<CallPolicy, 'admit'> | undefined;
 }
 
-type Verdict = { readonly value: unknown; readonly misfit?: undefined } | { readonly misfit: string };
+export type Verdict = { readonly value: unknown; readonly misfit?: undefined } | { readonly misfit: string };
 
 const never = (): Promise<never> => new Promise(() => undefined);
 
@@ -66,7 +66,7 @@ export async function admit(receiver: Receiver, execution: Execution, flow: Flow
   });
 }
 
-async function checkInput({ config, agent, method }: Receiver, message: unknown): Promise<Verdict> {
+export async function checkInput({ config, agent, method }: Receiver, message: unknown): Promise<Verdict> {
   const { methods } = config.metadata as { methods?: Record<string, { input?: StandardSchemaV1 }> };
   const schema = methods?.[method]?.input;
   if (schema === undefined) return { value: message };

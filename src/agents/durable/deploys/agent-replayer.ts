@@ -29,7 +29,7 @@ import type { AgentContext } from '../../api/factory.ts';
 import { drafts, Memory } from '../../shared/instance/memory.ts';
 import type { AgentFeatures, PlainContext } from '../../shared/kinds/context.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
-import { admit } from '../calls/admission.ts';
+import { admit, checkInput } from '../calls/admission.ts';
 import { changesIn, newDraft } from '../calls/drafts.ts';
 import { ReadOnlyRecord } from './read-only-record.ts';
 
@@ -79,7 +79,8 @@ export class AgentReplayer implements Replayer {
     }
   }
 
-  async replay(run: RunToReplay, options: DryRunOptions): Promise<Replayed> {
+  /** With `delayed`, the run is a message with this input, and has no journal yet. */
+  async replay(run: RunToReplay, options: DryRunOptions, delayed?: { readonly input: unknown }): Promise<Replayed> {
     const id = run.agent as AgentId;
     const kind = this.kinds.get(kindOfId(id));
     if (kind === undefined) return { problem: cannotWake(id, 'This process no longer defines its kind.') };
@@ -103,6 +104,11 @@ export class AgentReplayer implements Replayer {
       const method = run.workflow.slice(name.length + 1);
       const code = durableCodeOf(findMethod(handler, method));
       if (code === undefined) return { problem: problemIn(run, { differs: { call: 0, was: method } }) };
+      const receiver = { config: kind.config, agent: id, method };
+      if (delayed !== undefined) {
+        const { misfit } = await checkInput(receiver, delayed.input);
+        return { problem: misfit && problemIn(run, { differs: { call: 0, was: '', misfit } }) };
+      }
       // The calls that are queued before this one will have changed the state, so only a message's input can be tried.
       if (!run.hasBegun && !run.isMessage) return {};
       let execution: Execution | undefined;
@@ -110,9 +116,7 @@ export class AgentReplayer implements Replayer {
       const context = drafts.run(draft, () => new OwnContext());
       const call = async (flow: never, stored: never, self: Execution): Promise<unknown> => {
         execution = self;
-        const input = run.isMessage
-          ? await admit({ config: kind.config, agent: id, method }, self, flow, stored)
-          : stored;
+        const input = run.isMessage ? await admit(receiver, self, flow, stored) : stored;
         // Code in a client checks its input itself.
         return run.hasBegun || this.isForwarded(run) ? code.call(handler, flow, input) : undefined;
       };

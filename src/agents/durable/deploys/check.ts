@@ -1,11 +1,14 @@
 /** Checks the code of this process against the open runs and the stored states of a mesh. It only reads. */
 
+import * as v from 'valibot';
 import type { OpenInClient } from '../../../base/forwarding.ts';
 import { Semaphore } from '../../../base/runtime/semaphore.ts';
 import { done } from '../../../protocols/store/declare.ts';
 import { isRetryable, parseReply, type StateReader, type Store } from '../../../protocols/store/store.ts';
 import { reportAbsent } from '../../../work/homes/listing.ts';
 import { homeOption, rootName } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import { type MessageOf, message as messageSchema } from '../../../work/workflows/journal/messages/message.ts';
 import { foundSchema, listSchema } from '../../../work/workflows/journal/replies.ts';
 import { standInWorkflow } from '../../../work/workflows/journal/stand-in-commands.ts';
 import { ignoresPatch } from '../../../work/workflows/patches.ts';
@@ -58,6 +61,8 @@ export async function check(
     onProgress?.({ ...counts });
   }
 
+  const skip = (name: string): void => void skipped.set(name, (skipped.get(name) ?? 0) + 1);
+
   async function checkRules(root: StateReader): Promise<void> {
     for (const [name, { config }] of agents.kinds) {
       if (config.home === undefined) continue;
@@ -84,7 +89,7 @@ export async function check(
       // A rerun has the outcomes of its original before any node has begun it.
       const hasBegun = run.hasBegun || run.settled > 0;
       const replayed = await code?.replay({ ...run, hasBegun }, { reader, signal, stallMs: dryStallMs });
-      if (replayed === undefined || replayed.isUnknown) skipped.set(name, (skipped.get(name) ?? 0) + 1);
+      if (replayed === undefined || replayed.isUnknown) skip(name);
       else
         count(
           'runs',
@@ -93,6 +98,16 @@ export async function check(
         );
     });
     for (const id of unlisted) if (await isOpen(reading, id)) undoing += 1;
+    if (only === undefined) {
+      await forEach(delayedCalls(reading), failed, signal, async ({ id, agent, method, input }) => {
+        const name = `${kindAbove(agent)}.${method}`;
+        const run = { id, workflow: name, agent, version: 0, hasBegun: false };
+        if (!agents.defines(run) || (agents.isForwarded(run) && !openInClient)) return skip(name);
+        const delayed = { input: await reading.client.loadValue(input) };
+        const { problem } = await agents.replay(run, { reader, signal, stallMs: dryStallMs }, delayed);
+        count('runs', { id, name }, problem);
+      });
+    }
     if (openOnly) return;
     for await (const name of storedKinds(reading)) if (!agents.kinds.has(name)) skippedKinds.add(name);
     for (const name of agents.kinds.keys()) {
@@ -129,6 +144,16 @@ async function possiblyUndoing({ client }: Store): Promise<Set<string>> {
       for (const { id } of runs) ids.add(id);
   }
   return ids;
+}
+
+const delayedSchema = v.object({ messages: v.array(messageSchema), next: v.optional(v.number()) });
+
+/** A group that lacks messages refuses the query, and has none. */
+async function* delayedCalls({ client, clock }: Store): AsyncGenerator<MessageOf<'call'>, void> {
+  const query = { kind: 'channels.delayed', date: Math.floor(clock.wallNow()) };
+  if (!(await client.query(query)).ok) return;
+  for await (const { messages } of client.pages(query, delayedSchema, ({ next }) => next))
+    yield* messages.filter((message) => message.kind === 'call');
 }
 
 async function isOpen({ client }: Store, id: string): Promise<boolean> {

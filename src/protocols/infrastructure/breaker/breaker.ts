@@ -21,6 +21,7 @@ export interface BreakerOptions {
   /**
    * The id of the protected agent, or criteria. Each matching agent has its own state. A sleeping agent is matched by
    * its id, kind and capabilities. If the criteria also name other fields, it is woken first.
+   * A message of `send` or `flow.call` meets the breakers of its receiver's host, and waits while one is open.
    */
   readonly agent: AgentId | Criteria;
   /** Protects only calls of this method, also those made with `start`. Default: all methods, counted together. */

@@ -67,6 +67,7 @@ export interface RateLimiterOptions {
    * A sleeping agent is matched by its id, kind and capabilities. If the criteria also name other fields, it is woken
    * first. The repeat of a durable call under the same key takes no further token on the same node. The validators'
    * nodes make the calls of alarms and schedules, and a client's node makes its calls, so create the limit there too.
+   * A message of `send` or `flow.call` meets the limits of its receiver's host, and always waits for them.
    */
   readonly agent?: AgentId | Criteria | undefined;
   /** Limits only calls of this method, also those made with `start`. Default: all methods. */

@@ -1,6 +1,6 @@
 /** Finds the delays of the runs in one status or one page of a list. It asks nothing twice, and reads no journal. */
 
-import { agentOfRun } from '../../../base/access/owned-ids.ts';
+import { agentOfRun, isMessageId } from '../../../base/access/owned-ids.ts';
 import { ignoring } from '../../../base/catching.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
@@ -11,7 +11,6 @@ import { askMs, stored, type WaitGraph } from '../deadlocks/graph.ts';
 import { decoded, failureIn, stuckError } from '../failures.ts';
 import { type Activity, activitiesSchema } from '../journal/activity.ts';
 import { maxActivities } from '../journal/commands.ts';
-import { isMessageId } from '../journal/messages/message.ts';
 import { accepted } from '../journal/refusals.ts';
 import { definedSchema, foundSchema, type Head, versionsSchema } from '../journal/replies.ts';
 import { isApproval } from '../journal/rows/questions.ts';

@@ -3,6 +3,7 @@
 import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import type { JournalQuery } from './commands.ts';
+import { messageMark } from './messages/message.ts';
 import { isDropped } from './owners.ts';
 import { hasSentInput, isOutOfQueue, type Run, readRun } from './rows/run.ts';
 import { halted, open } from './rows/tables.ts';
@@ -34,7 +35,7 @@ export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'j
         agent,
         settled,
         hasBegun,
-        ...(hasSentInput(run) && { isMessage: true }),
+        ...(hasSentInput(run) && { workflow: workflow + messageMark, isMessage: true }),
       });
       room -= 128 + Buffer.byteLength(id + workflow + (subject ?? '') + (agent ?? ''));
     }

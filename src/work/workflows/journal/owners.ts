@@ -17,11 +17,12 @@ import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts
 import { timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import { forEver, maxToldBytes, nodeTopic, pollMs, runTopic, type Written } from './commands.ts';
+import { messageMark } from './messages/message.ts';
 import { postResult } from './messages/post.ts';
 import { keep } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';
-import { firstInInbox, moveInboxes } from './rows/inboxes.ts';
+import { firstInInbox, moveInboxes, stepAside } from './rows/inboxes.ts';
 import { hasLine, joinLine } from './rows/lines.ts';
 import {
   agentOf,
@@ -117,6 +118,8 @@ export function lose(change: Change, run: Run, kind: Loss): void {
 /** Removes the owner of a run. */
 export function release(change: Change, run: Run): void {
   if (run.agent !== undefined) {
+    // A host that knows no messages states no version, and cannot say that the one which it refuses steps aside.
+    if (run.refusal !== undefined && run.version === 0) stepAside(change.rows, run);
     run.owner = undefined;
     change.agents.add(run.agent);
     return;
@@ -232,7 +235,8 @@ export function firstEntriesOf(rows: RowReader, run: Run, maxBytes = Number.POSI
 
 /** Returns an `OwnedRow`, which ends with its last field that is set. */
 export function ownedRowOf(run: Run, first: Value): Value {
-  const { id, workflow, version, token, length, subject } = run;
+  const { id, version, token, length, subject } = run;
+  const workflow = hasSentInput(run) ? run.workflow + messageMark : run.workflow;
   const mark = run.isMarked ? run.number : undefined;
   const held = run.agent === undefined ? undefined : [run.agent, run.hold];
   const flags = [run.hasNamedKeys || undefined, hasSentInput(run) || undefined];

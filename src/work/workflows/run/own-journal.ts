@@ -228,6 +228,8 @@ export class OwnJournal {
       if (aborted) this.#replaceQueue(this.#queue.filter((entry) => messagesIn(entry) === undefined));
       return aborted;
     }
+    // The run of a message has no caller at hand who could resume it, so it waits as well.
+    if (this.#tenure.run.terms !== undefined && !this.#tenure.halted.aborted) return false;
     if (!isUnstorable(error)) return false;
     // The end of a durable call carries its agent's state, and that of an optimistic run builds on the results before it.
     const hasLoad = this.#tenure.isOfAgent || this.#queue.some(isEarly);

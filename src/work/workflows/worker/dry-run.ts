@@ -13,6 +13,7 @@ import type { Value } from '../../../base/value.ts';
 import { type CommandClient, ReadingClient, type StateReader, type Store } from '../../../protocols/store/store.ts';
 import { failureIn, stuckError } from '../failures.ts';
 import { flowOver } from '../flow/flow.ts';
+import { unmarked } from '../journal/messages/message.ts';
 import { openRunsSchema } from '../journal/replies.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import type { PatchList } from '../patches.ts';
@@ -62,7 +63,8 @@ export const dryStallMs = 1_000;
 
 export async function* openRuns(client: CommandClient, only?: 'stuck' | 'parked'): AsyncGenerator<OpenRun, void> {
   const query = { kind: 'journal.open', ...(only && { only }) };
-  for await (const { runs } of client.pages(query, openRunsSchema, ({ next }) => next)) yield* runs;
+  for await (const { runs } of client.pages(query, openRunsSchema, ({ next }) => next))
+    yield* runs.map((run) => (run.isMessage ? { ...run, workflow: unmarked(run.workflow) } : run));
 }
 
 export const readerOf = ({ home, client }: Pick<Store, 'home' | 'client'>): StateReader => ({

@@ -9,6 +9,7 @@ import type { Value } from '../../../base/value.ts';
 import { type Following, parseReply, type Store } from '../../../protocols/store/store.ts';
 import { notOwner } from '../failures.ts';
 import { asHost, type Entry, nodeTopic } from '../journal/commands.ts';
+import { unmarked } from '../journal/messages/message.ts';
 import { accepted } from '../journal/refusals.ts';
 import { claimedSchema, newsSchema, type OwnedPage, type OwnedRow, ownedSchema } from '../journal/replies.ts';
 import type { KeyScheme } from '../run/core/calls.ts';
@@ -197,7 +198,8 @@ export class OwnedRuns {
     return pages;
   }
 
-  #beginRow([id, workflow, version, token, , entries, mark, agent, subject, named, isMessage]: OwnedRow): void {
+  #beginRow([id, name, version, token, , entries, mark, agent, subject, named, isMessage]: OwnedRow): void {
+    const workflow = isMessage ? unmarked(name) : name;
     this.begin(
       { id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject, isMessage },
       entries,

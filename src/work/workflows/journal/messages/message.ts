@@ -107,7 +107,9 @@ export type MessageOf<Kind extends Message['kind']> = Extract<Message, { kind: K
 export const messageIdOf = (agent: string, method: string, origin: readonly (string | number)[], home = ''): string =>
   `${runIdOf(agent, method, JSON.stringify(origin))}${home === '' ? '' : 'h'}~m`;
 
-export const isMessageId = (id: string): boolean => id.endsWith('~m');
+/** Follows the workflow of a message where hosts read it. One that would not check the message finds no such action. */
+export const messageMark = ' (needs a newer host)';
+export const unmarked = (workflow: string): string => workflow.slice(0, -messageMark.length);
 
 /** Any member can claim to deliver for a home. The mark keeps it from taking the id of a message within the root. */
 export const isFromHome = (id: string): boolean => id.endsWith('h~m');
