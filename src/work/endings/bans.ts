@@ -2,8 +2,8 @@
 import * as v from 'valibot';
 import { decodeValue } from '../../base/encoding/codec.ts';
 import { decodedAs, name, type RowCommandContext } from '../../protocols/store/declare.ts';
+import { bans } from '../ended-work.ts';
 import { bansTopic, type EndCommand } from './commands.ts';
-import { bans } from './rows.ts';
 
 export const banPrefix = 'ban/';
 

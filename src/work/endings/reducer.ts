@@ -17,12 +17,12 @@ import {
   since,
 } from '../../protocols/store/declare.ts';
 import type { Sent } from '../../protocols/store/store.ts';
+import { bans, type Ending, endings, isOfEndedWork, type Piece, precedes } from '../ended-work.ts';
 import { isOnlyFor, nextAlarm, ringOf } from '../schedules/alarm-subjects.ts';
 import { schedules } from '../schedules/store.ts';
 import { findRun, type Run } from '../workflows/journal/rows/run.ts';
 import { type Command, commands, type Query, queries, type Scope } from './commands.ts';
 import { contentOf, erase, messageOf } from './messages.ts';
-import { bans, type Ending, endings, isOfEndedWork, type Piece, precedes } from './rows.ts';
 
 const piecesAtOnce = 32;
 /** The pause before a piece is tried again that could not end yet. */

@@ -5,11 +5,11 @@
  */
 import type { TaskCommand } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import { type Answer, type GuardContext, type RowReader, refused } from '../../protocols/store/declare.ts';
+import { bans, endings, precedes } from '../ended-work.ts';
 import { isOnlyFor, ringOf, setterOf } from '../schedules/alarm-subjects.ts';
 import type { ScheduleCommand } from '../schedules/commands.ts';
 import type { JournalCommand } from '../workflows/journal/commands.ts';
 import { findRun } from '../workflows/journal/rows/run.ts';
-import { bans, endings, precedes } from './rows.ts';
 
 interface NewWork {
   readonly subject?: string | undefined;

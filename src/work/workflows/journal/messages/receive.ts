@@ -3,7 +3,7 @@
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowReader } from '../../../../protocols/store/declare.ts';
-import { isOfEndedWork } from '../../../endings/rows.ts';
+import { isOfEndedWork } from '../../../ended-work.ts';
 import { hostsOfKind, kindAbove } from '../../../host-rules.ts';
 import { end, enqueue } from '../owners.ts';
 import { forget } from '../retention.ts';

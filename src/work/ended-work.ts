@@ -1,11 +1,9 @@
 /**
  * An *ending* is the point in a home's log before which all work of a subject is over. A *ban* also refuses what comes
- * after that point.
+ * after that point. The folder `endings` writes these rows, and the journal reads them when a message arrives.
  */
-import type { NodeId } from '../../base/identity/node-id.ts';
-import { type RowContext, table, timeOfDate } from '../../protocols/store/declare.ts';
-import type { Run } from '../workflows/journal/rows/run.ts';
-import type { Scope } from './commands.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import { type RowContext, table, timeOfDate } from '../protocols/store/declare.ts';
 
 interface Point {
   /** Higher than the number of each earlier run, task and call of an alarm. */
@@ -27,12 +25,15 @@ export interface Ending extends Point {
   dueAt: number;
 }
 
-export const endings = table<[subject: string, scope: Scope], Ending>('endings.ending');
+export const endings = table<[subject: string, scope: 'unstored' | 'open' | 'all'], Ending>('endings.ending');
 /** `bannedAt` is that of the ledger's entry, and tells a new ban from a second copy of this one. */
 export const bans = table<[subject: string], Point & { readonly bannedAt: number }>('endings.ban');
 
 /** Returns whether a run began before a point, or its parent did. */
-export const precedes = (run: Run, { token }: Point): boolean => (run.parent ?? run.number) < token;
+export const precedes = (
+  run: { readonly number: number; readonly parent: number | undefined },
+  { token }: Point,
+): boolean => (run.parent ?? run.number) < token;
 
 /** Returns whether a subject's work that began at this date, in any home, has been ended in this one. */
 export function isOfEndedWork(context: RowContext, subject: string, since: number | undefined): boolean {
