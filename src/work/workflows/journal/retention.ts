@@ -53,8 +53,9 @@ export function keep(change: Change, run: Run): void {
 /** Asks whether the dependent of a run has ended. The pauses double, so a year of absence leaves about 20 inquiries. */
 function inquire(change: Change, run: Run, dependent: Dependent): void {
   const { time, letters } = change;
+  const { id, subject } = run;
   const from = run.home as string;
-  letters.push(letterOf(run, { kind: 'inquiry', id: run.id, dependent, from }, { from, to: dependent.home }));
+  letters.push(letterOf(run, { kind: 'inquiry', id, subject, dependent, from }, { from, to: dependent.home }));
   unschedule(change, run);
   keepUntil(change, run, time + Math.max(inquiryMs, time - timeOf(change, run.lastAt)));
 }

@@ -32,10 +32,11 @@ export function keepFor(change: Change, run: Run, { dependent, home }: KeptFor):
   setDependent(change, run, dependent);
 }
 
-export function receiveInquiry(change: Change, { id, dependent, from }: MessageOf<'inquiry'>, node: NodeId): void {
+export function receiveInquiry(change: Change, inquiry: MessageOf<'inquiry'>, node: NodeId): void {
+  const { id, subject, dependent, from } = inquiry;
   if (isOpen(change, dependent)) return;
   const route = { from: dependent.home, to: from };
-  change.letters.push({ message: { kind: 'waiver', id, dependent }, route, node, name: 'waivers' });
+  change.letters.push({ message: { kind: 'waiver', id, subject, dependent }, route, node, name: 'waivers' });
 }
 
 /** Lets the usual retention apply to a run, unless a later dependent has taken the place of this one. */

@@ -86,8 +86,8 @@ export const message = v.variant('kind', [
   }),
   v.strictObject({ kind: v.literal('cancel'), id: name, agent }),
   /** The home `from` asks whether a dependent has ended. If it has, the answer is a `waiver` (`dependents.ts`). */
-  v.strictObject({ kind: v.literal('inquiry'), id: name, dependent, from: homeName }),
-  v.strictObject({ kind: v.literal('waiver'), id: name, dependent }),
+  v.strictObject({ kind: v.literal('inquiry'), id: name, subject: v.optional(name), dependent, from: homeName }),
+  v.strictObject({ kind: v.literal('waiver'), id: name, subject: v.optional(name), dependent }),
   ...topicRequest.options,
   /** The topic in `home` answers the request that had this `after`. */
   v.strictObject({
