@@ -61,8 +61,6 @@ export interface Addressed {
   readonly method: string;
   readonly message: unknown;
   readonly options?: object | undefined;
-  /** The sender has the kind's definition, and that names no home. */
-  readonly livesInRoot?: boolean | undefined;
   /** Why the schema in the sender's definition refuses the message, if it does. The promise never rejects. */
   readonly misfit?: Error | Promise<Error | undefined> | undefined;
   /** A few letters by which code that recalls its journal finds this message again. */

@@ -282,7 +282,6 @@ describe('a home that is not there', () => {
 it.each(['byKey', 'spread'] as const)('a message waits for the first host of a kind that lives %s', async (home) => {
   const sign = defineAgent({
     name: 'sign',
-    home,
     state: { texts: [] as string[] },
     actions: { show: ({ state }, text: string) => state.texts.push(text) },
     queries: { texts: ({ state }) => state.texts },
@@ -301,7 +300,7 @@ it.each(['byKey', 'spread'] as const)('a message waits for the first host of a k
   await root.agents.host(office).get('main').greet();
   await sim.advance(10_000);
   expect(root.health().channels).toMatchObject([{ backlog: 2, why: expect.stringContaining('no host of the kind') }]);
-  const signs = shop.agents.host(sign);
+  const signs = shop.agents.host(sign, { home });
   await sim.advance(15_000);
   expect(await signs.get('shop/1').texts()).toEqual(['by definition', 'by name']);
   expect(await root.homes.of('sign/shop/1')).toBe('shop');

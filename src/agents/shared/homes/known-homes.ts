@@ -51,6 +51,8 @@ export class KnownHomes implements Homes {
   readonly #cache: PinCache;
   readonly #pins: Pins;
   readonly #events: Emitter<{ change: undefined }>;
+  /** The kinds for which `isDeclared` has seen a host. They stay declared while this node is cut off. */
+  readonly #onceHosted = new Set<string>();
   #rules: ReadonlyMap<string, HomeRule> = new Map();
   /** The term and the listings on which the cached pins rest. */
   #cachedFor: Pick<Directory, 'term' | 'homes'> = { term: undefined, homes: new Map() };
@@ -142,7 +144,8 @@ export class KnownHomes implements Homes {
     const { entries } = this.#parts;
     // A node that replicates only its zone does not see the hosts in others.
     if (this.isAlone || this.#rules.has(kind) || !entries.knowsAll(entries.self)) return true;
-    return entries.of(kindKey(kind)).size > 0;
+    if (entries.of(kindKey(kind)).size > 0) this.#onceHosted.add(kind);
+    return this.#onceHosted.has(kind);
   }
 
   kinds(): Iterable<string> {

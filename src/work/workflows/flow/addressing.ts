@@ -8,7 +8,6 @@ import { copyPayload } from '../../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { extraArgument, hasExtraArgument } from '../../../base/extra-argument.ts';
 import { type Addressed, type Messaging, messaging } from '../../../base/forwarding.ts';
-import { fieldOf } from '../../../base/thrown-fields.ts';
 import { checkAgentId } from '../../../crdt/registry/record.ts';
 import { handlerFailed, invalidMessage } from '../../../protocols/messaging/outcome.ts';
 import { type AgentDefinition, definitionMark, type Way } from '../messages.ts';
@@ -73,8 +72,7 @@ export function address(way: Way, of: Naming[0], which: unknown): (method: strin
   return (method, message) => {
     if (!isAgentDefinition(of)) return { kind, key, method, message };
     checkAction(way, of, method, message);
-    const livesInRoot = fieldOf(of[definitionMark], 'home') === undefined;
-    return { kind, key, method, message, livesInRoot, misfit: misfitOf(of, id, method, message) };
+    return { kind, key, method, message, misfit: misfitOf(of, id, method, message) };
   };
 }
 

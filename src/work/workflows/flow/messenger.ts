@@ -161,7 +161,7 @@ export class Messenger {
     }
   }
 
-  #outgoing(way: Way, { kind, key, method, message, livesInRoot }: Addressed, delayMs = 0): Outgoing {
+  #outgoing(way: Way, { kind, key, method, message }: Addressed, delayMs = 0): Outgoing {
     const { run } = this.#execution;
     this.#assertMaySend(way);
     const { id: agent } = agentNamed(way, kind, key);
@@ -170,7 +170,7 @@ export class Messenger {
     const input = encodeInput('A message', message);
     const homes = run.store.services?.homes;
     // A kind of which this node has not heard may have a home.
-    const to = livesInRoot || homes?.isDeclared(kind) ? homes?.known(agent)?.name : undefined;
+    const to = homes?.isDeclared(kind) ? homes.known(agent)?.name : undefined;
     return { agent, method, input, route: { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) } };
   }
 
