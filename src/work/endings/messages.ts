@@ -13,7 +13,7 @@ export function messageOf(rows: RowReader, subject: string, id: string): Message
 /** Returns what an export shows of a message: the run that it starts or answers, or its topic, and its value. */
 export function contentOf(message: Message | undefined) {
   if (message?.kind === 'item') return { name: message.topic, value: message.input };
-  if (message?.kind === 'inquiry' || message?.kind === 'waiver') return { run: message.id, value: undefined };
+  if (message?.kind === 'inquiry' || message?.kind === 'waiver') return { name: message.id, value: undefined };
   if (message?.kind === 'call') return { name: message.id, value: message.input };
   return message?.kind === 'result' ? { name: message.id, value: message.value } : undefined;
 }

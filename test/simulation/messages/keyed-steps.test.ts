@@ -122,6 +122,15 @@ describe('the run that a step of another home has started', () => {
     await expect(add.attach('outside').status()).rejects.toMatchObject(gone);
   });
 
+  it('leaves no inquiry or waiver when its subject is erased', async () => {
+    const { sim, office, all, report } = await officeAndShop();
+    await (await report((idempotencyKey) => all.count(3, { idempotencyKey, subject: 'ada' }))).result();
+    await sim.advance(15_000);
+    // These are the run, its inquiry and its waiver.
+    expect(await office.access.erase('ada')).toMatchObject({ erased: 3 });
+    expect(await office.access.usage()).toEqual([]);
+  });
+
   it('is not forgotten for room while its home is away, but once that home is forgotten', async () => {
     const { sim, office, shop, report, count } = await officeAndShop();
     const { count: here } = office.agents.get(ledger, 'all');
