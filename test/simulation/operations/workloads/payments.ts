@@ -1,6 +1,6 @@
 /**
  * Accounts in three homes pay each other with durable messages. Money is conserved, and each payer's messages arrive
- * once and in order. After a restore, that holds or health names the gap.
+ * once and in order. After a restore, that holds or health names the gap. All accounts also follow one topic.
  */
 import type { ActionContext, Mesh, MeshFlow } from '../../../../src/index.ts';
 import * as quorate from '../../../../src/index.ts';
@@ -38,6 +38,7 @@ interface Books {
   sent: { [payee: string]: number };
   received: { [payer: string]: number };
   misplaced: string[];
+  rates: number[];
 }
 
 /** What the operator has set up, and sees. */
@@ -73,20 +74,26 @@ async function pay({ id, state, send, flow }: ActionContext<Books>, { to, amount
   if (way === 'declined') throw new Error('The payment is declined.');
 }
 
+const following = {
+  follow: ({ subscribe }: ActionContext<Books>) => subscribe('rates', 'onRate', { from: 'start' }),
+  onRate: ({ state }: ActionContext<Books>, rate: number) => void state.rates.push(rate),
+};
+const ratesOn = (mesh: Mesh) => mesh.streams.get<number>('rates', { keepMs: 365 * 86_400_000 });
+
 const refusing = { '~standard': { version: 1, vendor: 'test', validate: () => ({ issues: [{ message: 'no' }] }) } };
 const accountOf = (name: Kind, changes: object = {}) =>
   quorate.defineAgent({
     name,
     ...rules[name],
     idleMs: 1_000,
-    state: { balance: 0, sent: {}, received: {}, misplaced: [] } as Books,
-    actions: { pay, credit },
+    state: { balance: 0, sent: {}, received: {}, misplaced: [], rates: [] } as Books,
+    actions: { pay, credit, ...following },
     queries: { books: ({ state }) => ({ ...state }) },
     ...changes,
   });
 const deploys = {
   fits: {},
-  'lacks the action': { actions: { pay } },
+  'lacks the action': { actions: { pay, ...following } },
   'refuses the message': { methods: { credit: { input: refusing } } },
 };
 
@@ -113,6 +120,19 @@ async function audit(mesh: Mesh): Promise<string[]> {
   return faults;
 }
 
+/** Names the accounts that lack an item of the topic, or have one twice or out of order. A restore excuses nothing. */
+async function misinformed(mesh: Mesh): Promise<string[]> {
+  const kept = await Array.fromAsync(ratesOn(mesh).items({ live: false }), ({ value }) => value);
+  const faults = kept.length === 0 ? ['the topic is empty'] : [];
+  for (const [kind, key] of accounts) {
+    const { rates } = await mesh.agents.get(accountOf(kind), key).books(undefined, patience);
+    // A restored topic may have lost items that it had delivered.
+    if (`${rates.filter((rate) => kept.includes(rate))}` !== `${kept}`)
+      faults.push(`${kind}/${key} has ${rates} of ${kept}`);
+  }
+  return faults;
+}
+
 export function payments(record: Record, { unfit, gaps }: PaymentsSetup): Workload {
   const teller = quorate.defineAgent({
     name: 'teller',
@@ -121,6 +141,8 @@ export function payments(record: Record, { unfit, gaps }: PaymentsSetup): Worklo
     actions: { transfer: ({ flow }, payment: Payment) => transfer(flow, payment) },
   });
   const openRuns = new Map<string, Payment & { at: number }>();
+  const followers = new Map<Account, number>();
+  let rate = 0;
 
   /** Each accepted payment ends as its code says. */
   async function unfinished({ mesh }: Client): Promise<string[]> {
@@ -155,6 +177,16 @@ export function payments(record: Record, { unfit, gaps }: PaymentsSetup): Worklo
           mesh.agents.get(teller, `${home}/${rng.below(2)}`).transfer.start(payment, options)
         );
       };
+      if (home === undefined) repeat(4_000, async () => `rate at ${await ratesOn(mesh).append(++rate)}`);
+      repeat(500, async () => {
+        // Each subscribes only once, because a second time would mend a subscription that has stalled.
+        const mayLack = (one: Account) => !followers.has(one) || record.wasAtRisk(followers.get(one)!, 'rollback');
+        for (const account of payers.filter(mayLack)) {
+          await mesh.agents.get(accountOf(account[0]), account[1]).follow(undefined, options);
+          followers.set(account, record.now);
+        }
+        return 'all follow the rates';
+      });
       repeat(1_000, async () => {
         const payment = { from: pick(payers), to: pick(accounts), amount: 1 + rng.below(1_000), way: pick(ways) };
         openRuns.set((await start(payment)).id, { ...payment, at: Math.round(record.now) });
@@ -169,6 +201,8 @@ export function payments(record: Record, { unfit, gaps }: PaymentsSetup): Worklo
         faults = [...(await unfinished(client)), ...(await audit(client.mesh))];
         return faults.length === 0;
       });
+      await eventually(client, async () => (await misinformed(client.mesh)).length === 0);
+      for (const fault of await misinformed(client.mesh)) record.violated('topics', fault);
       const named = gaps();
       if (named.length > 0 && record.rollbacks === 0) record.violated('health', `without a restore: ${named}`);
       if (faults.length > 0 && named.length === 0) record.violated('payments', faults.join('\n'));
