@@ -67,6 +67,7 @@ const orders = {
     ['failures.ts', 'flow-services.ts'],
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],
+    ['messages.ts'],
     ['calls.ts', 'step.ts', 'patches.ts'],
   ],
   agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],
@@ -179,7 +180,7 @@ export default {
       { path: '^src/work/workflows/run/core/' },
       {
         pathNot: [
-          '^src/work/workflows/(run/core/|(failures|patches|journal/commands)\\.ts$)',
+          '^src/work/workflows/(run/core/|(failures|patches|journal/(commands|replies))\\.ts$)',
           '^src/(base/encoding/|protocols/store/(declare|store)\\.ts$)',
           '^(node:)?crypto$',
         ],

@@ -50,6 +50,7 @@ export const pinned = {
     'test/storage/ownership.test.ts',
     'test/contract/agent/contract.test.ts',
     'test/simulation/{agents/{brief,first}-calls,round-trips/actions}.test.ts',
+    'test/simulation/{messages/*,round-trips/messages,operations/payments}.test.ts',
     'test/simulation/{seats,operations/year,agents/hand-over}.test.ts',
   ],
 };

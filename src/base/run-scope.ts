@@ -3,6 +3,7 @@
  * so limits and load do not hold it back. But it may know a step's result that is not stored yet, and then has to wait.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Dependent } from './dependent.ts';
 import { copyPayload } from './encoding/payload-copy.ts';
 import type { LoadControl } from './load/load-control.ts';
 
@@ -41,16 +42,6 @@ export function causeFor(subject: string | undefined): string | undefined {
   const place = isInRunOf(subject) ? runScope.getStore() : undefined;
   return place?.step?.isUndo ? undefined : place?.tenure.run.id;
 }
-
-/** Work that has sent a key, and may send it again. Another home keeps the key's run until that work has ended. */
-export type Dependent = {
-  readonly home: string;
-  readonly run: string;
-  /** A token of that run. It tells the run from a later one with the same id. */
-  readonly token: number;
-  /** The call of a step. An undo, and code outside of steps, may be repeated until the run has ended. */
-  readonly call?: number | undefined;
-};
 
 /** Returns the calling code as a dependent, unless it is in no run, or its validators could not report its end. */
 export function currentDependent(): Dependent | undefined {

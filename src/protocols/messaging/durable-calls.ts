@@ -4,8 +4,8 @@
  */
 import { isGeneratedKey, startSuffix } from '../../base/access/owned-ids.ts';
 import { whenSettled } from '../../base/catching.ts';
+import type { Dependent } from '../../base/dependent.ts';
 import type { QuorateError } from '../../base/errors.ts';
-import type { Dependent } from '../../base/run-scope.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import { type Invocation, senderOf } from './invocation.ts';

@@ -5,10 +5,10 @@
  */
 
 import { addCount } from '../../base/collections/maps.ts';
+import type { Dependent } from '../../base/dependent.ts';
 import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
-import type { Dependent } from '../../base/run-scope.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';

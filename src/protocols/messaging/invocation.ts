@@ -10,10 +10,10 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { Dependent } from '../../base/dependent.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Activity, TraceContext } from '../../base/reporting/telemetry.ts';
-import type { Dependent } from '../../base/run-scope.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { KindRules } from './limits.ts';

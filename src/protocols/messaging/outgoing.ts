@@ -2,10 +2,11 @@
 
 import { isGeneratedKey } from '../../base/access/owned-ids.ts';
 import { invalid, type OptionNames, type Problems, refuseUnknown } from '../../base/checks/arguments.ts';
+import type { Dependent } from '../../base/dependent.ts';
 import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
-import { causeFor, currentDependent, type Dependent, isInRunOf, isInWork } from '../../base/run-scope.ts';
+import { causeFor, currentDependent, isInRunOf, isInWork } from '../../base/run-scope.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { Invocation, TimedHeader } from './invocation.ts';

@@ -2,7 +2,7 @@
 import { type Answer, done, type RowCommandContext, type RowReader, refused } from '../../protocols/store/declare.ts';
 import { eraseMessage, parcels, stopAwaiting } from '../channels/rows.ts';
 import { hostsOfKind, kindAbove } from '../host-rules.ts';
-import type { Message } from '../workflows/journal/messages/message.ts';
+import type { Message } from '../workflows/journal/rows/message.ts';
 
 /** Returns the message that a share of the sort `message` names, if it is this subject's. */
 export function messageOf(rows: RowReader, subject: string, id: string): Message | undefined {

@@ -5,7 +5,7 @@
  */
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import { type RowCommandContext, type RowContext, type RowReader, timeOfDate } from '../../protocols/store/declare.ts';
-import type { Cursor, MessageOf } from '../workflows/journal/messages/message.ts';
+import type { Cursor, MessageOf } from '../workflows/journal/rows/message.ts';
 import { accepted, type StreamCommand, type SubscriberKey } from './commands.ts';
 import { batches, type Head, heads, stampAt } from './store.ts';
 import {

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { bytes, since, storedValue, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';
-import { homeName, maxStreamName, topicRequest } from '../workflows/journal/messages/message.ts';
+import { homeName, maxStreamName, topicRequest } from '../workflows/journal/rows/message.ts';
 
 export { maxStreamName };
 export const maxReaderName = 100;

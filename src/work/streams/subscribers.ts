@@ -1,7 +1,7 @@
 /** What the group of a topic knows of its subscribers. The rows go by the topic's name, so they need no stream. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Payer, type RowContext, type RowReader, type Rows, table } from '../../protocols/store/declare.ts';
-import type { MessageOf } from '../workflows/journal/messages/message.ts';
+import type { MessageOf } from '../workflows/journal/rows/message.ts';
 import type { Gap, SubscriberKey } from './commands.ts';
 
 export interface Subscriber {

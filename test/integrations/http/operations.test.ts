@@ -1,7 +1,7 @@
 /** Every operation for applications, with its real replies checked against the OpenAPI document. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { operationsByHeading } from '../../../src/control/operations.ts';
-import { createMesh, type Mesh } from '../../../src/index.ts';
+import { createMesh, defineAgent, type Mesh } from '../../../src/index.ts';
 import { servedRoutes } from '../../../src/integrations/http/routes.ts';
 import { apiOf, type Json, succeeded } from './api.ts';
 
@@ -165,6 +165,19 @@ it('appends to streams, and reads them', async () => {
   expect(await api.ok('streams/list')).toHaveLength(2);
   expect(await api.ok('streams/delete', { name })).toEqual({ deleted: 1 });
   expect((await api.ask('streams/read', { name })).status).toBe(404);
+});
+
+it('lists the subscriptions of agents', async () => {
+  const cook = defineAgent({
+    name: 'cook',
+    actions: { hire: ({ subscribe }) => subscribe('meals', 'make'), make() {} },
+  });
+  await using cooks = mesh.agents.host(cook);
+  await cooks.get('ada').hire();
+  const subscription = { topic: 'meals', agent: 'cook/ada', action: 'make', lag: 0, missed: 0 };
+  expect(await api.ok('streams/subscriptions')).toEqual([subscription]);
+  await mesh.agents.delete('cook/ada');
+  expect(await api.ok('streams/subscriptions')).toEqual([]);
 });
 
 it('edits and watches documents', async () => {

@@ -7,7 +7,7 @@ import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { beginning } from '../../../src/work/channels/history.ts';
-import { messageIdOf } from '../../../src/work/workflows/journal/messages/message.ts';
+import { messageIdOf } from '../../../src/work/workflows/journal/rows/message.ts';
 import { Journals } from '../../work/workflows/journal/journals.ts';
 import { log, probing } from './probe.ts';
 

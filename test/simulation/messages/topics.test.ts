@@ -116,7 +116,7 @@ it('a shop subscribes while it is cut off, and its subscriptions end when it is 
 });
 
 it('a shop that is full gets its items when it has room again', async () => {
-  const { sim, office, shop, publish, ada } = await start('shop', { coordination: { quotaBytes: 2 ** 20 } });
+  const { sim, office, publish, ada } = await start('shop', { coordination: { quotaBytes: 2 ** 20 } });
   await ada.follow({ topic: 'news' });
   // The last tenth of a quota is left to other nodes, so the node that delivers must be the one that fills it.
   const ballast = office.streams.get('reader/shop/bob/ballast', { keepMs: Number.POSITIVE_INFINITY });

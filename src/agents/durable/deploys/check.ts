@@ -8,8 +8,8 @@ import { isRetryable, parseReply, type StateReader, type Store } from '../../../
 import { reportAbsent } from '../../../work/homes/listing.ts';
 import { homeOption, rootName } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
-import { type MessageOf, message as messageSchema } from '../../../work/workflows/journal/messages/message.ts';
 import { foundSchema, listSchema } from '../../../work/workflows/journal/replies.ts';
+import { type MessageOf, message as messageSchema } from '../../../work/workflows/journal/rows/message.ts';
 import { standInWorkflow } from '../../../work/workflows/journal/stand-in-commands.ts';
 import { ignoresPatch } from '../../../work/workflows/patches.ts';
 import { dryStallMs, openRuns, type Replayer, readingStore } from '../../../work/workflows/worker/dry-run.ts';

@@ -5,7 +5,7 @@ import { numberFrom, text } from '../../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import { agentIdProblem } from '../../../crdt/registry/record.ts';
 import { maxKeyBytes, maxTimeoutMs, maxTraceBytes } from '../../../protocols/messaging/limits.ts';
-import { dependent } from '../../../work/workflows/journal/messages/message.ts';
+import { dependent } from '../../../work/workflows/journal/rows/message.ts';
 
 export const hostId = 'quorate\thost';
 

@@ -18,7 +18,7 @@ import { alarmsQueue, type ScheduleCommand } from '../../../work/schedules/comma
 import type { StreamCommand } from '../../../work/streams/commands.ts';
 import type { JournalCommand } from '../../../work/workflows/journal/commands.ts';
 import type { InviteeCommand } from '../../../work/workflows/journal/invitees.ts';
-import { isFromHome, message } from '../../../work/workflows/journal/messages/message.ts';
+import { isFromHome, message } from '../../../work/workflows/journal/rows/message.ts';
 import { agentOf, findRun } from '../../../work/workflows/journal/rows/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
 import { dissolved, homeRules, isElsewhere } from '../homes/rows.ts';

@@ -23,7 +23,7 @@ import {
   type Outgoing,
   type Route,
   topic as topicName,
-} from '../journal/messages/message.ts';
+} from '../journal/rows/message.ts';
 import type { Way } from '../messages.ts';
 import type { Execution } from '../run/execution.ts';
 import { traced } from '../run/spans.ts';

@@ -26,7 +26,7 @@ import {
   route,
   sends,
   terms,
-} from './messages/message.ts';
+} from './rows/message.ts';
 
 /**
  * Steps, sleeps, waits and children of one run. One more fails the run, so use `flow.continueAsNew` or `flow.child`.

@@ -3,8 +3,8 @@
 import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import type { JournalQuery } from './commands.ts';
-import { messageMark } from './messages/message.ts';
 import { isDropped } from './owners.ts';
+import { messageMark } from './rows/message.ts';
 import { hasSentInput, isOutOfQueue, type Run, readRun } from './rows/run.ts';
 import { halted, open } from './rows/tables.ts';
 

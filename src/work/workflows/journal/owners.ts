@@ -17,13 +17,13 @@ import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts
 import { timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
 import { forEver, maxToldBytes, nodeTopic, pollMs, runTopic, type Written } from './commands.ts';
-import { messageMark } from './messages/message.ts';
 import { postResult } from './messages/post.ts';
 import { keep } from './retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, addMove, entryAt, watchTimeouts } from './rows/entries.ts';
 import { firstInInbox, moveInboxes, stepAside } from './rows/inboxes.ts';
 import { hasLine, joinLine } from './rows/lines.ts';
+import { messageMark } from './rows/message.ts';
 import {
   agentOf,
   canGoOn,

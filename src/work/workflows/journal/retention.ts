@@ -1,6 +1,6 @@
 /** How long an ended run is kept. */
 
-import type { Dependent } from '../../../base/run-scope.ts';
+import type { Dependent } from '../../../base/dependent.ts';
 import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/declare.ts';
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { forEver } from './commands.ts';

@@ -21,9 +21,9 @@ import {
   messagesIn,
   type Written,
 } from '../journal/commands.ts';
-import { bytesOfMessages } from '../journal/messages/message.ts';
 import { accepted } from '../journal/refusals.ts';
 import { appendedSchema, entriesSchema } from '../journal/replies.ts';
+import { bytesOfMessages } from '../journal/rows/message.ts';
 import type { Outcomes, Tenure } from './tenure.ts';
 
 /**

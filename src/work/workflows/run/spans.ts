@@ -8,7 +8,7 @@ import { reviveThrown } from '../../../base/thrown.ts';
 import { kindAbove } from '../../host-rules.ts';
 import { failureIn } from '../failures.ts';
 import { isLargeValue } from '../journal/commands.ts';
-import type { Outgoing } from '../journal/messages/message.ts';
+import type { Outgoing } from '../journal/rows/message.ts';
 import type { Tenure } from './tenure.ts';
 
 type Address = Pick<Outgoing, 'agent' | 'method'>;

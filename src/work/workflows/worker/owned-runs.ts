@@ -9,9 +9,9 @@ import type { Value } from '../../../base/value.ts';
 import { type Following, parseReply, type Store } from '../../../protocols/store/store.ts';
 import { notOwner } from '../failures.ts';
 import { asHost, type Entry, nodeTopic } from '../journal/commands.ts';
-import { unmarked } from '../journal/messages/message.ts';
 import { accepted } from '../journal/refusals.ts';
 import { claimedSchema, newsSchema, type OwnedPage, type OwnedRow, ownedSchema } from '../journal/replies.ts';
+import { unmarked } from '../journal/rows/message.ts';
 import type { KeyScheme } from '../run/core/calls.ts';
 import type { Execution } from '../run/execution.ts';
 

@@ -2,8 +2,8 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Bounce } from '../../../channels/commands.ts';
 import type { Change } from '../rows/change.ts';
+import type { Message, MessageOf } from '../rows/message.ts';
 import { waive } from './dependents.ts';
-import type { Message, MessageOf } from './message.ts';
 import { bounceOfTopic } from './subscribing.ts';
 
 /** Returns false if the message is lost and nobody can be told. The channels then report it to health. */

@@ -6,14 +6,15 @@
  * if the dependent has ended. That home remembers nothing, so a step costs it no commit before its call, and the next
  * inquiry makes up for whatever a restore has lost.
  */
+
+import type { Dependent } from '../../../../base/dependent.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Dependent } from '../../../../base/run-scope.ts';
 import type { Store } from '../../../../protocols/store/store.ts';
 import { keep, unschedule } from '../retention.ts';
 import type { Change } from '../rows/change.ts';
 import { isStale } from '../rows/entries.ts';
+import type { MessageOf } from '../rows/message.ts';
 import type { Run } from '../rows/run.ts';
-import type { MessageOf } from './message.ts';
 
 interface KeptFor {
   readonly dependent: Dependent;

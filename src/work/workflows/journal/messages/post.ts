@@ -10,9 +10,9 @@
 import { withdraw } from '../../../channels/rows.ts';
 import type { Change } from '../rows/change.ts';
 import { entryAt } from '../rows/entries.ts';
+import type { Route } from '../rows/message.ts';
 import { payerWith, type Run } from '../rows/run.ts';
 import { callees, type Letter, releases, staged } from '../rows/tables.ts';
-import type { Route } from './message.ts';
 import { finishItem } from './subscriptions.ts';
 
 export const releasePrefix = 'release ';

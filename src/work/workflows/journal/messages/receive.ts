@@ -10,10 +10,10 @@ import { forget } from '../retention.ts';
 import type { Change } from '../rows/change.ts';
 import { add } from '../rows/entries.ts';
 import { firstInInbox, joinQueue } from '../rows/inboxes.ts';
+import { isFromHome, type MessageOf } from '../rows/message.ts';
 import type { Run } from '../rows/run.ts';
 import { spent } from '../rows/tables.ts';
 import { createCall } from '../starts.ts';
-import { isFromHome, type MessageOf } from './message.ts';
 import { postResult } from './post.ts';
 
 export interface Arrival {

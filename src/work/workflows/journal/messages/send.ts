@@ -9,9 +9,16 @@ import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { WholeEntry, Written } from '../commands.ts';
 import type { Change } from '../rows/change.ts';
 import { add, entryAt } from '../rows/entries.ts';
+import {
+  type Committed,
+  type MessageOf,
+  maxReleased,
+  messageIdOf,
+  type Outgoing,
+  type Sends,
+} from '../rows/message.ts';
 import { payerOf, payerWith, type Run } from '../rows/run.ts';
 import { callees, type Letter, releases, staged } from '../rows/tables.ts';
-import { type Committed, type MessageOf, maxReleased, messageIdOf, type Outgoing, type Sends } from './message.ts';
 import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
 
 /** `place` tells the messages of one run apart. `call` is set if the run waits for the result. */

@@ -10,8 +10,8 @@ import { cancel } from '../deferred-work.ts';
 import { isDropped } from '../owners.ts';
 import { accepted } from '../refusals.ts';
 import type { Change } from '../rows/change.ts';
+import { type Cursor, type MessageOf, messageIdOf, type Route, type Subscribed } from '../rows/message.ts';
 import { spent } from '../rows/tables.ts';
-import { type Cursor, type MessageOf, messageIdOf, type Route, type Subscribed } from './message.ts';
 import { type Arrival, receiveCall } from './receive.ts';
 import { awaitedKeyOf, deleteSubscription, postLeave, proceed, subscriptionOf } from './subscriptions.ts';
 

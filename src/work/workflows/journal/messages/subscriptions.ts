@@ -9,8 +9,8 @@ import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Payer, type RowContext, type RowReader, table } from '../../../../protocols/store/declare.ts';
 import { stopAwaiting } from '../../../channels/rows.ts';
 import { type Change, maxRunsAtOnce } from '../rows/change.ts';
+import type { MessageOf, Route } from '../rows/message.ts';
 import type { Run } from '../rows/run.ts';
-import type { MessageOf, Route } from './message.ts';
 
 export interface Subscription extends Omit<MessageOf<'ask'>, 'kind' | 'home'> {
   /** The way from the agent to the topic. */

@@ -9,8 +9,8 @@
 
 import type { RowReader, Rows } from '../../../../protocols/store/declare.ts';
 import { kindAbove } from '../../../host-rules.ts';
-import type { Terms } from '../messages/message.ts';
 import type { Change } from './change.ts';
+import type { Terms } from './message.ts';
 import { inboxOf, payerWith, type Run } from './run.ts';
 import { inboxes, kindsWithTurns, turns } from './tables.ts';
 import { droppedUpTo, endTurn, firstOpenOf, takeTurn } from './turns.ts';

@@ -1,12 +1,12 @@
 /** The head of a run: what the journal must know about it without reading its entries. */
 
+import type { Dependent } from '../../../../base/dependent.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Dependent } from '../../../../base/run-scope.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Payer, type RowReader, shareOf } from '../../../../protocols/store/declare.ts';
 import { asHost } from '../commands.ts';
-import type { Sender } from '../messages/message.ts';
 import type { Head } from '../replies.ts';
+import type { Sender } from './message.ts';
 import { heads, numbers, part } from './tables.ts';
 
 export interface Run {
