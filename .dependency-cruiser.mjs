@@ -68,7 +68,7 @@ const orders = {
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],
     ['messages.ts'],
-    ['calls.ts', 'step.ts', 'patches.ts'],
+    ['calls.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
   ],
   agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],
   'agents/durable': [['definition', 'deploys', 'views'], ['sleep'], ['calls', 'search']],

@@ -47,6 +47,7 @@ export const pinned = {
     'test/tooling/{checks,tiers}.test.ts',
     'test/simulation/{whole-mesh,pbft/simulation,agents/deploys}.test.ts',
     'test/simulation/{agents/{bans,retention,rollbacks},clocks/recovery,homes/forgotten,operations/restores}.test.ts',
+    'test/integrations/ai-sdk/sub-agent.test.ts',
     'test/storage/ownership.test.ts',
     'test/contract/agent/contract.test.ts',
     'test/simulation/{agents/{brief,first}-calls,round-trips/actions}.test.ts',

@@ -48,6 +48,7 @@ import { HomeStreams } from '../work/streams/home-streams.ts';
 import { Deadlocks } from '../work/workflows/deadlocks/deadlocks.ts';
 import type { FlowServices } from '../work/workflows/flow-services.ts';
 import type { ReaderStore } from '../work/workflows/handles/delay-reader.ts';
+import { HoldUps } from '../work/workflows/hold-ups.ts';
 import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import { defineStandIn } from '../work/workflows/proxies/stand-in.ts';
 import { StandInReconciler } from '../work/workflows/proxies/stand-in-reconciler.ts';
@@ -242,6 +243,7 @@ export async function assemble<Custom>(
   const streams = streamsOver(of('coordination'), homes);
   const deadlocks = new Deadlocks(homes, { registry: agents, messaging });
   const services: FlowServices = {
+    holdUps: new HoldUps(homes.root.store.clock),
     homes,
     deadlocks,
     workflows: () => workflows,
@@ -390,7 +392,7 @@ export async function assemble<Custom>(
       ...homesFindings(homes),
       ...channelFindings(channels.get(homes.root.name)?.statuses ?? []),
       ...standIns.findings(),
-      ...workflows.patientSteps.findings(),
+      ...services.holdUps.findings(),
     ],
     channels: () => [...channels.values()].flatMap(({ statuses }) => statuses),
     agentsHeld: () => platform.resumption?.warning,

@@ -27,7 +27,9 @@ export interface Finding {
    * The validators of a home that sends messages to others have `channels` (a message has waited for 30 s) and `losses`
    * (messages were lost, or forgotten in a restore). The latter stays until an operator acknowledges it.
    *
-   * Validators have `messages` while a one-way message has failed, and was neither run again nor deleted.
+   * Validators have `messages` while a one-way message has failed, and was neither run again nor deleted. They have
+   * `topics` for a day after a subscriber has missed items. A host has `refusals` while validators or another home have
+   * been refusing one of its runs for a minute.
    *
    * The checks of work never affect readiness. Validators have `alarms` (an alarm fails) and `runs` (a run has been
    * stuck for 10 s, or without its code for a minute). All nodes have `wakes`: a sleeping agent was wanted, and its

@@ -2,6 +2,7 @@ import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { FindOptions, FoundAgents } from '../../crdt/registry/search.ts';
 import type { ObservedVariable } from '../../protocols/variables/variables.ts';
 import type { Homes } from '../homes/homes.ts';
+import type { HoldUps } from './hold-ups.ts';
 import type { Workflows } from './workflows.ts';
 
 /** An execution, as the search for deadlocks sees it. */
@@ -31,6 +32,7 @@ export interface DeadlockWatch {
 export interface FlowServices {
   readonly homes: Homes;
   readonly deadlocks: DeadlockWatch;
+  readonly holdUps: HoldUps;
   workflows(): Workflows;
   find(criteria: Criteria, options: FindOptions): Promise<FoundAgents>;
   observe(variable: string): Promise<ObservedVariable>;

@@ -5,8 +5,6 @@
  * Only the request is repeated, which its key makes safe. A new attempt of the step would repeat its other effects too.
  */
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import { type Finding, warn } from '../../base/reporting/finding.ts';
-import { printable } from '../../base/reporting/printable.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { delay } from '../../base/runtime/clock.ts';
 import type { Homes } from '../homes/homes.ts';
@@ -16,8 +14,6 @@ import { inRun } from './run/tenure.ts';
 /** A waiting step checks this often whether it is still wanted. Milliseconds. */
 const lookMs = 1_000;
 const longestPauseMs = 30_000;
-/** Health is silent about a shorter wait, which any deploy may cause. Milliseconds. */
-const reportedAfterMs = 60_000;
 
 export interface KeyedRequest<T> {
   /** The id of the run that the request starts or awaits. */
@@ -27,13 +23,6 @@ export interface KeyedRequest<T> {
   send(): Promise<T>;
   /** Returns what the step waits for after this error, or undefined if the error is final. */
   obstacleIn(error: unknown, earlier: string | undefined): Promise<string | undefined> | string | undefined;
-}
-
-interface Wait {
-  /** The id of the step's own run. */
-  readonly run: string;
-  readonly since: number;
-  readonly obstacle: string;
 }
 
 /** This text has no sizes, because each new text is another note in the journal. */
@@ -48,7 +37,6 @@ export function stuckMessageIn(error: unknown, id: string): string | undefined {
 
 export class PatientSteps {
   readonly #homes: Homes;
-  readonly #waits = new Map<KeyedRequest<unknown>, Wait>();
 
   constructor(homes: Homes) {
     this.#homes = homes;
@@ -61,7 +49,6 @@ export class PatientSteps {
     if (place?.step === undefined || options?.timeoutMs !== undefined) return request.send();
     const { id: run, store } = place.tenure.run;
     const { clock } = store;
-    const since = clock.now();
     const backoff = new Backoff(store.rng, lookMs, longestPauseMs);
     try {
       for (let obstacle: string | undefined; ; ) {
@@ -73,7 +60,7 @@ export class PatientSteps {
           obstacle = await request.obstacleIn(error, obstacle);
           if (obstacle === undefined) throw error;
         }
-        this.#waits.set(request, { run, since, obstacle });
+        store.services?.holdUps.note(request, `another home holds up a step of run '${run}'`, obstacle);
         const why = new QuorateError('NOT_DELIVERED', obstacle, { reason: heldUp });
         const againAt = clock.now() + backoff.next();
         place.step.holdUp(why);
@@ -84,17 +71,7 @@ export class PatientSteps {
         }
       }
     } finally {
-      this.#waits.delete(request);
+      store.services?.holdUps.end(request);
     }
-  }
-
-  /** The other home has stored nothing of a refused request, so only this node can report it. */
-  findings(): Finding[] {
-    const now = this.#homes.root.store.clock.now();
-    const [first, ...others] = this.#waits.values().filter(({ since }) => now - since >= reportedAfterMs);
-    if (first === undefined) return [];
-    const more = others.length > 0 ? ` and ${others.length} more` : '';
-    const found = `another home holds up a step of run '${first.run}'${more}`;
-    return [warn('steps', printable(found), printable(first.obstacle))];
   }
 }

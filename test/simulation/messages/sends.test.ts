@@ -73,11 +73,17 @@ it('a sender whose store is full goes on by itself when there is room', async ()
     send(log, 'a').measure('y'.repeat(850_000));
   });
   await sender.run.start();
-  await sim.advance(30_000);
+  const refusals = () => mesh.health().findings.filter(({ check }) => check === 'refusals');
+  expect(refusals()).toEqual([]);
+  await sim.advance(70_000);
+  expect(refusals()).toMatchObject([
+    { found: expect.stringContaining('probe/a'), advice: expect.stringContaining('full') },
+  ]);
   expect([await sender.count(), await logged()]).toEqual([0, []]);
   await ballast.delete('all');
   await sim.advance(10_000);
   expect([await sender.count(), await logged()]).toEqual([1, [850_000]]);
+  expect(refusals()).toEqual([]);
 });
 
 it('a message that the schema of the sender refuses fails there, and a replay keeps each verdict', async () => {

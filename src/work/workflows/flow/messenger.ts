@@ -32,7 +32,7 @@ import { timeFrom, type Wait, type Waits } from './waits.ts';
 
 /** The end of an action carries this many bytes of messages, beside its result and its state. */
 const maxEndBytes = 16 * 1024;
-const maxStagedBytes = 32 * 1024;
+const maxStageBytes = 32 * 1024;
 
 const subscribeOptions = v.object({ from: v.optional(oneOf('now', 'start'), 'now') });
 const sendOptions = v.object({ delayMs: v.optional(timeFrom(0)) });
@@ -223,7 +223,7 @@ function* stagingOf(all: readonly Committed[]): Generator<Written, void> {
   let bytes = 0;
   for (const [index, one] of all.entries()) {
     const size = bytesOfMessages([one]);
-    if (index > from && (bytes + size > maxStagedBytes || index - from === maxStaged)) {
+    if (index > from && (bytes + size > maxStageBytes || index - from === maxStaged)) {
       yield { kind: 'stages', from, messages: all.slice(from, index) };
       from = index;
       bytes = 0;

@@ -4,7 +4,7 @@
  */
 
 import { maxLargeValueBytes } from '../../../base/encoding/value-reference.ts';
-import { isQuorateError } from '../../../base/errors.ts';
+import { isQuorateError, messageOf } from '../../../base/errors.ts';
 import { outsideOfRuns } from '../../../base/run-scope.ts';
 import { delay } from '../../../base/runtime/clock.ts';
 import { maxValueBytes } from '../../../protocols/store/declare.ts';
@@ -200,6 +200,7 @@ export class OwnJournal {
       try {
         await this.#append(batch);
         for (const entry of this.#queue.splice(0, batch.length)) this.#queuedBytes -= bytesOf(entry);
+        if (refusals > 0) run.store.services?.holdUps.end(this);
         refusals = 0;
       } catch (error) {
         if (over.aborted) break;
@@ -213,9 +214,11 @@ export class OwnJournal {
         if (refusals === 0) this.#tenure.warn(error);
         refusals += 1;
         if (this.#givesUp(error, refusals)) continue;
+        run.store.services?.holdUps.note(this, `the validators refuse a write of run '${run.id}'`, messageOf(error));
         await delay(run.store.clock, refusedMs, over.share());
       }
     }
+    if (refusals > 0) run.store.services?.holdUps.end(this);
     this.#writing = undefined;
     done();
   }

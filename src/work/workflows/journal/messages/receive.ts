@@ -81,7 +81,5 @@ function answerRepeat(
 /** A kind that names its hosts believes only them. Nothing proves which node of a home has sent a message. */
 function mayNameSubject(rows: RowReader, { id, agent, sender }: MessageOf<'call'>): boolean {
   const hosts = hostsOfKind(rows, kindAbove(agent));
-  if (hosts === undefined) return true;
-  const isOwnTopic = kindAbove(sender.topic ?? '') === kindAbove(agent);
-  return !isFromHome(id) && (isOwnTopic || hosts.some((host) => host === sender.node));
+  return hosts === undefined || (!isFromHome(id) && hosts.some((host) => host === sender.node));
 }
