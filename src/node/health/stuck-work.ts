@@ -97,10 +97,11 @@ export class StuckWork {
     this.#log();
   }
 
-  /** A deadlock may begin or end in another home, so this looks even if the state has not changed. */
+  /** A deadlock may begin or end in another home, so while anything waits, this looks even at an unchanged state. */
   async #sweep(): Promise<void> {
     const { self, status, sweep } = this.#parts;
-    this.#deadlocks = sweep !== undefined && status().validators.includes(self) ? await sweep.look() : [];
+    const { validators, replica } = status();
+    this.#deadlocks = sweep !== undefined && validators.includes(self) ? await sweep.look(replica?.executed) : [];
   }
 
   async #readRuns(): Promise<void> {

@@ -23,7 +23,7 @@ import { type Reasons, statusesOf, survey } from './survey.ts';
 
 /** The intervals of the looks, while the group has channels and while it has none. Milliseconds. */
 const lookMs = 2_000;
-const unusedLookMs = 60_000;
+const unusedLookMs = 20_000;
 /** How long a validator leaves a backlog to each one before it. Milliseconds. */
 const standbyMs = 10_000;
 /** How often an idle channel asks whether its receiver was restored. A hub with many asks less often. Milliseconds. */
@@ -62,6 +62,8 @@ export class ChannelDriver implements Reasons {
   #watched = new Map<string, Watched>();
   readonly #nextLook: Alarm;
   readonly #following: Following;
+  /** The replica's progress at the last look, if that found no channel. */
+  #unusedAt: number | undefined;
 
   constructor(home: Home, carrier: Carrier) {
     const { store } = home;
@@ -107,7 +109,9 @@ export class ChannelDriver implements Reasons {
   }
 
   async #look(signal: AbortSignal): Promise<void> {
-    const { store } = this.#home;
+    const { store, coordination } = this.#home;
+    const executed = coordination.status().replica?.executed;
+    if (executed !== undefined && executed === this.#unusedAt) return;
     const found = await survey(store, { signal, consistency: 'local' });
     signal.throwIfAborted();
     const { states, held } = found;
@@ -120,6 +124,7 @@ export class ChannelDriver implements Reasons {
     if (held !== undefined && heldMs >= rank * standbyMs) void this.#router.sweep();
 
     this.statuses = statusesOf(store, found, this);
+    this.#unusedAt = this.statuses.length === 0 ? executed : undefined;
     if (this.statuses.length > 0) this.#lookSoon();
   }
 

@@ -87,7 +87,9 @@ describe('a call to an agent outside of a step', () => {
     });
     const bob = mesh.agents.host(giver).get('b');
     for (const how of Object.keys(sends))
-      await expect(bob.wrongly(how as 'call'), how).rejects.toThrow(/outside of a step.*Write: await flow\.step\(/);
+      await expect(bob.wrongly(how as 'call'), how).rejects.toThrow(
+        /outside of a step.*await flow\.call\(.*await flow\.step\(/,
+      );
     await bob.rightly.start();
     await sim.advance(110_000);
     expect(await ada.read()).toBe(11);

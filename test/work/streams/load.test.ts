@@ -14,7 +14,8 @@ function counting(method: 'repeat' | 'query' | 'subscribe'): () => number {
   return () => {
     const names = spy.mock.calls.map(([first]) => (typeof first === 'string' ? first : first.kind));
     spy.mockClear();
-    return names.filter((name) => name.startsWith('streams')).length;
+    // A validator's health reads `streams.gap` from its own copy, however many streams there are.
+    return names.filter((name) => name.startsWith('streams') && name !== 'streams.gap').length;
   };
 }
 

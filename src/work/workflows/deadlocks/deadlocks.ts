@@ -114,6 +114,8 @@ export class Sweep {
   readonly #cursors = new Map<'lock' | 'run', string | number | undefined>();
   /** Where the last look has found deadlocks. */
   #kept: readonly Stored[] = [];
+  /** The replica's progress at the last look, if that found nothing contended in the whole state. */
+  #clearAt: number | undefined;
 
   constructor(deadlocks: Deadlocks, store: Store) {
     this.#deadlocks = deadlocks;
@@ -121,8 +123,12 @@ export class Sweep {
   }
 
   /** Returns the deadlocks that need an operator: those of earlier looks that still exist, and new ones. */
-  async look(): Promise<Deadlock[]> {
+  async look(executed: number | undefined): Promise<Deadlock[]> {
+    if (executed !== undefined && executed === this.#clearAt) return [];
+    const isBetweenRounds = (): boolean => this.#cursors.values().every((cursor) => cursor === undefined);
+    const beginsRound = isBetweenRounds();
     const starts = [...this.#kept, ...(await this.#nextPage('lock')), ...(await this.#nextPage('run'))];
+    this.#clearAt = starts.length === 0 && beginsRound && isBetweenRounds() ? executed : undefined;
     const graph = this.#deadlocks.graph();
     const found = new Map<string, { readonly start: Stored; readonly deadlock: Deadlock }>();
     for (const start of starts) {
