@@ -110,6 +110,8 @@ const unused = [
   ...['revealMs', 'startPrice', 'increment', 'quietMs', 'hardEndMs', 'stepBy', 'stepMs'],
   ...['tokens', 'burst', 'total', 'per'],
   ...['failureThreshold', 'failureRatio', 'windowMs', 'recoveryTimeMs', 'maxRecoveryTimeMs', 'slowCallMs'],
+  // A step is looked up under the client's own subject (test/control/open-steps.test.ts).
+  'inStep',
   // These only choose a group. The grant decides by the names in it.
   ...['home', 'inHome', 'without', 'zone'],
   ...[
