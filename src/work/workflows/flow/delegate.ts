@@ -5,12 +5,12 @@ import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { delay } from '../../../base/runtime/clock.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
-import { isRetryable, parseReply, unwrap } from '../../../protocols/store/store.ts';
+import { isRetryable, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
 import { failureIn } from '../failures.ts';
 import type { FlowServices } from '../flow-services.ts';
 import { heldUp } from '../handles/delays.ts';
 import { refusalError } from '../journal/refusals.ts';
-import { delegationReply, standInWorkflow } from '../journal/stand-in-commands.ts';
+import { delegationReply, standInWorkflow, standingsReply } from '../journal/stand-in-commands.ts';
 import { inRun, type Tenure } from '../run/tenure.ts';
 import type { Claim } from './claims.ts';
 import { outcomeOf, type StandInRequest } from './stand-in-requests.ts';
@@ -36,6 +36,14 @@ interface Delegated {
   readonly answer: Promise<Value>;
   /** Stores the outcome with a step of this name, which frees the holding. Rejects as the stand-in's call has. */
   outcome<Outcome>(step: string): Promise<Outcome>;
+}
+
+/** A root may be restored after a stand-in has answered, and before its run has read the outcome. */
+async function isMissingAfterRestore({ client }: Store, id: string, signal: AbortSignal): Promise<boolean> {
+  if (!(await client.supports('reclaims', { signal }))) return false;
+  const answer = await client.query({ kind: 'standIns.states', ids: [id] }, { signal });
+  const { term, standings } = parseReply(standingsReply, unwrap(answer));
+  return term > 0 && standings[0] === 'missing';
 }
 
 export function delegate(
@@ -85,7 +93,14 @@ export function delegate(
       await answer;
       const outcome = await coordinator.step(
         step,
-        async (signal) => outcomeOf(workflows(), await standIn(signal), signal),
+        async (signal) => {
+          const id = await standIn(signal);
+          // A vote or auction ends by its deadline. At a barrier, the others may never come again.
+          const mayRepeat = request.what === 'propose' || request.what === 'auction';
+          if (mayRepeat && (await isMissingAfterRestore((services as FlowServices).homes.root.store, id, signal)))
+            await workflows().start(standInWorkflow, input, { id, signal });
+          return outcomeOf(workflows(), id, signal);
+        },
         wait,
       );
       if ('failure' in outcome) throw reviveThrown(failureIn(outcome.failure));

@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest';
+import { defineAgent } from '../../../src/index.ts';
+import { simulateMesh } from '../../../src/testing.ts';
+
+it('an auction is held again if a restored root has lost an outcome that its run had not read', async () => {
+  await using sim = await simulateMesh({ nodes: [{}, { home: 'shop' }], validators: 1, seed: 1 });
+  const [root, shop] = sim.nodes;
+  const seller = defineAgent({
+    name: 'seller',
+    home: 'byKey',
+    actions: { sell: ({ flow }) => flow.auction('slot', { resource: 1, mechanism: 'english', bidMs: 3_000 }) },
+  });
+  const sellers = shop.agents.host(seller);
+  await sim.advance(15_000);
+  const backup = sim.backUp(root);
+  const run = await sellers.get('shop/ada').sell.start();
+  await sim.advance(1_000);
+  // A paused run is answered, but does not begin the step that reads the outcome.
+  await run.pause();
+  await sim.advance(10_000);
+  await sim.restore(backup);
+  await sim.advance(20_000);
+  await run.resume();
+  expect(await run.result()).toMatchObject({ id: expect.stringContaining('slot') });
+});
