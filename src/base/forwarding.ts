@@ -38,7 +38,7 @@ export interface RunControl {
   handOver(): Promise<void>;
   /** Gives the run back at once, and counts that as the loss of its process. */
   abandon(): Promise<void>;
-  /** Makes a message stuck, because the code does not take its input. Returns false if the run is no message. */
+  /** Makes a message stuck, because the code does not take its input. Returns false if the run is not a message. */
   refuseInput(why: string): boolean;
   /** The first recorded call that the code has not made. Before it may be steps that had not been noted yet. */
   readonly nextRecorded: { readonly name: string; readonly isAfterGap: boolean } | undefined;

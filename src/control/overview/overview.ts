@@ -86,7 +86,7 @@ export interface Hold {
   /** The name of the resource. */
   readonly name: string;
   readonly node: string;
-  /** The run that holds the resource through its flow. `node` is no member then. */
+  /** The run that holds the resource through its flow. `node` is then not a member. */
   readonly run?: string | undefined;
   /** The agent for which the resource is held. */
   readonly agent?: string | undefined;

@@ -1,4 +1,4 @@
-/** What becomes of messages that cannot arrive. The journal tells whoever waits, and a row tells health of the rest. */
+/** What becomes of messages that cannot arrive. The journal tells waiting callers, and a row tells health of the rest. */
 import type { RowContext } from '../../protocols/store/declare.ts';
 import { accepted, type Bounce, batchSize, type Loss } from './commands.ts';
 import { awaitedRows, losses, ofGroup, type Parcel, type RowKey, takeParcel } from './rows.ts';

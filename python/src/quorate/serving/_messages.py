@@ -123,7 +123,7 @@ def _running_action(function: str) -> Run:
     return run
 
 
-# The functions below are no methods of `Agent`, because many agents have an action named `send` or `subscribe`.
+# The functions below are not methods of `Agent`, because many agents have an action named `send` or `subscribe`.
 @overload
 def send(kind: str, key: str | None = None, **options: Unpack[SendOptions]) -> Recipient: ...
 @overload

@@ -56,7 +56,7 @@ export class DurableHost implements DurableRuns {
     this.#messaging = messaging;
   }
 
-  /** The commands and timers of a limit are no effects of the run that meets it, so they get this host's context. */
+  /** The commands and timers of a limit are not effects of the run that meets it, so they get this host's context. */
   readonly #policy = (): Receiver['policy'] => {
     const { policy } = this.#messaging;
     return policy && { admit: (attempt) => this.#context.run(policy.admit, policy, attempt) };

@@ -330,7 +330,7 @@ export const journalCommands = v.variant('kind', [
     callee: name,
     cycle: v.pipe(v.array(label), v.maxLength(maxCycleNames)),
   }),
-  /** Cancels a run only if it has never had an owner, and is no message. Answers whether it did. */
+  /** Cancels a run only if it has never had an owner, and is not a message. Answers whether it did. */
   v.strictObject({ kind: since(8, v.literal('journal.withdraw')), id: name }),
   v.strictObject({ kind: v.literal('journal.delete'), id: name }),
   /** The record of this agent has changed hands. `how` is what has become of its former holder. */

@@ -35,7 +35,7 @@ const sender = v.strictObject({
   /** With a subject: the node that vouches for it, and the date of the first run in this chain of messages. */
   node: v.optional(node),
   since: v.optional(whole()),
-  /** Set if the message is an item of this topic. Then `run` is no run's id, and only names the inbox. */
+  /** Set if the message is an item of this topic. Then `run` is not the id of a run, and only names the inbox. */
   topic: v.optional(topic),
 });
 export type Sender = v.InferOutput<typeof sender>;
