@@ -148,9 +148,9 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
   program.configureHelp({
     ...wrapping,
     subcommandTerm: (command) => command.name(),
-    // The list of commands fits a screen only without the blank lines around the options.
+    // The list of commands fits a screen only without the heading and blank lines around the options.
     formatHelp: (command, help) =>
-      Help.prototype.formatHelp.call(help, command, help).replace(/\n(\nOptions:.*?)\n\n/s, '$1\n'),
+      Help.prototype.formatHelp.call(help, command, help).replace(/\n\nOptions:(.*?)\n\n/s, '$1\n'),
   });
   return program;
 }
