@@ -148,9 +148,8 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
   program.configureHelp({
     ...wrapping,
     subcommandTerm: (command) => command.name(),
-    // The list of commands fits a screen only without the heading and blank lines around the options.
-    formatHelp: (command, help) =>
-      Help.prototype.formatHelp.call(help, command, help).replace(/\n\nOptions:(.*?)\n\n/s, '$1\n'),
+    // The list of commands fits a screen only without blank lines.
+    formatHelp: (command, help) => Help.prototype.formatHelp.call(help, command, help).replaceAll('\n\n', '\n'),
   });
   return program;
 }
