@@ -67,7 +67,7 @@ const orders = {
     ['failures.ts', 'flow-services.ts'],
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],
-    ['messages.ts'],
+    ['messages.ts', 'rounds'],
     ['calls.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
   ],
   agents: [['teams'], ['durable', 'supervised'], ['shared'], ['api']],
