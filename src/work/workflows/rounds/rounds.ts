@@ -1,0 +1,65 @@
+/** How a flow opens a round, and how others read and answer it. */
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import type { AcrossHomes } from '../../homes/listing-options.ts';
+import type { RoundOutcome, RoundParticipant, RoundRule, RoundStatus } from './round.ts';
+
+export interface AskRoundOptions<Answer = unknown> {
+  /** Each may be listed once. With an empty list, the round ends at once and has no answers. */
+  readonly participants: readonly RoundParticipant[];
+  /** The second argument of each agent's function in `answers`. It is stored once. */
+  readonly question?: unknown;
+  /**
+   * Checks each answer, and gives it its type. An answer that it refuses is `failed`. If the schema offers JSON Schema,
+   * as those of Zod do, a person's wrong answer is refused at once, so that they can correct it.
+   */
+  readonly schema?: StandardSchemaV1<unknown, Answer> | undefined;
+  /** Participants that have not answered after this time are `late`. Default: a day. */
+  readonly deadlineMs?: number | undefined;
+  /** Ends the round as soon as the missing answers cannot change this rule's winner. The rule must have `needs`. */
+  readonly until?: RoundRule<NoInfer<Answer>, RoundOutcome> | undefined;
+  /** An abort withdraws the round, and `flow.ask` rejects. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** A round in a list. `rounds.get` has its question, participants and answers. */
+export interface RoundSummary extends Pick<RoundStatus, 'id' | 'name' | 'run' | 'openedAt' | 'deadlineAt' | 'end'> {
+  /** The number of participants. */
+  readonly asked: number;
+  /** The number of those for whom an open round waits. */
+  readonly awaited: number;
+}
+
+export interface ListRoundsOptions extends OrderingOptions, AcrossHomes {
+  /** Only the rounds of the run with this id. */
+  readonly run?: string | undefined;
+  /** Only the open rounds that wait for this person. */
+  readonly subject?: string | undefined;
+  readonly state?: 'open' | 'ended' | undefined;
+  /** Default 100. */
+  readonly limit?: number | undefined;
+}
+
+export interface AnswerRoundOptions extends OrderingOptions {
+  /** The person who answers. */
+  readonly subject: string;
+}
+
+/** The rounds that `flow.ask` has opened, in all homes. A round is kept as long as its run. */
+export interface Rounds {
+  /** Resolves with undefined if there is no such round. An open round shows who is missing, but no answers. */
+  get(id: string, options?: OrderingOptions): Promise<RoundStatus | undefined>;
+  /** Resolves with the newest rounds first. */
+  list(options?: ListRoundsOptions): Promise<readonly RoundSummary[]>;
+  /**
+   * Stores a person's answer. `undefined` abstains. Repeating the same answer is harmless.
+   *
+   * Rejects with `NOT_FOUND` if no such round asks this person, with `INVALID_ARGUMENT` if the answer does not fit the
+   * round's JSON Schema, and with `CONFLICT` if they have given another answer or the round has ended.
+   *
+   * @example
+   * const [round] = await mesh.rounds.list({ subject: 'ada' });
+   * await mesh.rounds.answer(round.id, ['b', 'a', 'c'], { subject: 'ada' });
+   */
+  answer(id: string, value: unknown, options: AnswerRoundOptions): Promise<void>;
+}
