@@ -119,6 +119,14 @@ function innermost(error: unknown): unknown {
   return inner;
 }
 
+/** Returns what the user's code threw, without the errors of the steps and calls around it, which name their runs. */
+export function rootCause(error: unknown): unknown {
+  let inner = error;
+  for (let depth = 0; depth < maxNestedCalls && isQuorateError(inner, 'HANDLER_FAILED') && inner.cause; depth++)
+    inner = inner.cause;
+  return inner;
+}
+
 /** Reports whether a rate limit or a spent budget caused the error, here or inside a called agent. */
 export function isRateLimited(error: unknown): boolean {
   const inner = innermost(error);

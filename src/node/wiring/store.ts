@@ -2,6 +2,7 @@
 
 import { isQuorateError } from '../../base/errors.ts';
 import { stacksTo } from '../../base/reporting/log.ts';
+import { warnOnce } from '../../base/reporting/warn-once.ts';
 import type { VerifySignature } from '../../protocols/coordination/primitives/barrier/reducer.ts';
 import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
 import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
@@ -60,6 +61,7 @@ export function storeFor<Custom>(
     sign: (bytes) => identity.sign(bytes),
     secretWith: identity.secretWith,
     onError,
+    warn: warnOnce(options.logger),
     onThrown: stacksTo(options.logger),
   };
 }

@@ -11,6 +11,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { LoadControl } from '../../base/load/load-control.ts';
 import type { OnThrown } from '../../base/reporting/log.ts';
 import type { Telemetry } from '../../base/reporting/telemetry.ts';
+import type { Warn } from '../../base/reporting/warn-once.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { AgentRecord } from '../../crdt/registry/record.ts';
@@ -122,6 +123,8 @@ export interface Store extends Runtime {
   sign(bytes: Uint8Array): Uint8Array;
   /** As in `Identity`. */
   secretWith(other: NodeId): Uint8Array | undefined;
+  /** Logs each text once. */
+  readonly warn?: Warn | undefined;
   readonly onThrown?: OnThrown | undefined;
 }
 export { largestSchema, limitsLastMs, maxLargest, thingsSchema, useSchema } from './machine/subjects-reducer.ts';

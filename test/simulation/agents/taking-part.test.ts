@@ -367,7 +367,10 @@ describe('a bid', () => {
     const sell: Script = (flow) => flow.auction('gpu', { ...terms, bidders: ids('b', 'c', 'd') });
     await using team = await office({ sell }, { bid: (_, key) => ({ b: 899.5, c: 600, d: '1000' })[key] });
     expect(await team.get('a').act('sell')).toMatchObject({ winner: { agent: 'member/b' }, price: 899 });
-    expect(team.logged).toEqual([expect.stringContaining('bid must return a number of at least 0')]);
+    expect(team.logged).toEqual([
+      expect.stringContaining('rounds each bid down'),
+      expect.stringContaining('bid must return a number of at least 0'),
+    ]);
   });
 
   it('of a person is their answer, so the auction does not wait for its end', async () => {

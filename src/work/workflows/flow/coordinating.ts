@@ -20,6 +20,7 @@ import { outcomeSchema } from '../../../protocols/coordination/primitives/barrie
 import { checkId, configFromOptions, nameSchema } from '../../../protocols/coordination/primitives/barrier/config.ts';
 import { barrierError } from '../../../protocols/coordination/primitives/barrier/group-client.ts';
 import { barrierNames, passageOf } from '../../../protocols/coordination/primitives/barrier/ordered-barriers.ts';
+import { warnOfFields } from '../../../protocols/coordination/primitives/ignored.ts';
 import { lockError } from '../../../protocols/coordination/primitives/locks/lock-errors.ts';
 import { lockArguments, semaphoreArguments } from '../../../protocols/coordination/primitives/locks/ordered-locks.ts';
 import { readDecisionCertificate } from '../../../protocols/coordination/primitives/proposals/decisions.ts';
@@ -43,7 +44,7 @@ import type { Certificate } from '../../../protocols/store/certificates/certific
 import type { InScope } from '../../../protocols/store/options.ts';
 import { givenName, parseReply, type Store } from '../../../protocols/store/store.ts';
 import { rootName } from '../../homes/names.ts';
-import type { MeshFlow, RunLock } from '../mesh-flow.ts';
+import type { MeshFlow, RunArriveOptions, RunLock } from '../mesh-flow.ts';
 import type { Execution } from '../run/execution.ts';
 import { zoneOfRun } from '../run/tenure.ts';
 import { type Claim, resendForever } from './claims.ts';
@@ -82,6 +83,14 @@ const withCertificate = <Outcome extends object>(outcome: Outcome, certificate: 
   Object.defineProperty(outcome, 'certificate', { value: async () => certificate }) as Outcome & {
     certificate(): Promise<Certificate>;
   };
+
+function warnOfArrival(store: Store, { participants, leaseMs, strategy }: RunArriveOptions): void {
+  warnOfFields(store, 'A barrier', participants);
+  const advice = 'Leave it out, unless others arrive at this barrier through coordination.barrier.';
+  if (leaseMs !== undefined) store.warn?.(`flow.arrive has no lease, so 'leaseMs' does not apply to it. ${advice}`);
+  if (strategy === 'hierarchical')
+    store.warn?.(`flow.arrive goes straight to the validators, so 'strategy' does not apply to it. ${advice}`);
+}
 
 export class Coordinator implements Coordinating {
   readonly tenure: Execution;
@@ -203,6 +212,7 @@ export class Coordinator implements Coordinating {
     const label = `barrier ${name}`;
     const config = configFromOptions({ ...terms, id });
     const { store } = this;
+    warnOfArrival(store, terms);
     const zone = standsInZone ?? store.zone;
     const isForOther = standsInZone === undefined && config.who.kind === 'list' && as !== this.#agent;
     const needsHost = isForOther && roams(store, as) && isAway(store, as);
@@ -219,7 +229,7 @@ export class Coordinator implements Coordinating {
   async propose<Chosen>(name: string, options: Parameters<MeshFlow['propose']>[1]) {
     checked(nameArguments, { name });
     refuseUnknown('flow.propose', options, { ...proposeNames, scope: true });
-    const terms = checkTerms({
+    const terms = checkTerms(this.store, {
       ...options,
       id: options?.id ?? name,
       deadlineMs: options?.deadlineMs ?? defaultDeadlineMs,
@@ -240,6 +250,7 @@ export class Coordinator implements Coordinating {
     const { timeoutMs: _, ...names }: Record<string, true> = auctionNames;
     refuseUnknown('flow.auction', options, { ...names, scope: true });
     const { scope: _scope, ...unscoped } = options;
+    warnOfFields(this.store, 'An auction', options.bidders);
     const agents = options.bidders?.map(idOf);
     const terms = auctions.configFrom(
       unscoped,

@@ -5,7 +5,7 @@
 
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
-import { isQuorateError, messageOf } from '../../../base/errors.ts';
+import { isQuorateError, messageOf, rootCause } from '../../../base/errors.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { errorMessages, stateFrom, viewFrom } from '../../../protocols/coordination/primitives/auctions/answers.ts';
 import type { AuctionState } from '../../../protocols/coordination/primitives/auctions/auctions.ts';
@@ -114,14 +114,19 @@ export async function answerProposal(
   return ballot;
 }
 
-const failed = (error: unknown): Ballot => ({ accept: false, reason: `Its vote failed: ${messageOf(error)}` });
+const failed = (error: unknown): Ballot => ({
+  accept: false,
+  reason: `Its vote failed: ${messageOf(rootCause(error))}`,
+});
 
 /** In an English auction, an agent exceeds the lowest useful bid by this share, so that small increments end soon. */
 const raise = 0.05;
 
 /** Amounts are whole numbers, so the most that an agent would pay is rounded down. A `TypeError` is logged. */
-function mostIn(result: unknown): number | undefined {
+function mostIn({ warn }: Store, result: unknown): number | undefined {
   const most = typeof result === 'number' ? Math.floor(result) : result;
+  if (!Object.is(most, result))
+    warn?.('An auction rounds each bid down to a whole number. Bid in a smaller unit, or use flow.allocate.');
   if (most === undefined || v.is(amountSchema, most)) return most;
   const given = typeof result === 'number' ? result : typeof result;
   throw new TypeError(`bid must return a number of at least 0, or undefined to pass, not ${given}.`);
@@ -155,7 +160,7 @@ export async function answerAuction(
     });
   let most: number | undefined;
   try {
-    most = mostIn(await value(stateFrom(view)));
+    most = mostIn(store, await value(stateFrom(view)));
   } catch (error) {
     await finish();
     throw error;

@@ -82,6 +82,7 @@ export const readingStore = (store: Store, reader: StateReader): ReadingStore =>
   client: new ReadingClient(reader, store),
   telemetry: undefined,
   onThrown: undefined,
+  warn: undefined,
   onError: () => undefined, // The warnings are those of the real execution, and a read that fails ends the dry run.
 });
 

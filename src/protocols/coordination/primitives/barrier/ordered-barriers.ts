@@ -7,6 +7,7 @@ import { checkCall, invalid, type OptionNames, refuseUnknown, wholeFrom } from '
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import { orderingArguments, orderingOptions, type Store } from '../../../store/store.ts';
+import { warnOfFields } from '../ignored.ts';
 import { isAway, isPerson, requireHost, roams } from '../voices.ts';
 import type {
   ArriveOptions,
@@ -98,6 +99,7 @@ export class OrderedBarriers implements Barriers {
     const how = { timeoutMs: options.timeoutMs, signal: options.signal };
     checkCall('barrier', orderingArguments, how);
     checkId(options.id);
+    warnOfFields(this.#store, 'A barrier', options.participants);
     const known = new BarrierView(options.id, configFromOptions(options), this.#group, this.#store);
     known.vanished(); // Records which agents are registered now.
     await known.reopen(how);

@@ -43,7 +43,7 @@ export class OrderedProposals implements Proposals {
     signal?.throwIfAborted();
     const deadlineMs = this.#store.client.timeoutOf(options.deadlineMs);
     const id = options.id ?? newId(this.#store);
-    const terms = checkTerms({ ...options, id, deadlineMs });
+    const terms = checkTerms(this.#store, { ...options, id, deadlineMs });
     const unplaced = terms.participants.flatMap(({ agent, node }) => (node === undefined ? agent : []));
     const learning = learnKinds(this.#store, unplaced);
     const patienceMs = Math.min(deadlineMs, this.#store.timeoutMs);
@@ -112,7 +112,7 @@ export class OrderedProposals implements Proposals {
     checkCall('decision', decisionArguments, options, { id });
     const timeoutMs = this.#store.client.timeoutOf(options.timeoutMs);
     if (wait) return this.#decided<Chosen>(id, timeoutMs, signal, () => stillOpen(id));
-    const record = await requireRecord(this.#store, id, { signal });
+    const record = await requireRecord(this.#store, id, { signal, timeoutMs });
     const decision = this.#decision<Chosen>(record);
     if (decision === undefined) throw stillOpen(id, { participants: record.participants.map(({ agent }) => agent) });
     return decision;

@@ -45,7 +45,11 @@ export interface ProposeOptions {
    * 1 to 256. An agent that can sleep is woken, and votes from wherever it runs. For any other agent, only a vote from
    * its present node counts, even if it moves.
    */
-  readonly participants: readonly (Invitee | ParticipantSpec)[];
+  readonly participants: readonly (
+    | Invitee
+    | (Exclude<Invitee, AgentId> & Pick<ParticipantSpec, 'weight' | 'zone'>)
+    | ParticipantSpec
+  )[];
   /** The proposed value. At most 32 KiB, encoded. */
   readonly proposal: Value;
   /** Default `'majority'`. */

@@ -6,6 +6,7 @@ import { isNodeId, type NodeId, noNode } from '../../../../base/identity/node-id
 import type { AgentId } from '../../../../base/value.ts';
 import { maxValueBytes } from '../../../store/declare.ts';
 import { encodedWithin, givenName, namesIn, type Store } from '../../../store/store.ts';
+import { type Warning, warnOfFields } from '../ignored.ts';
 import type { Invitee } from '../invitee.ts';
 import { idOf, nodeOf, roams } from '../voices.ts';
 import { maxDeadlineMs, maxParticipants, maxWeight, maxZones, type OpenCommand, ruleSchema } from './commands.ts';
@@ -14,30 +15,41 @@ import type { DecisionRule, ProposeOptions } from './proposals.ts';
 /** The zone of a participant that is not in the registry. */
 const unknownZone = 'default';
 
-/** A record that a search has found may have a node, which must not bind its vote. */
-function asSpec(given: unknown): unknown {
-  const isInvitee = typeof given === 'object' && given !== null && !('agent' in given);
-  return isInvitee ? { agent: idOf(given as Invitee), zone: (given as { zone?: unknown }).zone } : given;
+const weight = v.optional(wholeFrom(1, maxWeight));
+
+type Weighted = Exclude<Invitee, string> & { readonly zone?: unknown; readonly weight?: unknown };
+
+const isInvitee = (given: unknown): given is Weighted =>
+  typeof given === 'object' && given !== null && !('agent' in given);
+
+/** Gives found agents and people the form `{ agent }`. The node of a found agent must not bind its vote. */
+function asSpecs({ warn }: Warning, participants: unknown): unknown {
+  if (!Array.isArray(participants)) return participants;
+  // To count only some of the weights would distort the vote more than to count none.
+  const canWeigh = participants.filter(isInvitee).every((one) => v.is(weight, one.weight));
+  if (!canWeigh)
+    warn?.(
+      `A vote ignores the weights of found agents and people unless all are whole numbers from 1 to ${maxWeight}. For other weights, use flow.ask.`,
+    );
+  return participants.map((one) =>
+    isInvitee(one) ? { agent: idOf(one), zone: one.zone, weight: canWeigh ? one.weight : undefined } : one,
+  );
 }
 
-const participant = v.pipe(
-  v.unknown(),
-  v.transform(asSpec),
-  v.union(
-    [
-      v.pipe(
-        givenName,
-        v.transform((agent) => ({ agent, weight: undefined, node: undefined, zone: undefined })),
-      ),
-      v.strictObject({
-        agent: givenName,
-        weight: v.optional(wholeFrom(1, maxWeight)),
-        node: v.optional(v.custom<NodeId>(isNodeId)),
-        zone: v.optional(givenName),
-      }),
-    ],
-    `must be an agent id, or { agent, weight?: 1 to ${maxWeight}, node?: a node id, zone? }`,
-  ),
+const participant = v.union(
+  [
+    v.pipe(
+      givenName,
+      v.transform((agent) => ({ agent, weight: undefined, node: undefined, zone: undefined })),
+    ),
+    v.strictObject({
+      agent: givenName,
+      weight,
+      node: v.optional(v.custom<NodeId>(isNodeId)),
+      zone: v.optional(givenName),
+    }),
+  ],
+  `must be an agent id, or { agent, weight?: 1 to ${maxWeight}, node?: a node id, zone? }`,
 );
 const rule = v.custom<DecisionRule>(
   (given) => v.is(ruleSchema, given),
@@ -60,10 +72,14 @@ export const proposeNames = { ...namesIn(termsSchema), proposal: true, signal: t
 export type Terms = v.InferOutput<typeof termsSchema> & { readonly proposal: Uint8Array };
 
 /** Throws `INVALID_ARGUMENT` and `PAYLOAD_TOO_LARGE`. */
-export const checkTerms = (options: ProposeOptions): Terms => ({
-  ...checked(termsSchema, options),
-  proposal: encodedWithin(maxValueBytes, 'A proposal', options.proposal),
-});
+export function checkTerms(store: Warning, options: ProposeOptions): Terms {
+  const terms = checked(termsSchema, { ...options, participants: asSpecs(store, options.participants) });
+  warnOfFields(store, 'A vote', options.participants);
+  const countsHeads = terms.zones.length === 0 && typeof terms.rule === 'object' && !('weighted' in terms.rule);
+  if (countsHeads && terms.participants.some((one) => (one.weight ?? 1) !== 1))
+    store.warn?.("A vote ignores weights if its rule is { quorum } or { byzantine }. Use 'majority' or { weighted }.");
+  return { ...terms, proposal: encodedWithin(maxValueBytes, 'A proposal', options.proposal) };
+}
 
 /** Looks the participants up. Throws `NOT_FOUND` for those that are unknown. */
 export function openingOf(store: Store, { participants, ...terms }: Terms): OpenCommand {

@@ -197,6 +197,7 @@ export async function castBallot(
   ballot: Ballot,
   options: RetryOptions,
 ): Promise<void> {
+  warnOfBallot(store, ballot);
   const { accept } = ballot;
   const value =
     accept && ballot.value !== undefined
@@ -212,6 +213,13 @@ export async function castBallot(
     ...(reason === undefined ? {} : { reason }),
   };
   accepted(await store.client.repeat(command, options), errorMessages);
+}
+
+function warnOfBallot({ warn }: Store, { accept, value, reason = '', ...others }: Ballot): void {
+  const advice = 'To keep whole answers, use flow.ask.';
+  for (const field of Object.keys(others)) warn?.(`A vote ignores the field '${field}' of a ballot. ${advice}`);
+  if (!accept && value !== undefined) warn?.(`A vote ignores the value of a ballot that rejects. ${advice}`);
+  if (reason.length > maxReasonLength) warn?.(`A vote keeps only ${maxReasonLength} characters of a reason. ${advice}`);
 }
 
 /** Returns the ballot, or throws `INVALID_ARGUMENT` if it is invalid. It may come from plain JavaScript. */
