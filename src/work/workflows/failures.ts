@@ -30,7 +30,7 @@ const deadlockSchema = v.strictObject({ deadlock: v.array(v.string()) });
 const lostLockSchema = v.object({ lostLock: v.string() });
 const lostCalleeSchema = v.object({
   callee: v.string(),
-  state: v.picklist(['cancelled', 'deleted', ...bounceReasons]),
+  state: v.picklist(['cancelled', 'deleted', 'unknown', ...bounceReasons]),
 });
 
 function lostCallee({ callee: id, state }: v.InferOutput<typeof lostCalleeSchema>): QuorateError {
@@ -40,7 +40,7 @@ function lostCallee({ callee: id, state }: v.InferOutput<typeof lostCalleeSchema
     const text = `The call '${id}' or its result was ${how}. Check whether it has taken effect before you repeat it.`;
     return new QuorateError('UNKNOWN_OUTCOME', text, { id, reason: state });
   }
-  const what = state === 'deleted' ? 'agent' : 'home';
+  const what = state === 'forgotten' ? 'home' : 'agent';
   const text = `The ${what} of run '${id}' was ${state} before that run had answered.`;
   return new QuorateError('NOT_FOUND', text, { id, reason: `${what}-${state}` });
 }

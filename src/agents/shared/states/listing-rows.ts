@@ -16,7 +16,6 @@ import { table } from '../../../protocols/store/declare.ts';
 import { type Listing, staleTopic } from './commands.ts';
 import { decodeMetadata, defaultZone, type Metadata, termsOf } from './terms.ts';
 
-export const descriptions = table<[kind: string], Uint8Array>('states.description');
 /** The cursor is the last id that the sweep has passed, or '' at its start. Without one, there is no sweep. */
 export const editions = table<[kind: string], readonly [edition: number, cursor?: string]>('states.edition');
 export const stale = table<[kind: string, id: string]>('states.stale');

@@ -30,6 +30,7 @@ import {
 } from '../../../protocols/store/declare.ts';
 import { isSuspect } from '../../../protocols/store/store.ts';
 import { deleteAnswers, sweepAnswers } from '../../../work/endings/answers.ts';
+import { expireTombstone, isOfKnownKind, putTombstone, removeTombstone } from '../../../work/gone.ts';
 import {
   asHolder,
   attempts,
@@ -53,6 +54,7 @@ import {
   withdraw,
   withdrawnFrom,
 } from '../../../work/holds.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
 import { hasSubscriptions } from '../../../work/workflows/journal/messages/subscriptions.ts';
 import { findRun } from '../../../work/workflows/journal/rows/run.ts';
 import {
@@ -180,6 +182,7 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
 
   expire(deadline: RowDeadline, context: RowContext): void {
     if (deadline.kind === 'timer') onTimer(deadline, context);
+    else if (deadline.kind === 'spare') expireTombstone(deadline, context);
     else {
       forgetDeletion(deadline, context);
       sweepLists(deadline.key as string, context);
@@ -211,6 +214,7 @@ function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answ
   }
   putSave(id, save, { before, stay }, context);
   list(save.kind, id, undefined, context);
+  removeTombstone(id, context);
   addToFilter([id, kindMark(save.kind)], { node: context.client, name: save.kind }, context);
   return done();
 }
@@ -242,6 +246,7 @@ function write(command: CommandOf<'write'>, context: RowCommandContext): Answer 
   putSave(id, { ...save, kind }, { before, subject: payerOfState(context, id, before, writer) }, context);
   list(kind, id, listing, context);
   if (!before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
+    removeTombstone(id, context);
     const isKeyed = hold.crashes !== undefined && id.startsWith(`${kind}/`);
     addToFilter([kindMark(kind), ...(isKeyed ? keyedMarks(kind) : [id])], { node: client, name: kind }, context);
   }
@@ -393,6 +398,7 @@ function keep({ id, of }: CommandOf<'keep'>, context: RowCommandContext): Answer
   const refusal = admit({ id, of, mode: 'create' }, before, false, context);
   const isBlank = !rows.has(inputs, [id]) && before.every(({ state }) => state === undefined);
   if (refusal === undefined && isBlank) rows.put(inputs, [id], encodeValue(undefined), { node, name: of });
+  removeTombstone(id, context);
   return refusal ?? done();
 }
 
@@ -411,6 +417,11 @@ function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext)
 function erase(id: string, before: readonly StoredSave[], context: RowCommandContext): boolean {
   const wasHeld = withdraw(id, context);
   deleteBelongings(id, context);
+  if (context.features.gone && isOfKnownKind(context.rows, id)) {
+    putTombstone(id, context);
+    // An agent without a record may have been due.
+    forgetOrphan(kindAbove(id), id, context);
+  }
   const [existing] = inRank(before.filter(exists));
   if (existing === undefined) return wasHeld;
   const deletion = { ...fencedAfter(before, msToStamp(context.date)), until: context.time + deletionMs };

@@ -1,8 +1,9 @@
 /** The commands by which a host describes its kind, and brings the listings of its agents up to date (`listing-rows.ts`). */
 
 import { type Answer, done, type RowCommandContext, type RowReader } from '../../../protocols/store/declare.ts';
+import { descriptions } from '../../../work/gone.ts';
 import { backlogIds, type CommandOf } from './commands.ts';
-import { descriptions, editions, listedOf, putListed, stale } from './listing-rows.ts';
+import { editions, listedOf, putListed, stale } from './listing-rows.ts';
 import { countOf, exists, pageOfSaves, published, type StoredSave, savesOf } from './saves.ts';
 import { versionOf } from './version-vector.ts';
 

@@ -6,9 +6,10 @@
  */
 
 import type { RowReader } from '../../../protocols/store/declare.ts';
+import { descriptions } from '../../../work/gone.ts';
 import { validHoldOf } from '../../../work/holds.ts';
 import type { Query } from './commands.ts';
-import { descriptions, editions, listedOf, postings } from './listing-rows.ts';
+import { editions, listedOf, postings } from './listing-rows.ts';
 import { exists, firstIdFrom, kindsFrom, savesOf } from './saves.ts';
 import type { Span } from './terms.ts';
 

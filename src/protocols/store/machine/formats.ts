@@ -102,6 +102,8 @@ export const featureFormats = {
   firstCalls: 9,
   /** Runs call agents and send them messages through the journal, also between homes. */
   messages: 9,
+  /** A deleted agent leaves a tombstone, and nothing waits for a participant that is gone. */
+  gone: 9,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

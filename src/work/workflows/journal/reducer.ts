@@ -53,6 +53,7 @@ import { deliverLetters, receive } from './messages/delivery.ts';
 import { releasePrefix } from './messages/post.ts';
 import { releaseSome, sendAtEnd, sendNow, stage } from './messages/send.ts';
 import { askAgain, askAgainPrefix, leaveSome, onAskAgain, unsubscribePrefix } from './messages/subscriptions.ts';
+import { giveUpIfUnknown, unknownPrefix } from './messages/unknown-agents.ts';
 import {
   advance,
   assign,
@@ -201,6 +202,7 @@ function onNamedTimer(change: Change, key: string): void {
   else if (key.startsWith(releasePrefix)) releaseSome(change, subject);
   else if (key.startsWith(unsubscribePrefix)) leaveSome(change, Number(subject));
   else if (key.startsWith(askAgainPrefix)) onAskAgain(change, subject);
+  else if (key.startsWith(unknownPrefix)) giveUpIfUnknown(change, Number(subject));
   else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {

@@ -3,6 +3,7 @@
 import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, mayOpenWork } from '../../../protocols/store/declare.ts';
+import { removeTombstone, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
@@ -120,6 +121,7 @@ export function startCall(
   if (rows.has(spent, [id])) return refused('NOT_FOUND', { id });
   if (holderToken(rows, agent) !== token) return refused('STALE_TOKEN', { id: agent, token });
   const run = createCall(change, node, command, mayHaveBegun(change, agent, command) ? command.at : date);
+  if (!run.isBeside) revive(change, agent);
   takeTurn(rows, run, takesTurns && subject);
   add(rows, run, { kind: 'started', at: run.startedAt, node, name: command.trace, value: input });
   enqueue(change, run, agent);
@@ -132,6 +134,11 @@ export function startCall(
 /** Returns whether code that began before its call was stored has had the right state, and about the right date. */
 const mayHaveBegun = ({ rows, date }: Change, agent: string, { at }: Start): boolean =>
   at !== undefined && Math.abs(date - at) <= recordLeaseMs && firstOpenOf(rows, agent) === undefined;
+
+/** An ordinary call creates a deleted agent anew. A group without tombstones saves the digest. */
+export function revive({ rows, context }: Change, agent: string): void {
+  if (rows.first(tombstones, []) !== undefined) removeTombstone(agent, context);
+}
 
 export function createCall(change: Change, node: NodeId, command: Omit<Start, 'kind' | 'input'>, at?: number): Run {
   const { id, workflow, subject, keepMs } = command;
@@ -170,6 +177,7 @@ export function recordCalls(
     const isAllowed = subject === undefined || hasBegun || mayOpenWork(rows, subject);
     if (!isNew || !isInTurn || !isAllowed) return refused('CONFLICT', { id });
     const run = createCall(change, node, start, start.at);
+    revive(change, agent);
     const at = Math.max(date, run.startedAt);
     run.token = context.nextToken();
     add(rows, run, { kind: 'started', at: run.startedAt, node, name: start.trace, value: start.input });

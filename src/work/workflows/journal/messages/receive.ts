@@ -4,6 +4,7 @@ import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowReader } from '../../../../protocols/store/declare.ts';
 import { isOfEndedWork } from '../../../ended-work.ts';
+import { isDeleted } from '../../../gone.ts';
 import { hostsOfKind, kindAbove } from '../../../host-rules.ts';
 import { end, enqueue } from '../owners.ts';
 import { forget } from '../retention.ts';
@@ -13,8 +14,9 @@ import { firstInInbox, joinQueue } from '../rows/inboxes.ts';
 import { isFromHome, type MessageOf } from '../rows/message.ts';
 import type { Run } from '../rows/run.ts';
 import { spent } from '../rows/tables.ts';
-import { createCall } from '../starts.ts';
+import { createCall, revive } from '../starts.ts';
 import { postResult } from './post.ts';
+import { watchUnknown } from './unknown-agents.ts';
 
 export interface Arrival {
   /** The node that pays for the rows. */
@@ -28,7 +30,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   const { id, agent, method, input, subject, trace, sender } = message;
   const workflow = `${kindAbove(agent)}.${method}`;
   const known = runs.find(id);
-  if (known !== undefined || rows.has(spent, [id])) {
+  if (known !== undefined || rows.has(spent, [id]) || (message.unlessGone && isDeleted(rows, agent))) {
     answerRepeat(change, known, message, { node, home });
     return;
   }
@@ -56,6 +58,8 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
     joinQueue(change, run);
     enqueue(change, run, agent, false);
   }
+  if (message.unlessGone) watchUnknown(change, run, home);
+  else if (run.ended === undefined) revive(change, agent);
   runs.saveOne(run);
 }
 

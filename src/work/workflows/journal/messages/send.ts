@@ -23,7 +23,7 @@ import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
 
 /** `place` tells the messages of one run apart. `call` is set if the run waits for the result. */
 function callOf({ rows }: Change, run: Run, outgoing: Outgoing, place: string, call?: number): MessageOf<'call'> {
-  const { agent, method, input, route, trace = entryAt(rows, run, 0).name } = outgoing;
+  const { agent, method, input, route, unlessGone, trace = entryAt(rows, run, 0).name } = outgoing;
   // The id of a message is never used for other work. Its run has another number if it arrives again after a restore.
   const life = run.sender === undefined || run.rerunOf !== undefined ? run.number : run.continued;
   const id = messageIdOf(agent, method, [route.from, run.id, life, place], route.from);
@@ -31,7 +31,17 @@ function callOf({ rows }: Change, run: Run, outgoing: Outgoing, place: string, c
   const since = run.sender?.since ?? Math.floor(run.startedAt);
   const ofSubject = run.subject !== undefined && { node: run.owner ?? run.starter, since };
   const sender = { home: route.from, run: run.id, agent: run.agent, call: waiting, ...ofSubject };
-  return { kind: 'call', id, agent, method, input, subject: run.subject, trace, sender };
+  return {
+    kind: 'call',
+    id,
+    agent,
+    method,
+    input,
+    subject: run.subject,
+    trace,
+    sender,
+    ...(unlessGone && { unlessGone }),
+  };
 }
 
 /** Appends the wait of `flow.call`, or the outcome of `flow.send`. The entry's value is the id of the called run. */

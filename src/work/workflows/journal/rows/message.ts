@@ -61,6 +61,9 @@ export const topicRequest = v.variant('kind', [
 /** See `Dependent`. */
 export const dependent = v.strictObject({ home: homeName, run: name, token: whole(), call: v.optional(whole()) });
 
+/** Marks a call that revives no agent. If the agent is gone (`work/gone.ts`), the result is `deleted` or `unknown`. */
+const unlessGone = v.optional(v.literal(true));
+
 /** In each kind of message, `id` is that of the called run. */
 export const message = v.variant('kind', [
   v.strictObject({
@@ -72,6 +75,7 @@ export const message = v.variant('kind', [
     subject: v.optional(name),
     trace: v.optional(trace),
     sender,
+    unlessGone,
   }),
   v.strictObject({
     kind: v.literal('result'),
@@ -79,8 +83,8 @@ export const message = v.variant('kind', [
     /** The id of the run that waits, and its call. */
     caller: name,
     call: runCall,
-    /** A run is `deleted` with its agent. The other states say why the channels have given up the call or its result. */
-    state: v.picklist(['done', 'failed', 'cancelled', 'deleted', ...bounceReasons]),
+    /** `deleted` and `unknown` are said of the agent. The rest say why the channels have given up the call or its result. */
+    state: v.picklist(['done', 'failed', 'cancelled', 'deleted', 'unknown', ...bounceReasons]),
     value: v.optional(storedValue),
     subject: v.optional(name),
   }),
@@ -124,7 +128,14 @@ export const route = v.strictObject({
 export type Route = v.InferOutput<typeof route>;
 
 /** A call as the owner of a run writes it. The validators add what they know of that run. */
-export const outgoing = v.strictObject({ agent, method, input: storedValue, trace: v.optional(trace), route });
+export const outgoing = v.strictObject({
+  agent,
+  method,
+  input: storedValue,
+  trace: v.optional(trace),
+  route,
+  unlessGone,
+});
 export type Outgoing = v.InferOutput<typeof outgoing>;
 
 /** An action changes the subscriptions of its own agent. The route leads to the topic. */

@@ -1,0 +1,47 @@
+/**
+ * When a participant is *gone*, so that no round, vote, auction or barrier waits for it.
+ *
+ * - It is `deleted` while it has a tombstone: from its deletion until it gets an ordinary durable call, saves a state or
+ *   is started. A mere wake changes nothing, so being asked cannot revive it.
+ * - It is `unknown` if no node has ever hosted its kind. An agent that sleeps, moves or has lost its hosts is not gone.
+ */
+import { hash } from 'node:crypto';
+import type { RowCommandContext, RowContext, RowDeadline, RowReader } from '../protocols/store/declare.ts';
+import { table } from '../protocols/store/declare.ts';
+import { hostRules, kindAbove } from './host-rules.ts';
+
+/** How long a deleted agent counts as gone, unless space runs short. Milliseconds. */
+export const tombstoneMs = 90 * 86_400_000;
+/** How long an unknown participant is waited for, because its first host may be starting. Milliseconds. */
+export const unknownGraceMs = 60_000;
+
+/** What the agents of a kind share. The first host of a sleeping kind stores it, and it stays. */
+export const descriptions = table<[kind: string], Uint8Array>('states.description');
+/** The time at which each expires. The key is a digest, because an id may name a user who has been erased. */
+export const tombstones = table<[digest: string], number>('states.tombstone');
+
+const digestOf = (agent: string): string => hash('sha256', agent, 'base64url').slice(0, 22);
+const expiryOf = (digest: string, at: number): RowDeadline => ({ at, key: digest, kind: 'spare' });
+
+export const isDeleted = (rows: RowReader, agent: string): boolean => rows.has(tombstones, [digestOf(agent)]);
+
+export const isOfKnownKind = (rows: RowReader, agent: string): boolean =>
+  rows.has(descriptions, [kindAbove(agent)]) || rows.has(hostRules, [kindAbove(agent)]);
+
+/** For the reducer `states`, which passes the tombstone's deadline to `expireTombstone`. */
+export function putTombstone(agent: string, { rows, time, client, schedule }: RowCommandContext): void {
+  const digest = digestOf(agent);
+  if (rows.has(tombstones, [digest])) return;
+  const payer = { node: client, name: kindAbove(agent) };
+  rows.put(tombstones, [digest], time + tombstoneMs, payer);
+  schedule(expiryOf(digest, time + tombstoneMs), payer);
+}
+
+/** Any reducer may call this, so the deadline stays. */
+export function removeTombstone(agent: string, { rows }: RowContext): void {
+  if (isDeleted(rows, agent)) rows.delete(tombstones, [digestOf(agent)]);
+}
+
+export function expireTombstone({ key, at }: RowDeadline, { rows }: RowContext): void {
+  if (rows.get(tombstones, [String(key)]) === at) rows.delete(tombstones, [String(key)]);
+}
