@@ -336,6 +336,17 @@ export type {
   RunLockOptions,
 } from './work/workflows/mesh-flow.ts';
 export type { Addressing, FlowCallOptions, MessageOptions, Recipient } from './work/workflows/messages.ts';
+export { borda } from './work/workflows/rounds/rules/borda.ts';
+export { majorityVote, plurality } from './work/workflows/rounds/rules/first-choices.ts';
+export { medianScore } from './work/workflows/rounds/rules/median-score.ts';
+export type {
+  MedianOutcome,
+  RoundChoice,
+  RuleOptions,
+  RuleOutcome,
+  SpoiledAnswer,
+} from './work/workflows/rounds/rules/rules.ts';
+export { schulze } from './work/workflows/rounds/rules/schulze.ts';
 export type { StepsOptions, WorkflowStep } from './work/workflows/step.ts';
 export type {
   HistoryOptions,

@@ -1,0 +1,74 @@
+/** Turns the scores of a rule into its outcome: applies the quorum, breaks a tie, and says why. */
+import { shown } from './ballots.ts';
+import { ascending } from './decimal-scale.ts';
+import type { Poll } from './poll.ts';
+import type { RoundChoice, RuleOutcome } from './rules.ts';
+
+export interface Count {
+  /** In the order of the poll's candidates. The highest wins. A `bigint` is in the units of the poll's scale. */
+  readonly scores: ReadonlyMap<RoundChoice, bigint | number>;
+  /** Completes "'a' wins …" and "'a' and 'b' tie …". */
+  readonly how: (score: number) => string;
+  /** Why even the highest score does not win. */
+  readonly shortfall?: string | undefined;
+}
+
+export function outcomeOf<Choice extends RoundChoice>(poll: Poll, count: Count): RuleOutcome<Choice> {
+  const sorted = [...count.scores].sort(([, a], [, b]) => ascending(b, a));
+  const scores = sorted.map(([candidate, score]) => ({
+    candidate: candidate as Choice,
+    score: typeof score === 'bigint' ? poll.scale.toNumber(score) : score,
+  }));
+  const standings = { ranking: scores.map(({ candidate }) => candidate), scores, spoiled: poll.spoiled };
+  const [best] = scores;
+  const shortfall = lackOfBallots(poll) ?? count.shortfall;
+  if (best === undefined || shortfall !== undefined) {
+    return { winners: [], ...standings, reason: reasonOf(poll, `There is no winner: ${shortfall}`) };
+  }
+  const winners = sorted.filter(([, score]) => score === sorted[0]?.[1]).map(([candidate]) => candidate as Choice);
+  const winner = best.candidate;
+  const how = count.how(best.score);
+  if (winners.length === 1) {
+    return { winner, winners, ...standings, reason: reasonOf(poll, `${shown(winner)} wins ${how}`) };
+  }
+  const tie = `${listed(winners)} tie ${how}`;
+  if (poll.settings.tieBreak === 'none') {
+    return { winners, ...standings, reason: reasonOf(poll, `There is no winner: ${tie}`) };
+  }
+  const tieBreak = poll.settings.candidates === undefined ? 'it sorts first' : 'it is listed first';
+  return { winner, winners, ...standings, reason: reasonOf(poll, `${tie}, and ${shown(winner)} wins as ${tieBreak}`) };
+}
+
+/** Says why the ballots are too few to decide anything, if they are. */
+export function lackOfBallots({ cast, quorum, scale, spoiled }: Poll): string | undefined {
+  if (cast === 0n) {
+    const [cause] = spoiled.map((answer) => answer.cause).sort();
+    return cause === undefined ? 'nobody has answered' : `every answer is spoiled, for example because ${cause}`;
+  }
+  if (cast >= quorum) return undefined;
+  return `the valid answers weigh ${scale.toNumber(cast)}, and the quorum is ${scale.toNumber(quorum)}`;
+}
+
+/** Ends a sentence with the participants that were not counted. */
+export function reasonOf({ answers, spoiled }: Poll, verdict: string): string {
+  const byState = Object.groupBy(answers, ({ state }) => state);
+  const uncounted = (['abstained', 'failed', 'gone', 'late'] as const).flatMap((state) =>
+    byState[state] === undefined ? [] : `${byState[state].length} ${state}`,
+  );
+  if (spoiled.length > 0) uncounted.push(`${spoiled.length} spoiled`);
+  return uncounted.length === 0 ? `${verdict}.` : `${verdict} (not counted: ${uncounted.join(', ')}).`;
+}
+
+const mostListed = 4;
+
+function listed(tied: readonly RoundChoice[]): string {
+  const names = tied.slice(0, mostListed).map(shown);
+  const last = tied.length > mostListed ? `${tied.length - mostListed} more` : names.pop();
+  return `${names.join(', ')} and ${last}`;
+}
+
+/** Returns by how much the highest score exceeds the second, or 0 if there is no score. */
+export function leadOf(scores: ReadonlyMap<RoundChoice, bigint>): bigint {
+  const [first = 0n, second = 0n] = [...scores.values()].sort((a, b) => ascending(b, a));
+  return first - second;
+}
