@@ -104,6 +104,8 @@ export const featureFormats = {
   messages: 9,
   /** A deleted agent leaves a tombstone, and nothing waits for a participant that is gone. */
   gone: 9,
+  /** A run asks many participants one question, and the validators keep their answers. */
+  rounds: 9,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { runIdOf } from '../../../../base/access/owned-ids.ts';
-import { name, node, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
+import { maxNameLength, name, node, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
 import { bounceReasons } from '../../../channels/commands.ts';
 
 /** The name of a run has its kind, a dot and its method. */
@@ -19,9 +19,11 @@ export const maxStaged = 256;
 
 /** The root's name is empty. */
 export const homeName = v.union([v.literal(''), name]);
-const agent = v.pipe(name, v.regex(/^[^/]{1,128}\/./s));
+export const agent = v.pipe(name, v.regex(/^[^/]{1,128}\/./s));
 const method = v.pipe(name, v.maxLength(maxMethodLength));
 export const topic = v.pipe(v.string(), v.nonEmpty(), v.maxLength(maxStreamName));
+/** The id of its run, and a number. */
+export const roundId = v.pipe(v.string(), v.maxLength(maxNameLength + 24));
 const runCall = v.pipe(v.strictTuple([whole(1), whole()]), v.readonly());
 
 const sender = v.strictObject({
@@ -37,6 +39,8 @@ const sender = v.strictObject({
   since: v.optional(whole()),
   /** Set if the message is an item of this topic. Then `run` is not the id of a run, and only names the inbox. */
   topic: v.optional(topic),
+  /** Set if the message is the question of a round. Its method is then the round's name. */
+  round: v.optional(v.strictObject({ id: roundId, deadlineAt: v.number() })),
 });
 export type Sender = v.InferOutput<typeof sender>;
 
