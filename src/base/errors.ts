@@ -6,6 +6,7 @@
  * the core in which it occurred. Invalid bytes from the network cause neither: they are rejected at the boundary.
  */
 import type { ErrorCode } from './error-codes.ts';
+import { withReadableIds } from './reporting/run-names.ts';
 
 export type { ErrorCode };
 
@@ -35,7 +36,7 @@ export class QuorateError extends Error {
   readonly data: ErrorData;
 
   constructor(code: ErrorCode, message: string, data: ErrorData = {}, options: { cause?: unknown } = {}) {
-    super(message, options.cause === undefined ? undefined : { cause: options.cause });
+    super(withReadableIds(String(message)), options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;
     this.data = data;
   }

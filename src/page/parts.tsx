@@ -1,5 +1,6 @@
 /** The sections of the page. A section is shown only if the mesh uses its feature. */
 
+import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { AgentRow, Hold, Overview } from '../control/overview/overview.ts';
 import { absenceInWords, censusOf, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
@@ -225,7 +226,8 @@ export function SlowCalls() {
           <li key={`${at} ${agent} ${taken}`}>
             <Dot tone={error === undefined ? 'good' : 'bad'} />
             <p>
-              <a href={linkTo('agent', agent)}>{agent}</a> {method} {error !== undefined && <small>{error}</small>}
+              <a href={linkTo('agent', agent)}>{agent}</a> {nameOfWorkflow(method)}{' '}
+              {error !== undefined && <small>{error}</small>}
             </p>
             <span>{ms(taken)}</span>
           </li>

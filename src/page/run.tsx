@@ -1,6 +1,7 @@
 /** The page of one run: why it waits, what the user can do, and its steps. */
 import { useState } from 'preact/hooks';
 import { duration } from '../base/reporting/duration.ts';
+import { nameOfWorkflow, withReadableIds } from '../base/reporting/run-names.ts';
 import type { RunPage, RunWait } from '../control/overview/details.ts';
 import { Acts } from './acts.tsx';
 import { Text, Unfolding, Values } from './excerpts.tsx';
@@ -18,7 +19,7 @@ export function RunSheet({ id }: { readonly id: string }) {
   const { answer: run, problem } = useAnswer<RunPage>('workflows timeline', input);
   return (
     <>
-      <Title sort={run === undefined ? 'run' : `run of ${run.workflow}`}>{id}</Title>
+      <Title sort={run === undefined ? 'run' : `run of ${nameOfWorkflow(run.workflow)}`}>{withReadableIds(id)}</Title>
       <Problem text={problem} />
       {run !== undefined && (
         <>

@@ -1,6 +1,7 @@
 /** Searches all named items of the overview, and agents that sleep: by key, by capability, or by criteria. */
 
 import { printable } from '../base/reporting/printable.ts';
+import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { FoundPage, KeyedRow } from '../control/overview/details.ts';
 import type { Overview } from '../control/overview/overview.ts';
 import { kindInWords, type Tone, toneOf, toneOfSchedule } from '../control/overview/words.ts';
@@ -142,7 +143,7 @@ function everything(mesh: Overview): Found[] {
     ...mesh.runs.map(({ id, workflow, state }) => ({
       sort: 'run',
       name: id,
-      about: `${workflow}, ${state}`,
+      about: `${nameOfWorkflow(workflow)}, ${state}`,
       tone: toneOf(state),
       href: linkTo('run', id),
     })),

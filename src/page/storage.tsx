@@ -1,5 +1,6 @@
 /** How much the validators store, and for what. */
 import { byteSize } from '../base/reporting/byte-size.ts';
+import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import { Few, Section, useMesh } from './pieces.tsx';
 
 const verdicts = { ok: '', warning: ' It is nearly full.', full: ' It is full: new work is refused.' };
@@ -28,7 +29,7 @@ export function Storage() {
                 {shown.map(({ kind, name, bytes }) => (
                   <li key={`${kind} ${name}`}>
                     <div>
-                      <b>{name}</b> <small>{kind}</small>
+                      <b>{nameOfWorkflow(name)}</b> <small>{kind}</small>
                     </div>
                     <span>{byteSize(bytes)}</span>
                   </li>

@@ -1,4 +1,6 @@
 /** The queues and the runs, and the details of one queue. */
+
+import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { GroupLimits, RunRow } from '../control/overview/overview.ts';
 import { absenceInWords, heldBackInWords, limitsInWords, notableFirst, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
@@ -55,7 +57,7 @@ export function Runs({ of }: { readonly of: readonly RunRow[] }) {
                 <a href={linkTo('run', id)}>
                   <b>{id}</b>
                 </a>{' '}
-                <small>{workflow}</small>
+                <small>{nameOfWorkflow(workflow)}</small>
                 <p>
                   {state}, {plural(steps, 'step')} done
                   {waitsFor.length > 0 && `, waits for ${waitsFor.map(({ name }) => name).join(', ')}`}

@@ -8,6 +8,7 @@ import { messageOf, stackOf } from '../errors.ts';
 import { endOfId, isNodeId } from '../identity/node-id.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
 import { describeThrown, withCauses } from '../thrown.ts';
+import { withReadableIds } from './run-names.ts';
 
 /** Anything with these four methods, e.g. `console` or a pino logger. */
 export interface Logger {
@@ -90,7 +91,7 @@ export class Log {
     const at =
       (level: Level): Logger[Level] =>
       (message, data) => {
-        if (logLevels.indexOf(level) >= least) this.#write(part, level, message, data);
+        if (logLevels.indexOf(level) >= least) this.#write(part, level, withReadableIds(message), data);
       };
     return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
   }

@@ -1,11 +1,12 @@
 /** Escapes untrusted text for terminals and logs. Raw text could clear the screen, hide output or set the clipboard. */
+import { withReadableIds } from './run-names.ts';
 
 /** Control characters, invisible and bidirectional format characters, lone surrogates and line separators. */
 const steering = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
-/** Returns the text as one line, with control characters and line breaks escaped as `\u{…}`. */
+/** Returns the text as one line, with readable ids, and with control characters and line breaks escaped as `\u{…}`. */
 export function printable(text: string): string {
-  return text.replace(steering, escaped);
+  return withReadableIds(text).replace(steering, escaped);
 }
 
 /** Escapes like `printable`, but keeps line breaks and tabs. */

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { homesInWords } from '../../base/absent-homes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { DeployControl } from '../../base/forwarding.ts';
+import { nameOfWorkflow, withReadableIds } from '../../base/reporting/run-names.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { argument, flag, option, text, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
@@ -109,7 +110,8 @@ const stateOf = (client: ControlClient): Pick<DeployControl, 'homes' | 'query' |
 function printing({ terminal, json }: CommandContext): DeployCheckOptions {
   let shownAt = performance.now();
   return {
-    onProblem: (problem) => terminal.out(`${json ? toJson({ ...problem }) : `✗ ${problem.message}`}\n`),
+    onProblem: (problem) =>
+      terminal.out(`${json ? toJson({ ...problem }) : `✗ ${withReadableIds(problem.message)}`}\n`),
     onProgress(progress) {
       if (performance.now() < shownAt + progressMs) return;
       shownAt = performance.now();
@@ -127,7 +129,7 @@ const missesAll = ({ runs, states, skipped }: DeployReport): boolean =>
 
 /** Describes all that the check has left out. */
 function gapsIn({ skipped, skippedKinds, undoing }: DeployReport, absent: readonly string[]): string[] {
-  const runs = Object.entries(skipped).map(([name, count]) => `${name} (${count})`);
+  const runs = Object.entries(skipped).map(([name, count]) => `${nameOfWorkflow(name)} (${count})`);
   return [
     runs.length > 0 && `${runs.join(', ')}. This code lacks them, or calls agents outside of steps.`,
     skippedKinds &&

@@ -30,7 +30,8 @@ prints one snapshot and exits.`,
     try {
       let mesh = {} as Overview;
       for await (const parts of client.stream('top', {}, signal)) {
-        mesh = { ...mesh, ...readable(parts as unknown as Partial<Overview>) };
+        const changed = parts as unknown as Partial<Overview>;
+        mesh = { ...mesh, ...(json ? changed : readable(changed)) };
         if (screen === undefined) {
           if (mesh.isLooking) continue;
           const lines = json ? [toJson(mesh)] : screenOf(mesh, terminal.columns, Date.now());

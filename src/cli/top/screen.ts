@@ -1,6 +1,7 @@
 /** Renders the screen of `quorate top`, which has the same content as the dashboard page. Pure. */
 
 import { byteSize } from '../../base/reporting/byte-size.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
 import {
@@ -180,16 +181,18 @@ function queueRow({ queue, tasks, isPaused }: Overview['queues'][number]) {
 }
 
 function runRow(
-  { id, state, steps, node, startedAt, waitsFor }: Overview['runs'][number],
+  { id, workflow, state, steps, node, startedAt, waitsFor }: Overview['runs'][number],
   nameOf: (node: string | undefined) => string,
   now: number,
 ) {
   const waits = waitsFor.length === 0 ? '' : `, waits for ${waitsFor.map(({ name }) => name).join(', ')}`;
   const where = node === undefined ? '' : ` on ${nameOf(node)}`;
+  // An id has a digest in place of a long or unusual name.
+  const what = id.includes('/~') ? `${nameOfWorkflow(workflow)}, ` : '';
   return {
     tone: toneOf(state),
     name: id,
-    about: `${state}${where}, ${plural(steps, 'step')} done${waits}`,
+    about: `${what}${state}${where}, ${plural(steps, 'step')} done${waits}`,
     end: ago(startedAt, now),
   };
 }
@@ -238,7 +241,9 @@ function aside(
         ...(usage.archive === undefined ? [] : [row({ name: 'archive', about: usage.archive }, width)]),
         ...usage.largest
           .slice(0, 3)
-          .map(({ kind, name, bytes }) => row({ name, about: kind, end: byteSize(bytes) }, width)),
+          .map(({ kind, name, bytes }) =>
+            row({ name: nameOfWorkflow(name), about: kind, end: byteSize(bytes) }, width),
+          ),
       ]),
     ),
     ...few('Recent events', events.toReversed(), ({ at, level, what, text, times }) =>

@@ -2,6 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { printable } from '../../base/reporting/printable.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { explainThrown, type Thrown, thrownIn } from '../../base/thrown.ts';
 import { argument, text } from '../field.ts';
 import { plainValue, preview, toJson } from '../json.ts';
@@ -81,7 +82,7 @@ export function describeRun(status: Status & { readonly error?: Thrown | undefin
     rerunAs && `run again as ${rerunAs}`,
   ].filter(Boolean);
   const lines = [
-    `${paint.bold(run)} (${workflow}) is ${paintState(shownState(status))}${where}, ${plural(steps, 'step')} done`,
+    `${paint.bold(run)} (${nameOfWorkflow(workflow)}) is ${paintState(shownState(status))}${where}, ${plural(steps, 'step')} done`,
     ...(relatives.length === 0 ? [] : [`  ${relatives.join(', ')}`]),
     ...sent.map((message) => `  sent ${message}`),
     ...(reason === undefined

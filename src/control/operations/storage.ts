@@ -1,5 +1,6 @@
 /** What the validators store, and how near they are to their quota. */
 import { byteSize } from '../../base/reporting/byte-size.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { timeout } from '../field.ts';
 import { operation } from '../operation.ts';
 import { ago, inUse, paint, table } from '../text.ts';
@@ -24,7 +25,7 @@ export const storage = operation({
         `Ended tasks, runs and votes forgotten early: ${forgotten.toLocaleString('en-US')}, the last ${last} ago.`,
       );
     }
-    const users = largest.map(({ kind, name, bytes }) => [kind, name, byteSize(bytes)]);
+    const users = largest.map(({ kind, name, bytes }) => [kind, nameOfWorkflow(name), byteSize(bytes)]);
     const writers = nodes.map(({ node, bytes }) => [nameOf(node), byteSize(bytes)]);
     const tables =
       users.length === 0 ? [] : [table(['USED BY', 'NAME', 'SIZE'], users), table(['STORED BY', 'SIZE'], writers)];

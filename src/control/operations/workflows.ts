@@ -6,6 +6,7 @@ import { attempt, isSystemError } from '../../base/catching.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { printable } from '../../base/reporting/printable.ts';
+import { hiddenWorkflow, nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { visibleCalls } from '../access/guard.ts';
 import { listingRuns, onRun, rerunning, startingRun } from '../access/owned-work.ts';
@@ -73,7 +74,7 @@ A durable call that is shown as 'queued' counts as 'waiting' for --state and
     },
     async run(mesh, { without: homes, ...options }, { signal, client }) {
       const list = (more?: object) =>
-        lacking(homes, (onAbsent) => mesh.workflows.list({ ...options, ...more, signal, onAbsent }));
+        lacking(homes, (onAbsent) => listRuns(mesh.workflows, { ...options, ...more, signal, onAbsent }));
       const { agent, limit } = options;
       const runs = await (client && agent ? visibleCalls(mesh.access.gate, client, { agent, limit }, list) : list());
       // Its grant may lack some of a subject's own runs.
@@ -83,7 +84,7 @@ A durable call that is shown as 'queued' counts as 'waiting' for --state and
       if (runs.length === 0) return `${paint.dim('There are no runs of workflows.')}\n`;
       const rows = runs.map((run) => [
         run.id,
-        run.workflow,
+        nameOfWorkflow(run.workflow),
         paintState(shownState(run)),
         String(run.steps),
         run.node === undefined ? '' : nameOf(run.node),
@@ -320,6 +321,15 @@ includes the id, so a late answer never reaches the next question:
   ...runPage,
 ];
 
+type Listing = NonNullable<Parameters<Mesh['workflows']['list']>[0]>;
+
+/** Also takes `workflow` as the tables print it. */
+async function listRuns(all: Mesh['workflows'], options: Listing): Promise<readonly Status[]> {
+  const runs = await all.list(options);
+  const workflow = options.workflow && hiddenWorkflow(options.workflow);
+  return runs.length > 0 || workflow === options.workflow ? runs : all.list({ ...options, workflow });
+}
+
 const deletedAtOnce = 200;
 
 /** Deletes the ended runs, but for the children whose parents still need them. */
@@ -342,7 +352,7 @@ async function deleteEnded(
   };
   for (;;) {
     const limit = kept.size + deletedAtOnce;
-    const runs = await all.list({ workflow, open: false, limit, ...waitOptions });
+    const runs = await listRuns(all, { workflow, open: false, limit, ...waitOptions });
     await Promise.all(runs.filter((run) => !kept.has(run.id)).map(deleteOne));
     if (runs.length < limit) return { deleted, kept: kept.size };
   }

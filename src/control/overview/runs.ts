@@ -1,4 +1,5 @@
 /** The part of the overview about workflow runs. */
+import { isMessageId } from '../../base/access/owned-ids.ts';
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { describeThrown, explainThrown, type Thrown } from '../../base/thrown.ts';
@@ -33,9 +34,11 @@ export async function readRuns(mesh: Mesh, waitOptions: Options): Promise<RunRow
   return rowsOf(mesh, [...newest, ...open, ...halted.flat()].filter(isShown), ofOneRun);
 }
 
-/** The runs that answer invitations, or stand in for a run of another home, matter only when they go wrong. */
-const isShown = ({ workflow, state, delay }: Status): boolean =>
-  !/\$(vote|bid)$|^quorate\.standIn$/.test(workflow) ||
+const isAnswer = (id: string): boolean => isMessageId(id) && /\/answers\.[^/]*$/.test(id);
+
+/** The runs that answer invitations or rounds, or stand in for a run of another home, matter only when they go wrong. */
+const isShown = ({ id, workflow, state, delay }: Status): boolean =>
+  !(isAnswer(id) || /\$(vote|bid)$|^quorate\.standIn$/.test(workflow)) ||
   state === 'stuck' ||
   state === 'failed' ||
   delay?.needsRepair === true;

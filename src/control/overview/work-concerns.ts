@@ -1,5 +1,6 @@
 /** The concerns about runs, queues and schedules. Pure. */
 import { agentOfRun, isMessageId } from '../../base/access/owned-ids.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { few, plural } from '../text.ts';
 import { act, answerTo, approvalsOf, cancellingOf } from './actions.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
@@ -49,7 +50,7 @@ export function* ofFailedRuns(
   const failed = runs.filter(
     (run) => isLeftFailed(run) && now - (run.endedAt ?? now) < failedForMs && !ticks.has(run.id),
   );
-  for (const [workflow, all] of [...Map.groupBy(failed, (run) => run.workflow)].slice(0, maxEach)) {
+  for (const [workflow, all] of [...Map.groupBy(failed, (run) => nameOfWorkflow(run.workflow))].slice(0, maxEach)) {
     const { id, error, endedAt } = all[0] as RunRow;
     const { command } = act('List', 'workflows list', {}, { flags: { state: 'failed', workflow } });
     yield {
@@ -74,7 +75,8 @@ function questionsOf({ id, workflow, waitsFor }: RunRow): Concern[] {
         since,
         about: aboutRun(id),
       } as const;
-      if (!isCut) return { ...asked, why: question ?? `A run of ${workflow}`, acts: approvalsOf(id, wait) };
+      if (!isCut)
+        return { ...asked, why: question ?? `A run of ${nameOfWorkflow(workflow)}`, acts: approvalsOf(id, wait) };
       // Nobody should approve what they could not read.
       const { command } = act('Show', 'workflows show', { id }, { flags: { last: '1' } });
       return { ...asked, why: question, advice: `The question is too long to show here. Read it first: ${command}` };

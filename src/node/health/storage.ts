@@ -3,6 +3,7 @@ import { byteSize } from '../../base/reporting/byte-size.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
 import type { Logger } from '../../base/reporting/log.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { keysShare, reserveShare, spareShare } from '../../protocols/store/machine/quota.ts';
 import { overhead } from '../../protocols/store/quota/quota-declaration.ts';
@@ -48,7 +49,7 @@ const named = (nodes: readonly string[], nameOf: NameOf): string => nodes.map(na
 const unnamedKinds = ['uploads', 'schedules', 'proposals', 'locks', 'counters', 'sequences', 'channels'];
 
 function describeUser({ kind, name, bytes }: StorageUser): string {
-  return `${unnamedKinds.includes(kind) ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
+  return `${unnamedKinds.includes(kind) ? kind : `${kind} '${nameOfWorkflow(name)}'`} (${byteSize(bytes)})`;
 }
 
 /** Yields the findings about the quota. `now` is the time on the wall clock. Pure. */

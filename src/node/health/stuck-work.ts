@@ -10,6 +10,7 @@ import { reportUnless } from '../../base/catching.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { printable } from '../../base/reporting/printable.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
@@ -136,7 +137,10 @@ export class StuckWork {
     const causes = this.#runs.filter(({ delay }) => delay?.kind !== 'queued');
     for (const [workflow, all] of Map.groupBy(causes, (run) => run.workflow)) {
       const { id, delay } = all[0] as WorkflowStatus;
-      lines.set(`runs of '${workflow}'`, `${someOf('Run', id, all.length)} cannot go on. ${delay?.message}`);
+      lines.set(
+        `runs of '${nameOfWorkflow(workflow)}'`,
+        `${someOf('Run', id, all.length)} cannot go on. ${delay?.message}`,
+      );
     }
     for (const deadlock of this.#deadlocks) lines.set('runs in a cycle', inDeadlock(deadlock));
     for (const { id, why } of unwakeable().some.toReversed()) {

@@ -8,6 +8,7 @@ import { ignorePromise, isThenable } from '../../base/catching.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { passive } from '../../base/forwarding.ts';
 import type { OnThrown } from '../../base/reporting/log.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import type { Activity } from '../../base/reporting/telemetry.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
@@ -301,7 +302,7 @@ export class Dispatcher implements RunHost {
   /** Call it when a handler or its stream of replies has thrown, before its slot is freed. */
   threw({ agent, method, onThrow, queue }: Invocation, thrown: unknown): void {
     if (queue?.isOfKind) this.onAgentThrew?.(agent, method, thrown);
-    this.#options.onThrown?.(thrown, `The handler of ${method === '' ? agent : `${agent}.${method}`}`);
+    this.#options.onThrown?.(thrown, `The handler of ${method === '' ? agent : `${agent}.${nameOfWorkflow(method)}`}`);
     for (const listener of onThrow ?? []) listener();
   }
 

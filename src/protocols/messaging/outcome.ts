@@ -6,6 +6,7 @@ import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '..
 import { HostLost } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId } from '../../base/value.ts';
 
@@ -190,7 +191,7 @@ export function handlerFailed(agent: AgentId, method: string, thrown: unknown): 
   const target = method === '' ? agent : `${agent}.${method}`;
   return new QuorateError(
     'HANDLER_FAILED',
-    cut(`The handler of ${target} failed: ${failure.message}`),
+    cut(`The handler of ${nameOfWorkflow(target)} failed: ${failure.message}`),
     { agent, method, ...failure },
     { cause: thrown },
   );

@@ -5,6 +5,7 @@ import { isMessageId } from '../../base/access/owned-ids.ts';
 import { decodeLarge, encodePayload } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import {
   describeThrown,
   explainThrown,
@@ -263,7 +264,7 @@ export function resultOf(head: Ended, outcome: Value): Value {
   const { id, workflow, state, rerunAs } = head;
   if (state === 'done') return outcome;
   if (state === 'stuck') throw stuckError(head, outcome);
-  const about = `Run '${id}' of workflow '${workflow}'`;
+  const about = `Run '${id}' of workflow '${nameOfWorkflow(workflow)}'`;
   if (state === 'cancelled') {
     const text = `${about} was cancelled${rerunAs === undefined ? '' : `, and runs again as '${rerunAs}'`}`;
     throw new QuorateError('WORKFLOW_FAILED', text, {
@@ -308,7 +309,7 @@ export function stuckError({ id, workflow, state }: Ended, reason: Value): Quora
     return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, reason: 'invalid-message' });
   }
   if (call === 0) {
-    const text = `Run '${id}' cannot continue: its agent has no durable method '${was}' any more. Bring that back, and the run goes on. Or cancel it.`;
+    const text = `Run '${id}' cannot continue: its agent has no durable method '${nameOfWorkflow(`${was}`)}' any more. Bring that back, and the run goes on. Or cancel it.`;
     return new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, was });
   }
   if (hasOtherItem) {

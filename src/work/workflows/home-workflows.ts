@@ -2,6 +2,7 @@
 import { checkCall } from '../../base/checks/arguments.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { storedRunId } from '../../base/reporting/run-names.ts';
 import type { Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
@@ -85,7 +86,8 @@ export class HomeWorkflows implements Workflows {
     return this.at(await this.#homes.settle(id as string, { signal, timeoutMs })).start(workflow, input, options);
   }
 
-  get<Result = Value>(id: string): WorkflowRun<Result> {
+  get<Result = Value>(given: string): WorkflowRun<Result> {
+    const id = storedRunId(given);
     const run = this.#handleOf<Result>(id);
     const obstacleIn = (error: unknown): string | undefined => stuckMessageIn(error, id);
     return {

@@ -3,6 +3,7 @@
 import { startSuffix } from '../../../base/access/owned-ids.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { extraArgument } from '../../../base/extra-argument.ts';
+import { nameOfWorkflow } from '../../../base/reporting/run-names.ts';
 import type { Warn } from '../../../base/reporting/warn-once.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { CallOptions } from '../../../protocols/messaging/call-options.ts';
@@ -35,6 +36,6 @@ export function sendCheck(isStrict: (agent: AgentId) => boolean, warn: Warn): Se
 function outsideOfStep(workflow: string, { method }: CallOptions = {}): QuorateError {
   const [what, call] = method ? [`'${method}' of an agent`, `agent.${method}(`] : ['an agent', 'mesh.call(agent, '];
   const action = method?.replace(startSuffix, '') || 'action';
-  const text = `'${workflow}' calls ${what} outside of a step, so each replay would call it again. For an action, write: await flow.call(kind, key).${action}(message). For any other method: await flow.step('${method || 'call'}', ({ key }) => ${call}message, { idempotencyKey: key })).`;
+  const text = `'${nameOfWorkflow(workflow)}' calls ${what} outside of a step, so each replay would call it again. For an action, write: await flow.call(kind, key).${action}(message). For any other method: await flow.step('${method || 'call'}', ({ key }) => ${call}message, { idempotencyKey: key })).`;
   return new QuorateError('NOT_PERMITTED', text, { reason: 'outside-of-step' });
 }

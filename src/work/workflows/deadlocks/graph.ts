@@ -9,6 +9,7 @@ import { agentOfRun, runIdOf } from '../../../base/access/owned-ids.ts';
 import { ignoring } from '../../../base/catching.ts';
 import { getOrInsert } from '../../../base/collections/maps.ts';
 import { isQuorateError } from '../../../base/errors.ts';
+import { withReadableIds } from '../../../base/reporting/run-names.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import type { Homes } from '../../homes/homes.ts';
 import { maxCycleNames } from '../journal/commands.ts';
@@ -226,7 +227,8 @@ export class WaitGraph {
 }
 
 /** Names a durable call by its agent and method, as in `writer/ada.summarize`. */
-export function nameOfRun(id: string): string {
+export function nameOfRun(stored: string): string {
+  const id = withReadableIds(stored);
   const agent = agentOfRun(id);
   return agent === undefined ? `run '${id}'` : `${agent}.${id.slice(agent.length + 1, id.lastIndexOf(':'))}`;
 }

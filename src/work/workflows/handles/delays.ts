@@ -2,6 +2,7 @@
 import { agentBehind } from '../../../base/access/owned-ids.ts';
 import { didYouMean } from '../../../base/checks/known-names.ts';
 import { limitedForMs } from '../../../base/errors.ts';
+import { withReadableIds } from '../../../base/reporting/run-names.ts';
 import { explainThrown, reviveThrown, type Thrown } from '../../../base/thrown.ts';
 import { rootName } from '../../homes/names.ts';
 import { type Deadlock, nameOfRun, type Stored } from '../deadlocks/graph.ts';
@@ -11,7 +12,7 @@ export type Delay = RunDelay & { readonly message: string };
 
 const delay = (kind: Delay['kind'], message: string, more?: Partial<Delay>): Delay => ({
   kind,
-  message,
+  message: withReadableIds(message),
   run: undefined,
   until: undefined,
   needsRepair: false,
