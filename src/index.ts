@@ -45,6 +45,7 @@ export type { AgentAlarms, AlarmOptions, AlarmStatus, AlarmTiming } from './agen
 export type {
   ActionContext,
   AgentApi,
+  AnswerContext,
   DefineAgentOptions,
   Frozen,
   InvitedContext,

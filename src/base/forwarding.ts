@@ -191,10 +191,15 @@ export const latest: unique symbol = Symbol.for('quorate.latest');
 /** `mesh.agents` has its `InvitedMethods` under this key. */
 export const invitations: unique symbol = Symbol.for('quorate.invitations');
 
-/** Makes the hidden methods with which an agent answers invitations. `question` is the proposal or the resource. */
-export type InvitedMethods<Flow> = (
-  code: Partial<Record<'vote' | 'bid', (flow: Flow, question: unknown, invitation: object) => unknown>>,
-) => object;
+/** `question` is the proposal, the resource or the question. `invitation` is the vote, the auction or the round. */
+type Invited<Flow> = (flow: Flow, question: unknown, invitation: object) => unknown;
+
+/** Makes the hidden methods with which an agent answers invitations and rounds. */
+export type InvitedMethods<Flow> = (code: {
+  readonly vote?: Invited<Flow>;
+  readonly bid?: Invited<Flow>;
+  readonly answers?: Readonly<Record<string, Invited<Flow>>>;
+}) => object;
 
 export const invitedMethodsOf = <Flow>({ agents }: { readonly agents: object }): InvitedMethods<Flow> =>
   Reflect.get(agents, invitations);

@@ -24,7 +24,8 @@ export const auditWith =
       query: (query) => client.retry((within) => client.query(query, within), patiently),
       load: (stored) => client.retry((within) => client.load(stored, within), patiently),
     };
-    const again = await later(() => code.replay(run, { reader, signal, stallMs: defaultStallMs, isFinished: true }));
+    const options = { reader, signal, stallMs: defaultStallMs, isFinished: true, premise: execution.state.premise };
+    const again = await later(() => code.replay(run, options));
     const difference = differenceOfCalls(again) ?? differenceOf(outcomeOf(first), outcomeOf(again), '');
     if (difference === undefined) return;
     const text = `Run '${run.id}' would come out differently after a crash. ${difference} Read the time from flow.now, and put randomness and I/O into flow.step.`;

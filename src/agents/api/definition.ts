@@ -107,6 +107,23 @@ export interface InvitedContext<State, Invitation, Local = unknown> extends Comm
   readonly local: Local;
 }
 
+/** The first argument of a function in `answers`. */
+export interface AnswerContext<State, Local = unknown> extends CommonContext {
+  /** What the last action had committed when this answer began, also in a replay. */
+  readonly state: Frozen<State>;
+  /** As in an action. It may wait for days, for an approval for example. */
+  readonly flow: MeshFlow;
+  /** The round that asks. `deadlineAt` is a date in milliseconds, like `flow.now`. */
+  readonly round: { readonly id: string; readonly name: string; readonly deadlineAt: number };
+  /** The subject of the run that asks. */
+  readonly subject: string | undefined;
+  /** What `local` has returned. */
+  readonly local: Local;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: nothing ties an asker to a definition, so its author gives the type.
+type Answering<Context> = (context: Context, question: any) => unknown;
+
 type Method<Context> = (context: Context, message: never) => unknown;
 
 type MessageOf<Code> = Code extends (context: never, ...rest: infer Rest) => unknown
@@ -165,6 +182,23 @@ export interface DefineAgentOptions<State, Local, Actions, Queries, View, Action
    * - An agent that moves does not wait for a slow query of this sort: its `signal` aborts, and the next host runs it.
    */
   readonly retryQueries?: boolean | readonly NoInfer<Query>[];
+  /**
+   * By the name of a round: the function that answers its question, for `flow.ask` and `flow.allocate`. Returning
+   * undefined abstains. If it throws, the round says that the agent has `failed`, and why.
+   *
+   * @remarks
+   * - It is a durable call that only reads the state. So it does not wait for the agent's actions, and they do not wait
+   *   for it. It is cancelled if the round ends first. Only a round can call it.
+   * - Its run shows no result, and no inputs or results of steps. The actions and workflows that it calls show theirs.
+   * - A question without a function waits for a deploy that has one, until the round ends.
+   * - Breakers and rate limits know it as the method `answers.NAME`.
+   *
+   * @example
+   * answers: {
+   *   rank: ({ flow }, drafts: Record<string, string>) => flow.step('judge', () => rankWithModel(drafts)),
+   * }
+   */
+  readonly answers?: Readonly<Record<string, Answering<AnswerContext<NoInfer<State>, NoInfer<Local>>>>>;
   /**
    * Answers an invitation to a vote, which wakes the agent. If it throws, the agent rejects, with the error as its reason.
    *

@@ -25,6 +25,7 @@ import { type Commit, drafts, type Memory } from '../../shared/instance/memory.t
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { type FencedStore, resentUntil } from '../../shared/states/fenced-store.ts';
 import { admit, type Receiver } from './admission.ts';
+import { admitQuestion, answersMethod } from './answers.ts';
 import { type Begun, BriefCalls } from './brief-calls.ts';
 import { changesIn, newDraft, withCheckedSteps } from './drafts.ts';
 import { type Arrival, Intake, startOf, termsOf } from './intake.ts';
@@ -69,7 +70,7 @@ export class AgentRunner {
   events = 0;
   readonly #parts: RunnerParts;
   readonly #slots = new Semaphore(maxSteps);
-  /** One stored call or the calls of one round, and any invitations. */
+  /** One stored call or the calls of one round, and any invitations and questions. */
   readonly #executions = new Set<Execution>();
   readonly #invitations = new WeakSet<Execution>();
   /** The executions whose code has returned. */
@@ -261,13 +262,14 @@ export class AgentRunner {
   execute(assignment: Assignment): Execution | undefined {
     const { memory, record } = this.#parts;
     if (this.#end !== undefined || assignment.agent?.token !== record.token || !record.isHeld) return undefined;
-    const isInvitation = this.#methodOf(assignment.workflow).startsWith('$');
+    const isQuestion = assignment.round !== undefined;
+    const isInvitation = isQuestion || this.#methodOf(assignment.workflow).startsWith('$');
     if (this.#begins === 'none' || (this.#begins === 'invitations' && !isInvitation)) return undefined;
     const begun = this.#prepare(assignment, undefined, async () => {
       // A read may bring this run before the answer to the previous one's end is here.
       await this.#briefCalls.round;
       await record.saving;
-      await memory.storeVersion();
+      if (!isQuestion) await memory.storeVersion();
     });
     this.#awaited.get(assignment.id)?.(begun.execution);
     this.#awaited.delete(assignment.id);
@@ -288,10 +290,10 @@ export class AgentRunner {
 
   #prepare(assignment: Assignment, after: Commit | undefined, untilReady?: () => Promise<void>): Begun {
     const { worker, owned, context, config, handler, memory, habits, record, policy } = this.#parts;
-    const { workflow, isMessage } = assignment;
+    const { workflow, isMessage, round } = assignment;
     const { clock, client } = worker.store;
     const method = this.#methodOf(workflow);
-    const found = findMethod(handler, method);
+    const found = findMethod(handler, round === undefined ? method : answersMethod);
     const traits = found as Traits | undefined;
     const code = durableCodeOf(found);
     const draft = newDraft(memory, () => execution, after);
@@ -311,14 +313,19 @@ export class AgentRunner {
         this.#offsetMs = Math.max(this.#offsetMs, at - clock.now());
       },
       code: async (flow, stored: Value) => {
-        if (code === undefined) return execution.lacksCode(method);
+        if (code === undefined && round === undefined) return execution.lacksCode(method);
         await untilReady?.();
-        const receiver = isMessage && { config, agent: record.id, method, policy: policy() };
-        if (receiver && worker.store.telemetry) traceReceiver(worker.store.telemetry, execution, receiver);
-        const input = receiver ? await admit(receiver, execution, flow, stored) : stored;
-        return code.call(handler, withCheckedSteps(flow, draft, execution), input);
+        const receiver = { config, agent: record.id, method, policy: isMessage && policy() };
+        if (isMessage && worker.store.telemetry) traceReceiver(worker.store.telemetry, execution, receiver);
+        if (round !== undefined) {
+          const answer = await admitQuestion({ ...receiver, handler, round, draft, execution }, flow);
+          return answer(stored);
+        }
+        const input = isMessage ? await admit(receiver, execution, flow, stored) : stored;
+        return code?.call(handler, withCheckedSteps(flow, draft, execution), input);
       },
       onFirstRest: (end) => {
+        if (round !== undefined) return;
         const isBrief = hasBriefCalls && end !== undefined && (end.value?.length ?? 0) <= maxValueBytes;
         if (habits.get(workflow) !== 'needsToken') habits.set(workflow, isBrief ? 'brief' : 'long');
         if (isBrief) this.#ending.add(execution);
@@ -330,7 +337,7 @@ export class AgentRunner {
       },
       changes: () => changesIn(draft),
       sendEnd: (command) => this.#sendEnd(begun, command),
-      onNext: hasBriefCalls ? this.#onNext : undefined,
+      onNext: hasBriefCalls && round === undefined ? this.#onNext : undefined,
     });
     const begun: Begun = { execution, draft, rested: rested.promise };
     this.#executions.add(execution);

@@ -27,6 +27,7 @@ import {
 } from '../../../work/workflows/proxies/invitations.ts';
 import { durable } from '../../api/durable.ts';
 import { type Draft, drafts } from '../../shared/instance/memory.ts';
+import { type Answers, answersIn, answersMethod, carrierOf, refuseCallOfAnswers } from './answers.ts';
 
 type Fetch = (store: Store, id: string) => Promise<Invitation>;
 const fetching = Symbol('fetching');
@@ -50,7 +51,7 @@ function invited<Content>(
 ): MethodHandler {
   const method = durable((flow, { content, state, elsewhere, isInvitee = false }: InvitedInput) => {
     const draft = drafts.getStore() as Draft;
-    draft.memory.showOnly(draft, state);
+    draft.memory.showOnly(draft, 'invited', state);
     const { coordinator, store: own } = partsOfFlow(flow);
     const [home, longestMs] = elsewhere ?? [];
     // A dry run has no services, but begins no step either.
@@ -63,8 +64,14 @@ function invited<Content>(
   return Object.assign(method, { [fetching]: fetch }) as MethodHandler;
 }
 
-/** Returns the methods to add to the handler of an agent that votes or bids. */
-export function invitedMethods({ vote, bid }: { vote?: Invited | undefined; bid?: Invited | undefined }) {
+interface InvitedCode {
+  readonly vote?: Invited | undefined;
+  readonly bid?: Invited | undefined;
+  readonly answers?: Answers | undefined;
+}
+
+/** Returns the methods to add to the handler of an agent that votes, bids or answers rounds. */
+export function invitedMethods({ vote, bid, answers = {} }: InvitedCode): Record<string, MethodHandler> {
   type Content<Answer extends (...given: never) => unknown> = Parameters<Answer>[1];
   const methods: Record<string, MethodHandler> = {};
   if (vote !== undefined)
@@ -75,6 +82,7 @@ export function invitedMethods({ vote, bid }: { vote?: Invited | undefined; bid?
     methods['$bid'] = invited<Content<typeof answerAuction>>(fetchAuction, (parts, view, flow) =>
       answerAuction(parts, view, (auction) => bid(flow, auction.terms.resource, auction)),
     );
+  if (Object.keys(answers).length > 0) methods[answersMethod] = carrierOf(answers);
   return methods;
 }
 
@@ -104,6 +112,7 @@ export function invitationFor(
   homes: Homes,
   own: Store,
 ): Promise<InvitedRun> | undefined {
+  if (answersIn(method) !== undefined) refuseCallOfAnswers();
   const fetch = (method as { [fetching]?: Fetch } | undefined)?.[fetching];
   if (fetch === undefined) return undefined;
   const { id, home } = checked(v.object({ id: messageSchema }), { id: call.message }).id;

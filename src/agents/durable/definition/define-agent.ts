@@ -8,6 +8,7 @@ import { isQuorateError } from '../../../base/errors.ts';
 import { lenient } from '../../../base/forwarding.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
 import { durableCodeOf } from '../../../protocols/messaging/methods.ts';
+import { maxMethodLength } from '../../../work/workflows/journal/rows/message.ts';
 import { type AgentDefinition, definitionMark } from '../../../work/workflows/messages.ts';
 import type { AgentApi, DefineAgentOptions } from '../../api/definition.ts';
 import { kindConfig } from '../../shared/kinds/kind-options.ts';
@@ -21,6 +22,7 @@ const schema = v.strictObject({
   local: v.optional(functionOf<Defined['local']>()),
   vote: v.optional(functionOf<Defined['vote']>()),
   bid: v.optional(functionOf<Defined['bid']>()),
+  answers: methods,
   actions: methods,
   queries: methods,
   clients: namesOfMethods,
@@ -117,14 +119,15 @@ function problemOfState(state: unknown): string | undefined {
 
 interface Named
   extends Partial<Pick<Defined, 'actions' | 'queries' | 'clients' | 'serverOnly' | 'sharedCalls' | 'vote' | 'bid'>> {
+  readonly answers?: Defined['answers'];
   readonly methods?: unknown;
   readonly retryQueries?: Defined['retryQueries'];
 }
 
 function problemsOfMethods(given: Named): Problems {
-  const { actions, queries, clients = [], serverOnly = [], sharedCalls = [], methods, vote, bid } = given;
+  const { actions, queries, answers, clients = [], serverOnly = [], sharedCalls = [], methods, vote, bid } = given;
   // A group that is not an object has its own problem, and its names are unknown.
-  if (actions === undefined || queries === undefined) return {};
+  if (actions === undefined || queries === undefined || answers === undefined) return {};
   const problems: Problems = {};
   for (const [group, all] of Object.entries({ actions, queries })) {
     for (const [name, code] of Object.entries(all)) {
@@ -134,8 +137,13 @@ function problemsOfMethods(given: Named): Problems {
   }
   for (const name of Object.keys(queries).filter((name) => Object.hasOwn(actions, name)))
     problems[`queries.${name}`] = 'is also an action. Rename one of them';
+  for (const [name, code] of Object.entries(answers)) {
+    const problem = problemOfAnswer(name, code);
+    if (problem !== undefined) problems[`answers.${name}`] = problem;
+  }
   const names = Object.keys({ ...actions, ...queries });
-  if (names.length === 0 && !vote && !bid) problems['actions'] = 'or queries must have a method';
+  const takesPart = vote !== undefined || bid !== undefined || Object.keys(answers).length > 0;
+  if (names.length === 0 && !takesPart) problems['actions'] = 'or queries must have a method';
   for (const name of clients.filter((name) => serverOnly.includes(name)))
     problems[`clients.${name}`] = 'is also in serverOnly. Leave it out of one of them';
   const retried = typeof given.retryQueries === 'object' ? given.retryQueries : [];
@@ -157,11 +165,22 @@ function problemOfName(name: string): string | undefined {
     : "cannot be called. Choose a name without a dot or a leading '_' or '$'";
 }
 
+function problemOfAnswer(name: string, code: unknown): string | undefined {
+  if (name === '' || name.length > maxMethodLength)
+    return `must have the name of a round: 1 to ${maxMethodLength} characters`;
+  if (typeof code !== 'function') return 'must be a function';
+  if (durableCodeOf(code) !== undefined) return 'needs no durable(). Write ({ flow }, question) => answer';
+  if (code.length > 2) return 'takes more than one question. Write (context, { first, second }) => answer';
+  return isGenerator(code) ? 'cannot yield, because a round takes one answer. Return a list' : undefined;
+}
+
+const isGenerator = (code: unknown): boolean => Object.prototype.toString.call(code).endsWith('GeneratorFunction]');
+
 function problemOfCode(name: string, code: unknown, isAction: boolean): string | undefined {
   if (typeof code !== 'function') return 'must be a function';
   if (durableCodeOf(code) !== undefined) return `needs no durable(). Write the action as ${name}({ flow }, message)`;
   if (code.length > 2) return `takes more than one message. Write ${name}(context, { first, second })`;
-  if (isAction && Object.prototype.toString.call(code).endsWith('GeneratorFunction]'))
+  if (isAction && isGenerator(code))
     return "cannot yield, because its result is stored. Make it a query, or write to the context's streams";
   return undefined;
 }

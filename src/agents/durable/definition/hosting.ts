@@ -22,6 +22,7 @@ import { durable } from '../../api/durable.ts';
 import type { AgentContext } from '../../api/factory.ts';
 import type { AgentKindOptions, HostOptions } from '../../api/options.ts';
 import { lostChange } from '../../shared/instance/lost-changes.ts';
+import { answersMethod } from '../calls/answers.ts';
 import { type Invited, invitedMethods } from '../calls/invited.ts';
 import type { DefinedFacts } from '../sleep/kinds.ts';
 
@@ -34,6 +35,7 @@ export interface Defined {
   readonly local: Code | undefined;
   readonly vote: Code | undefined;
   readonly bid: Code | undefined;
+  readonly answers?: Readonly<Record<string, Code>>;
   readonly actions: Readonly<Record<string, Code>>;
   readonly queries: Readonly<Record<string, Code>>;
   readonly methods?: unknown;
@@ -65,6 +67,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
     local,
     vote: _vote,
     bid: _bid,
+    answers: _answers,
     actions,
     queries,
     retryQueries,
@@ -154,10 +157,17 @@ async function handlerOf(defined: Defined, context: AgentContext, agents: Agents
     code &&
     ((flow, question, invitation) =>
       explained(id, () => code({ ...common, local, flow, invitation }, question), 'invited'));
+  const answers = Object.entries(defined.answers ?? {}).map(([name, code]): [string, Invited] => [
+    name,
+    (flow, question, round) =>
+      explained(id, () => code({ ...common, local, flow, round, subject: flow.subject }, question), 'answer'),
+  ]);
   const handler: Record<string | symbol, MethodHandler> = invitedMethods({
     vote: invited(defined.vote),
     bid: invited(defined.bid),
+    answers: Object.fromEntries(answers),
   });
+  if (answers.length > 0) Object.assign(handler[answersMethod] as MethodHandler, lookahead);
   for (const [name, action] of Object.entries(defined.actions)) {
     const method = durable((flow, message) => {
       if (action.length < 2 && isOnlyOptions(message)) throw optionsAsMessage(name);
@@ -236,7 +246,7 @@ function asSteps(alarms: AgentAlarms, flow: Flow): AgentAlarms {
 }
 
 /** Runs a query. A change deep inside the frozen state fails with the engine's error, which gives no advice. */
-function explained(agent: string, query: () => unknown, where: 'query' | 'invited' = 'query'): unknown {
+function explained(agent: string, query: () => unknown, where: 'query' | 'invited' | 'answer' = 'query'): unknown {
   const explain = (error: unknown): never => {
     throw isChangeOfFrozen(error) ? lostChange(agent, where, error) : error;
   };

@@ -30,6 +30,7 @@ import { drafts, Memory } from '../../shared/instance/memory.ts';
 import type { AgentFeatures, PlainContext } from '../../shared/kinds/context.ts';
 import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { admit, checkInput } from '../calls/admission.ts';
+import { admitQuestion } from '../calls/answers.ts';
 import { changesIn, newDraft } from '../calls/drafts.ts';
 import { ReadOnlyRecord } from './read-only-record.ts';
 
@@ -103,7 +104,9 @@ export class AgentReplayer implements Replayer {
       }
       const method = run.workflow.slice(name.length + 1);
       const code = durableCodeOf(findMethod(handler, method));
-      if (code === undefined) return { problem: problemIn(run, { differs: { call: 0, was: method } }) };
+      const { round } = run;
+      if (code === undefined && round === undefined)
+        return { problem: problemIn(run, { differs: { call: 0, was: method } }) };
       const receiver = { config: kind.config, agent: id, method };
       if (delayed !== undefined) {
         const { misfit } = await checkInput(receiver, delayed.input);
@@ -116,9 +119,14 @@ export class AgentReplayer implements Replayer {
       const context = drafts.run(draft, () => new OwnContext());
       const call = async (flow: never, stored: never, self: Execution): Promise<unknown> => {
         execution = self;
+        if (round !== undefined) {
+          const asked = { ...receiver, handler: handler as AgentHandler, round, draft, execution };
+          const answer = await admitQuestion(asked, flow);
+          return run.hasBegun ? answer(stored) : undefined;
+        }
         const input = run.isMessage ? await admit(receiver, self, flow, stored) : stored;
         // Code in a client checks its input itself.
-        return run.hasBegun || this.isForwarded(run) ? code.call(handler, flow, input) : undefined;
+        return run.hasBegun || this.isForwarded(run) ? code?.call(handler, flow, input) : undefined;
       };
       const versioned = { ...run, version: run.version || kind.config.stateVersion };
       const replayed = await dryRun(store, versioned, { code: call as never, patches, context }, options);

@@ -11,6 +11,8 @@ const texts = {
     `Only a running action can change the state or lists of agent '${agent}', and a query only reads. Move this code to actions, or work on a copy: structuredClone(state.field).`,
   invited: (agent: AgentId) =>
     `A vote or bid of agent '${agent}' only reads its state. Make the change in an action, which the proposer can call with the outcome.`,
+  answer: (agent: AgentId) =>
+    `An answer of agent '${agent}' only reads its state. Make the change in an action, which the asker can call with the outcome.`,
   step: (agent: AgentId) =>
     `A step cannot change the state or lists of agent '${agent}', because a replay skips it. Return its result, and make the change after the step: state.field = await flow.step(name, work).`,
   // Many agents may make this mistake, and a warning is logged once for each text.

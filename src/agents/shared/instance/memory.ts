@@ -47,8 +47,8 @@ export interface Draft {
   /** The code has returned, so further changes would be lost. */
   hasReturned?: boolean;
   isOver?: boolean;
-  /** The draft only shows an earlier state, and is never stored. */
-  isReadOnly?: boolean;
+  /** Set if the draft only shows a state to such code, and is never stored. */
+  shownTo?: 'invited' | 'answer';
 }
 
 export interface Commit {
@@ -213,15 +213,16 @@ export class Memory {
     return this.#stored(this.#state);
   }
 
-  /** Has a draft show a state that `stored` has returned, under this code or an earlier one. */
-  showOnly(draft: Draft, stored: Value): void {
-    draft.isReadOnly = true;
-    draft.state = freezeAll(this.#checked(openState(this.#config, stored).state), this.isStrict);
+  /** Has a draft show a state that `stored` has returned, under this code or an earlier one. Default: the current one. */
+  showOnly(draft: Draft, to: NonNullable<Draft['shownTo']>, stored?: Value): void {
+    draft.shownTo = to;
+    if (stored === undefined) draft.state = this.#state as object;
+    else draft.state = freezeAll(this.#checked(openState(this.#config, stored).state), this.isStrict);
   }
 
   /** Returns undefined if the draft has no changes. Throws `UNSUPPORTED_VALUE`, `PAYLOAD_TOO_LARGE` and `INVALID_METADATA`. */
   prepare(draft: Draft): Commit | undefined {
-    if (draft.isReadOnly) return undefined;
+    if (draft.shownTo !== undefined) return undefined;
     draft.hasReturned = true;
     draft.copies?.forEach(freezeOne);
     const { after } = draft;
@@ -316,7 +317,7 @@ export class Memory {
   #assertWritable(): void {
     if (this.#sealed === undefined) return;
     const draft = drafts.getStore();
-    if (draft?.isReadOnly) throw lostChange(this.id, 'invited');
+    if (draft?.shownTo !== undefined) throw lostChange(this.id, draft.shownTo);
     if (draft?.memory !== this) throw lostChange(this.id, this.#config.isDefined ? 'query' : 'plain');
     if (draft.step() !== undefined) throw lostChange(this.id, 'step');
     if (!draft.hasReturned) return;

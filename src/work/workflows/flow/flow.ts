@@ -255,9 +255,9 @@ function call(execution: Execution, name: string, terms: Omit<Call, 'resolve' | 
   return promise;
 }
 
-/** An invitation is a call of an agent too, but it commits nothing. */
+/** An invitation or an answer is a call of an agent too, but it commits nothing. */
 const isAction = ({ run }: Execution, agent: string | undefined): boolean =>
-  agent !== undefined && !run.workflow.startsWith(`${kindAbove(agent)}.$`);
+  agent !== undefined && run.round === undefined && !run.workflow.startsWith(`${kindAbove(agent)}.$`);
 
 function sleep(execution: Execution, ms: number, signal: AbortSignal | undefined): Promise<Value> {
   const { promise, resolve, reject } = Promise.withResolvers<Value>();

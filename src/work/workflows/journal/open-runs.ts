@@ -26,7 +26,9 @@ export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'j
     const { id, workflow, version, subject, agent, settled, token, isPaused, parkedUntil } = run;
     const isWanted = only === 'parked' ? parkedUntil !== undefined : only === undefined || !isPaused;
     if (isWanted && run.undoing === undefined && !isDropped(rows, run)) {
-      const hasBegun = token > 0 && !isOutOfQueue(run);
+      const round = run.sender?.round;
+      // An answer has no place in a queue. It gives up its version when it steps aside.
+      const hasBegun = round === undefined ? token > 0 && !isOutOfQueue(run) : version > 0;
       runs.push({
         id,
         workflow,
@@ -36,8 +38,9 @@ export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'j
         settled,
         hasBegun,
         ...(hasSentInput(run) && { workflow: workflow + messageMark, isMessage: true }),
+        ...(round && { round }),
       });
-      room -= 128 + Buffer.byteLength(id + workflow + (subject ?? '') + (agent ?? ''));
+      room -= 128 + Buffer.byteLength(id + workflow + (subject ?? '') + (agent ?? '') + (round?.id ?? ''));
     }
     rowsLeft -= 3;
     if (room <= 0 || rowsLeft <= 0) return { runs, next: number };

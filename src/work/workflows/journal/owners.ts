@@ -27,6 +27,7 @@ import { messageMark } from './rows/message.ts';
 import {
   agentOf,
   canGoOn,
+  hasInbox,
   hasSentInput,
   isOutOfQueue,
   mayReopen,
@@ -178,7 +179,7 @@ export const hasLostRecord = (rows: RowReader, { agent, hold }: Run): boolean =>
   agent !== undefined && holderToken(rows, agent) !== hold;
 
 /**
- * Invitations that one agent works on at once. The others wait until one of these ends or only waits.
+ * Invitations and questions that one agent works on at once. The others wait until one of these ends or only waits.
  * @limit Agents
  */
 const maxInvitations = 32;
@@ -240,7 +241,7 @@ export function ownedRowOf(run: Run, first: Value): Value {
   const mark = run.isMarked ? run.number : undefined;
   const held = run.agent === undefined ? undefined : [run.agent, run.hold];
   const flags = [run.hasNamedKeys || undefined, hasSentInput(run) || undefined];
-  const row = [id, workflow, version, token, length, first, mark, held, subject, ...flags];
+  const row = [id, workflow, version, token, length, first, mark, held, subject, ...flags, run.sender?.round];
   return row.slice(0, row.findLastIndex((field) => field !== undefined) + 1);
 }
 
@@ -277,7 +278,7 @@ export function repark(change: Change, run: Run): void {
 /** Has a parked run assigned, or the agent of a run advanced, because the run may have more to do or has ended. */
 export function unpark(change: Change, run: Run | undefined): void {
   if (run === undefined) return;
-  if (run.sender !== undefined) change.inboxes.add(run);
+  if (hasInbox(run)) change.inboxes.add(run);
   if (run.agent !== undefined) change.agents.add(run.agent);
   else if (run.parkedUntil !== undefined && run.ended === undefined) assign(change, run);
   endParking(change, run);

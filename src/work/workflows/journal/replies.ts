@@ -51,6 +51,7 @@ export const sharesSchema = v.array(v.strictTuple([node, integer]));
 /** [oldest version, latest version] of the definitions on live nodes. */
 export const versionsSchema = v.array(v.strictTuple([integer, integer]));
 export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
+const askingRound = v.optional(v.object({ id: v.string(), deadlineAt: v.number() }));
 export const openRunsSchema = v.object({
   runs: v.array(
     v.object({
@@ -64,6 +65,7 @@ export const openRunsSchema = v.object({
       /** It has had an owner, and has not stepped aside. */
       hasBegun: v.boolean(),
       isMessage: flag,
+      round: askingRound,
     }),
   ),
   next: v.optional(integer),
@@ -82,7 +84,7 @@ const heldAgent = v.pipe(
 );
 /**
  * [id, workflow, version, token, number of entries, entries, mark, the agent and the token of its record, subject,
- * whether keys are named, whether its input is a message].
+ * whether keys are named, whether its input is a message, the round that it answers].
  */
 const ownedRow = v.tuple([
   v.string(),
@@ -96,6 +98,7 @@ const ownedRow = v.tuple([
   v.optional(v.string()),
   flag,
   flag,
+  askingRound,
 ]);
 export type OwnedRow = v.InferOutput<typeof ownedRow>;
 /** An event of `nodeTopic`: the id of a run that has changed, the run of a message, or the result of a call. */

@@ -13,6 +13,7 @@ import { sendAtEnd } from './messages/send.ts';
 import { assign, end, enqueue, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
 import { forget, isAwaited, keep, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
+import { isAnswer } from './rows/asked.ts';
 import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
 import { agentOf, isFailedMessage, newRun, payerOf, type Run } from './rows/run.ts';
@@ -284,6 +285,7 @@ export function rerun(
   { id, as, reused, version = 0, generated, resumes }: JournalCommand & { kind: 'journal.rerun' },
 ): Answer {
   const { rows, runs, date } = change;
+  if (isAnswer(source)) return refused('NOT_PERMITTED', { id, reason: 'answer' });
   if (resumes) {
     // Another request has resumed the run already.
     if (source.ended === undefined || source.ended === 'done') return done();

@@ -11,6 +11,7 @@ import { HostLost, type RecalledCall, type RunControl } from '../../../base/forw
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { pause } from '../../../base/runtime/clock.ts';
+import type { Value } from '../../../base/value.ts';
 import {
   calledInStep,
   decoded,
@@ -55,6 +56,7 @@ export type HostedRun = Hosted<Execution>;
 /** Time for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take time. */
 export const defaultStallMs = 30_000;
 const maxMisfitLength = 1_000;
+const premiseNote = 'premise';
 
 export class Execution implements RunControl, Tenure {
   readonly id: string;
@@ -379,7 +381,8 @@ export class Execution implements RunControl, Tenure {
       const { value } = this.state.entries.at(-1) ?? {};
       const { id, endedAs: state } = this;
       if (state === undefined || !this.#journal.hasSentEnd || typeof value === 'number' || isLargeValue(value)) return;
-      return { head: { id, workflow: this.run.workflow, state }, outcome: value };
+      const isSealed = this.run.round !== undefined && state === 'done';
+      return { head: { id, workflow: this.run.workflow, state }, outcome: isSealed ? undefined : value };
     });
   }
 
@@ -481,6 +484,21 @@ export class Execution implements RunControl, Tenure {
     return this.state.patches?.answers.get(name) === true;
   }
 
+  /** Has a value stored before the first call begins, for replays to read. The value must not change. */
+  setPremise(value: Value): void {
+    const note = (): Written => ({ kind: 'began', name: premiseNote, value: encodeLarge('The state', value) });
+    this.tell({ type: 'premise', note });
+  }
+
+  /** Resolves with what this execution or an earlier one has given to `setPremise`. */
+  async premise(): Promise<Value> {
+    const { entries, premise } = this.state;
+    const index = entries.findIndex(
+      ({ kind, call, name }) => kind === 'began' && call === undefined && name === premiseNote,
+    );
+    return decoded(index < 0 ? premise?.().value : await this.#journal.valueAt(index));
+  }
+
   perform(number: number, step: Step): void {
     if (!step.isChild) {
       this.#freshSteps ??= [];
@@ -554,9 +572,9 @@ export class Execution implements RunControl, Tenure {
     this.tell({ type: 'closed', end });
   }
 
-  /** Stands in for the code of a durable method that the agent no longer has. */
-  lacksCode(method: string): Promise<never> {
-    this.tell({ type: 'refuse', why: { call: 0, was: method } });
+  /** Stands in for the code of a durable method or an answer that the agent does not have. */
+  lacksCode(method: string, misfit?: string): Promise<never> {
+    this.tell({ type: 'refuse', why: { call: 0, was: method, ...(misfit && { misfit }) } });
     return new Promise(() => undefined);
   }
 

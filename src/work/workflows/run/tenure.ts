@@ -17,6 +17,7 @@ import { notOwner } from '../failures.ts';
 import type { FlowServices, WaitingRun } from '../flow-services.ts';
 import type { Entry, Written } from '../journal/commands.ts';
 import type { Head, NextCall } from '../journal/replies.ts';
+import type { AskingRound } from '../journal/rows/asked.ts';
 import type { Terms } from '../journal/rows/message.ts';
 import type { CallTerms } from './core/calls.ts';
 import type { Input, Verdict } from './core/messages.ts';
@@ -71,6 +72,8 @@ export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {
   readonly subject?: string | undefined;
   /** Set if the run's input is a message. Each append brings them to the validators. */
   readonly terms?: Terms | undefined;
+  /** Set if the run answers this round. */
+  readonly round?: AskingRound | undefined;
   /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Semaphore;
   /** Makes the runs of this node yield to the event loop. */

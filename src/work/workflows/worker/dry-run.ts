@@ -18,13 +18,16 @@ import { unmarked } from '../journal/rows/message.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import type { PatchList } from '../patches.ts';
 import type { Verdict } from '../run/core/messages.ts';
-import { isLevel } from '../run/core/state.ts';
+import { isLevel, type RunState } from '../run/core/state.ts';
 import { Execution } from '../run/execution.ts';
 import { SlowSteps } from '../run/jobs.ts';
 import { dryToken } from '../run/tenure.ts';
 
 export type OpenRun = v.InferOutput<typeof openRunsSchema>['runs'][number];
-export type RunToReplay = Pick<OpenRun, 'id' | 'workflow' | 'version' | 'subject' | 'agent' | 'hasBegun' | 'isMessage'>;
+export type RunToReplay = Pick<
+  OpenRun,
+  'id' | 'workflow' | 'version' | 'subject' | 'agent' | 'hasBegun' | 'isMessage' | 'round'
+>;
 
 export interface DryRunOptions {
   readonly reader: StateReader;
@@ -33,6 +36,8 @@ export interface DryRunOptions {
   readonly stallMs: number;
   /** Waits for the end of the code, which the journal has all outcomes for. */
   readonly isFinished?: boolean;
+  /** The premise of a finished run, if it has made no call and so has not stored that. */
+  readonly premise?: RunState['premise'];
 }
 
 /** What a dry run has found. */
@@ -97,7 +102,7 @@ export async function dryRun(
   store: ReadingStore,
   run: RunToReplay,
   { code, patches, context = new OwnContext() }: DryCode,
-  { signal, stallMs, isFinished }: DryRunOptions,
+  { signal, stallMs, isFinished, premise }: DryRunOptions,
 ): Promise<Replayed> {
   const { clock, client } = store;
   const verdict = Promise.withResolvers<Verdict>();
@@ -109,6 +114,7 @@ export async function dryRun(
     workflow: run.workflow,
     token: dryToken,
     terms: run.isMessage && { version: run.version },
+    round: run.round,
     mark: undefined,
     hasNamedKeys: true,
     slots: new Semaphore(1),
@@ -135,6 +141,7 @@ export async function dryRun(
     onVerdict: (found) => (isFinished && !found.differs && !found.end ? undefined : verdict.resolve(found)),
   });
   const { state } = execution;
+  if (premise !== undefined) execution.tell({ type: 'premise', note: premise });
   // Code that has retraced the journal, and then awaits something else, has no verdict of its own.
   const stopLooking = every(clock, stallMs, () => isLevel(state) && client.reads === 0 && verdict.resolve({}));
   execution.over.listen(() => verdict.resolve({})); // The run has ended meanwhile.

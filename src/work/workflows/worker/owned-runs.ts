@@ -11,6 +11,7 @@ import { notOwner } from '../failures.ts';
 import { asHost, type Entry, nodeTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { claimedSchema, newsSchema, type OwnedPage, type OwnedRow, ownedSchema } from '../journal/replies.ts';
+import type { AskingRound } from '../journal/rows/asked.ts';
 import { unmarked } from '../journal/rows/message.ts';
 import type { KeyScheme } from '../run/core/calls.ts';
 import type { Execution } from '../run/execution.ts';
@@ -22,6 +23,8 @@ export interface Assignment extends KeyScheme {
   readonly subject?: string | undefined;
   /** The run's input is a message. Its version is 0 until a host has written to it. */
   readonly isMessage?: true | undefined;
+  /** Set if the run answers this round. */
+  readonly round?: AskingRound | undefined;
   /** The agent of a durable call, and the token with which this node must hold its record. */
   readonly agent?: { readonly id: string; readonly token: number } | undefined;
 }
@@ -92,7 +95,20 @@ export class OwnedRuns {
       { kind: 'started', at, node, name: trace, value: input },
       { kind: 'taken', at, node },
     ];
-    this.take([id, workflow, version, token, entries.length, entries, mark, agent, subject, named, undefined]);
+    this.take([
+      id,
+      workflow,
+      version,
+      token,
+      entries.length,
+      entries,
+      mark,
+      agent,
+      subject,
+      named,
+      undefined,
+      undefined,
+    ]);
     if (previous <= this.#highest) this.#highest = Math.max(this.#highest, token);
   }
 
@@ -198,10 +214,10 @@ export class OwnedRuns {
     return pages;
   }
 
-  #beginRow([id, name, version, token, , entries, mark, agent, subject, named, isMessage]: OwnedRow): void {
+  #beginRow([id, name, version, token, , entries, mark, agent, subject, named, isMessage, round]: OwnedRow): void {
     const workflow = isMessage ? unmarked(name) : name;
     this.begin(
-      { id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject, isMessage },
+      { id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject, isMessage, round },
       entries,
     );
   }

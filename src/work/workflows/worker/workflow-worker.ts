@@ -309,7 +309,7 @@ export class WorkflowWorker {
   }
 
   executionOf(
-    { id, workflow, version, token, mark, hasNamedKeys, subject, agent, isMessage }: Assignment,
+    { id, workflow, version, token, mark, hasNamedKeys, subject, agent, isMessage, round }: Assignment,
     owned: OwnedRuns,
     hosting: Hosting,
   ): Execution {
@@ -318,7 +318,7 @@ export class WorkflowWorker {
     const beforeEnd = (end: Written): Promise<void> | undefined => {
       hosting.beforeEnd?.();
       const { audit } = this.#parts.beside ?? this;
-      const run = audit && { id, workflow, version, subject, agent: agent?.id, hasBegun: true, isMessage };
+      const run = audit && { id, workflow, version, subject, agent: agent?.id, hasBegun: true, isMessage, round };
       return run && audit?.(execution, run, { end, changes: hosting.changes?.() });
     };
     const execution: Execution = new Execution({
@@ -356,6 +356,7 @@ export class WorkflowWorker {
       onFirstRest: hosting.onFirstRest,
       onNext: hosting.onNext,
       terms: hosting.terms,
+      round,
     });
     return execution;
   }

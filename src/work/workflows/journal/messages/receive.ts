@@ -8,6 +8,7 @@ import { isDeleted } from '../../../gone.ts';
 import { hostsOfKind, kindAbove } from '../../../host-rules.ts';
 import { end, enqueue } from '../owners.ts';
 import { forget } from '../retention.ts';
+import { answersPrefix } from '../rows/asked.ts';
 import type { Change } from '../rows/change.ts';
 import { add } from '../rows/entries.ts';
 import { firstInInbox, joinQueue } from '../rows/inboxes.ts';
@@ -28,7 +29,8 @@ export interface Arrival {
 export function receiveCall(change: Change, message: MessageOf<'call'>, { node, home }: Arrival): void {
   const { rows, runs, date } = change;
   const { id, agent, method, input, subject, trace, sender } = message;
-  const workflow = `${kindAbove(agent)}.${method}`;
+  const isQuestion = sender.round !== undefined;
+  const workflow = `${kindAbove(agent)}.${isQuestion ? answersPrefix : ''}${method}`;
   const known = runs.find(id);
   if (known !== undefined || rows.has(spent, [id]) || (message.unlessGone && isDeleted(rows, agent))) {
     answerRepeat(change, known, message, { node, home });
@@ -43,6 +45,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
     generated: true,
   });
   run.sender = sender;
+  run.isBeside = isQuestion;
   if (home !== sender.home) run.home = home;
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
   if (subject !== undefined && isOfEndedWork(change.context, subject, sender.since)) {
@@ -54,7 +57,8 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
     const value = encodeValue({ notAHostOf: kindAbove(agent) });
     add(rows, run, { kind: 'ended', at: date, node, name: 'failed', value });
     end(change, run);
-  } else if (firstInInbox(rows, run) === undefined) {
+  } else if (isQuestion) change.agents.add(agent);
+  else if (firstInInbox(rows, run) === undefined) {
     joinQueue(change, run);
     enqueue(change, run, agent, false);
   }

@@ -7,6 +7,7 @@ import { levelOfRun } from './large-runs.ts';
 import {
   agentOf,
   canGoOn,
+  hasInbox,
   inboxOf,
   isFailedMessage,
   isHalted,
@@ -227,7 +228,7 @@ class Runs {
         rows.put(queued, [agent, now.queued], now.queued === number || number, payerOf(run));
     }
     if (!now.isOpen && (before.isOpen || before === unindexed)) endTurn(rows, run);
-    if (run.sender === undefined || now.isOpen === before.isOpen) return;
+    if (!hasInbox(run) || now.isOpen === before.isOpen) return;
     if (now.isOpen) rows.put(inboxes, [...inboxOf(run), number], true, payerOf(run));
     else rows.delete(inboxes, [...inboxOf(run), number]);
   }

@@ -112,7 +112,7 @@ export interface Run {
   hasNamedKeys: boolean;
   /** How many rows it has in `holdings`. */
   holdings: number;
-  /** The run answers an invitation. It changes no state, so it need not wait in its agent's queue. */
+  /** The run answers an invitation or a round. It changes no state, so it need not wait in its agent's queue. */
   isBeside: boolean;
   /** Its place among the calls of its agent, while subjects take turns there (`turns.ts`). */
   turn: number | undefined;
@@ -292,8 +292,11 @@ export const isFailedMessage = ({ sender, ended, rerunAs, isForgotten }: Run): b
 /** Returns whether the input of a run is a message as it was sent, which its host has yet to check. */
 export const hasSentInput = ({ sender, continued }: Run): boolean => sender !== undefined && continued === 0;
 
+/** The question of a round is a message too, but it waits for no other. */
+export const hasInbox = ({ sender, isBeside }: Run): boolean => sender !== undefined && !isBeside;
+
 /** Returns whether an open message waits behind an earlier one of its sender, or has stepped aside. */
-export const isOutOfQueue = ({ sender, place }: Run): boolean => sender !== undefined && place === undefined;
+export const isOutOfQueue = (run: Run): boolean => hasInbox(run) && run.place === undefined;
 
 /** Returns the key of a message's inbox. */
 export const inboxOf = ({ agent, sender }: Run): [agent: string, sender: string] => [

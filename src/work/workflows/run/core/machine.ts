@@ -54,6 +54,7 @@ export function step<Call extends CallTerms>(state: RunState<Call>, input: Input
   else if (input.type === 'poisoned') onPoisoned(state, out, input.value);
   else if (input.type === 'call') onCall(state, out, input);
   else if (input.type === 'patch') onPatch(state, out, input);
+  else if (input.type === 'premise') state.premise = input.note;
   else if (input.type === 'recall') onRecall(state, out, input.call);
   else if (input.type === 'write') write(state, out, input.entry);
   else if (input.type === 'noted') state.dueNotes -= 1;
@@ -192,15 +193,20 @@ function onCall(state: RunState, out: Output[], input: CallInput<CallTerms>): vo
   if (isFrozen(state)) return;
   calls.open.set(vacant ?? calls.take(name), call);
   if (recorded !== undefined) out.push({ type: 'deliver' });
-  const isNoteDue = recorded === undefined && !hasFailed && (writePatches(state, out) || input.isNoteDue === true);
+  const isNoteDue = recorded === undefined && !hasFailed && (writeNotes(state, out) || input.isNoteDue === true);
   if (isNoteDue) state.dueNotes += 1;
   const begins = recorded?.stage !== 'settled' && (!hasFailed || call.isChild === true || input.hasBegun === true);
   out.push({ type: 'open', number, name, call, isNoteDue, begins });
 }
 
-/** Returns whether a new path begins. Its first call is then noted, so that no older code takes the old path after it. */
-function writePatches(state: RunState, out: Output[]): boolean {
+/**
+ * Writes the premise and the patches that wait for a call, and returns whether there were any. That call is then noted
+ * too, so that no later execution takes another path to it.
+ */
+function writeNotes(state: RunState, out: Output[]): boolean {
   const notes = state.patches?.notes.splice(0) ?? [];
+  if (state.premise !== undefined) notes.unshift(state.premise());
+  state.premise = undefined;
   for (const note of notes) write(state, out, note);
   return notes.length > 0;
 }

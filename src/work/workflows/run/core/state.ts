@@ -112,6 +112,8 @@ export class RunState<Call extends CallTerms = CallTerms> {
   highestCall = -1;
   /** The entries that the code has caused while it may have no effect. They are dropped if the code differs. */
   heldWrites: Written[] | undefined;
+  /** Makes the note that is stored before the next call begins. */
+  premise: (() => Written) | undefined;
   /** How many notes must be stored before a step may begin. */
   dueNotes = 0;
 
@@ -201,5 +203,6 @@ export type Gate = keyof typeof gates;
 export function mayBeginUnasked(state: RunState): boolean {
   const { calls, patches, crashes } = state;
   if (isHalted(state) || state.stay !== 'staying' || state.isPaused || gates.step(state) !== 'go') return false;
-  return calls.open.size === 0 && calls.made < maxCalls && !patches?.notes.length && !crashes?.count;
+  const owesNotes = state.premise !== undefined || Boolean(patches?.notes.length);
+  return calls.open.size === 0 && calls.made < maxCalls && !owesNotes && !crashes?.count;
 }
