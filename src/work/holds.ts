@@ -10,7 +10,7 @@ import { type Payer, type RowReader, table } from '../protocols/store/declare.ts
 
 /** Time until the records of an unresponsive node are free. Locks and workflows use the same. Milliseconds. */
 export const recordLeaseMs = 10_000;
-/** Returns the topic that has an event when the kind has new orphans. */
+/** Returns the topic that has an event when the kind has new orphans: the id of one that a call is due for, or true. */
 export const orphanTopic = (kind: string): string => `states/orphans/${kind}`;
 /** Tells a node the id and the token of each record that was deleted while it held it. */
 export const holderTopic = (node: NodeId): string => `states/holder/${node}`;
@@ -224,7 +224,7 @@ export function setDue(id: string, payer: Payer | undefined, { rows, emit, featu
   rows.put(due, [id], true, features.leanCalls ? payer : { node, name: kind });
   if (rows.has(holds, [id]) || rows.has(orphans, [kind, id])) return;
   rows.put(orphans, [kind, id], 0, { node, name: kind });
-  emit(orphanTopic(kind), true);
+  emit(orphanTopic(kind), features.messages ? id : true);
 }
 
 /** Takes a record away from its holder, and tells it. Returns whether it was held. */

@@ -26,6 +26,7 @@ import type { KindConfig } from '../../shared/kinds/kind-options.ts';
 import { type FencedStore, resentUntil } from '../../shared/states/fenced-store.ts';
 import { admit, type Receiver } from './admission.ts';
 import { admitQuestion, answersMethod } from './answers.ts';
+import { BesideRuns } from './beside-runs.ts';
 import { type Begun, BriefCalls } from './brief-calls.ts';
 import { changesIn, newDraft, withCheckedSteps } from './drafts.ts';
 import { type Arrival, Intake, startOf, termsOf } from './intake.ts';
@@ -72,7 +73,7 @@ export class AgentRunner {
   readonly #slots = new Semaphore(maxSteps);
   /** One stored call or the calls of one round, and any invitations and questions. */
   readonly #executions = new Set<Execution>();
-  readonly #invitations = new WeakSet<Execution>();
+  #invitations: BesideRuns | undefined;
   /** The executions whose code has returned. */
   readonly #ending = new WeakSet<Execution>();
   /** The queued calls whose callers wait, each with the listener for its execution. */
@@ -106,7 +107,7 @@ export class AgentRunner {
   }
 
   get #calls(): Execution[] {
-    return [...this.#executions].filter((execution) => !this.#invitations.has(execution));
+    return [...this.#executions].filter((execution) => !this.#invitations?.has(execution));
   }
 
   get isBetweenCalls(): boolean {
@@ -273,8 +274,10 @@ export class AgentRunner {
     });
     this.#awaited.get(assignment.id)?.(begun.execution);
     this.#awaited.delete(assignment.id);
-    if (isInvitation) this.#invitations.add(begun.execution);
-    else this.#briefCalls.onAssigned(assignment.workflow, begun);
+    if (isInvitation) {
+      this.#invitations ??= new BesideRuns(record.store.clock);
+      this.#invitations.add(begun.execution);
+    } else this.#briefCalls.onAssigned(assignment.workflow, begun);
     return begun.execution;
   }
 

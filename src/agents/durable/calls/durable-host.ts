@@ -100,7 +100,7 @@ export class DurableHost implements DurableRuns {
     record.signal.addEventListener('abort', () => this.#runners.delete(id), { once: true });
     const early = this.#early.get(id)?.values() ?? [];
     this.#early.delete(id);
-    for (const assignment of early) if (assignment.agent?.token === record.token) owned.begin(assignment, undefined);
+    for (const assignment of early) if (assignment.agent?.token === record.token) owned.beginLate(assignment);
     return runner;
   }
 

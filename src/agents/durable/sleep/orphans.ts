@@ -2,7 +2,8 @@
 
 import { archiveWaitMs, isQuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import { type Clock, pause, type Timer } from '../../../base/runtime/clock.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
 import { ownerOf } from '../../../protocols/sharing/owner.ts';
@@ -38,7 +39,7 @@ export class Orphans {
   readonly #waking = new Set<AgentId>();
   /** When this node first saw each orphan of the last reading (`clock.now`). */
   #seen = new Map<AgentId, number>();
-  #again: Timer | undefined;
+  readonly #again: Alarm;
   /** The last reading left orphans that this node would have woken. */
   #hasMore = false;
   #hasStopped = false;
@@ -46,9 +47,11 @@ export class Orphans {
   constructor(parts: OrphansParts, kind: string) {
     this.#parts = parts;
     this.#kind = kind;
+    this.#again = new Alarm(parts.clock, () => this.#following.read());
     this.#following = parts.client.follow({
       topics: [orphanTopic(kind)],
       read: (signal) => this.#read(signal),
+      onEvent: (id) => (typeof id === 'string' ? this.#onDue(id) : this.#following.read()),
       onError: (error) => this.#report(error),
     });
   }
@@ -56,7 +59,21 @@ export class Orphans {
   stop(): void {
     this.#hasStopped = true;
     this.#following.stop();
-    this.#again?.cancel();
+    this.#again.cancel();
+  }
+
+  /** The host whose turn it is needs no read. The others look later whether the agent has woken. */
+  #onDue(id: AgentId): void {
+    const { self, clock, kinds, supervised, home } = this.#parts;
+    const isOwn = ownerOf(id, kinds.hosts.staying(this.#kind, home)) === self;
+    const isFull = this.#waking.size >= maxWaking;
+    if (isOwn && !isFull && !this.#waking.has(id) && !supervised.runs(id)) {
+      void this.#wake(id);
+      return;
+    }
+    this.#hasMore ||= isFull;
+    this.#seen.set(id, clock.now());
+    this.#again.setBy(clock.now() + turnMs);
   }
 
   async #read(signal: AbortSignal): Promise<void> {
@@ -75,8 +92,7 @@ export class Orphans {
       else isEarly = true;
     }
     this.#seen = seen;
-    this.#again?.cancel();
-    if (isEarly && !this.#hasStopped) this.#again = clock.after(turnMs, () => this.#following.read());
+    if (isEarly && !this.#hasStopped) this.#again.setBy(clock.now() + turnMs);
   }
 
   async #wake(id: AgentId): Promise<void> {
@@ -97,8 +113,7 @@ export class Orphans {
     }
     if (this.#hasMore && this.#waking.size <= maxWaking / 2 && !this.#hasStopped) {
       this.#hasMore = false;
-      this.#again?.cancel();
-      this.#again = clock.after(turnMs / 10, () => this.#following.read());
+      this.#again.setBy(clock.now() + turnMs / 10);
     }
   }
 

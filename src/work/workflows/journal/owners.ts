@@ -182,7 +182,7 @@ export const hasLostRecord = (rows: RowReader, { agent, hold }: Run): boolean =>
  * Invitations and questions that one agent works on at once. The others wait until one of these ends or only waits.
  * @limit Agents
  */
-const maxInvitations = 32;
+export const maxInvitations = 32;
 
 /** Returns the runs of an agent whose turn it is: the first in its queue, and its first invitations. */
 export function turnsOf({ rows, runs }: Change, agent: string): Run[] {

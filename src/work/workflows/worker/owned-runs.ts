@@ -5,6 +5,7 @@
  * before it, and then needs no read.
  */
 
+import { keepNewest } from '../../../base/collections/maps.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Following, parseReply, type Store } from '../../../protocols/store/store.ts';
 import { notOwner } from '../failures.ts';
@@ -48,6 +49,7 @@ export interface OwnedRunsParts {
 const checkMs = 1_500;
 /** With many runs, the time between two checks is this long for each page. */
 const checkMsPerPage = 200;
+const maxUnbegun = 1_000;
 
 export class OwnedRuns {
   readonly executions = new Map<string, Execution>();
@@ -56,6 +58,8 @@ export class OwnedRuns {
   readonly #following: Following;
   /** The runs that events have named since the last read began. That read may return an outdated state of them. */
   readonly #named = new Set<string>();
+  /** The runs that came with an event while their agents were still waking, until their journals may have grown. */
+  readonly #unbegun = new Map<string, OwnedRow>();
   /** All assignments up to this token are known. */
   #highest = 0;
   #checkAt = Number.NEGATIVE_INFINITY;
@@ -70,6 +74,7 @@ export class OwnedRuns {
       read: (signal) => this.#read(signal),
       onEvent: (news) => this.#onEvent(news),
       onGap: () => {
+        this.#unbegun.clear();
         this.#checkAt = Number.NEGATIVE_INFINITY;
         // A gap may be reported while `follow` is still subscribing, and then it reads anyway.
         this.#following?.read();
@@ -118,6 +123,14 @@ export class OwnedRuns {
     if (token <= this.#highest || token <= (this.executions.get(id)?.token ?? 0)) return;
     this.#newer?.set(id, token);
     this.#beginRow(row);
+    if (!this.executions.has(id)) keepNewest(this.#unbegun, id, row, maxUnbegun);
+  }
+
+  /** Begins a run that this node could not execute when it was assigned. */
+  beginLate(assignment: Assignment): void {
+    const [, , , token, , entries] = this.#unbegun.get(assignment.id) ?? [];
+    this.#unbegun.delete(assignment.id);
+    this.#begin(assignment, token === assignment.token ? entries : undefined);
   }
 
   /** Looks for runs that this node has got without being told. */
@@ -145,6 +158,7 @@ export class OwnedRuns {
   }
 
   #lookAt(id: string): void {
+    this.#unbegun.delete(id);
     this.#named.add(id);
     this.#following.read();
   }
@@ -216,13 +230,13 @@ export class OwnedRuns {
 
   #beginRow([id, name, version, token, , entries, mark, agent, subject, named, isMessage, round]: OwnedRow): void {
     const workflow = isMessage ? unmarked(name) : name;
-    this.begin(
+    this.#begin(
       { id, workflow, version, token, mark, hasNamedKeys: named === true, agent, subject, isMessage, round },
       entries,
     );
   }
 
-  begin(assignment: Assignment, entries: readonly Entry[] | undefined): void {
+  #begin(assignment: Assignment, entries: readonly Entry[] | undefined): void {
     this.executions.get(assignment.id)?.stop(notOwner());
     const tentative = this.#parts.tentativeOf?.(assignment, entries);
     const execution = tentative ?? this.#parts.execute(assignment);
