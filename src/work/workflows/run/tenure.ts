@@ -23,6 +23,7 @@ import type { CallTerms } from './core/calls.ts';
 import type { Input, Verdict } from './core/messages.ts';
 import type { Gate, RunState, RunTerms } from './core/state.ts';
 import type { RunClock } from './run-clock.ts';
+import type { SharedQuestions } from './shared-questions.ts';
 import type { WideAbort } from './wide-abort.ts';
 
 /** Where the calling code runs. Each attempt of a step has its own object. */
@@ -74,6 +75,8 @@ export interface OwnedRun extends RunTerms, Pick<Head, 'workflow'> {
   readonly terms?: Terms | undefined;
   /** Set if the run answers this round. */
   readonly round?: AskingRound | undefined;
+  /** If set, it loads the input. */
+  readonly questions?: SharedQuestions | undefined;
   /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Semaphore;
   /** Makes the runs of this node yield to the event loop. */

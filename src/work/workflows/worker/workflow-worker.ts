@@ -15,6 +15,7 @@ import type { Child } from '../run/children.ts';
 import { Execution, type HostedRun } from '../run/execution.ts';
 import { SlowSteps } from '../run/jobs.ts';
 import { UnwrittenOutcomes } from '../run/own-journal.ts';
+import { SharedQuestions } from '../run/shared-questions.ts';
 import type { WorkflowOptions } from '../workflows.ts';
 import { type Definition, Definitions } from './definitions.ts';
 import type { Audit } from './dry-run.ts';
@@ -72,6 +73,7 @@ export class WorkflowWorker {
   readonly #workers: Set<WorkflowWorker>;
   readonly #loadSharing: LoadSharing;
   readonly #registration: WorkerRegistration;
+  readonly #questions: SharedQuestions;
   readonly #outcomes = new UnwrittenOutcomes();
   /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
   readonly #context = new OwnContext();
@@ -91,6 +93,7 @@ export class WorkflowWorker {
     const stopping = parts.stopping.signal;
     this.store = store;
     this.#parts = parts;
+    this.#questions = new SharedQuestions(parts.store);
     this.#turns = new Turns(store.clock);
     this.#slowSteps = new SlowSteps(store.clock, stopping);
     const { beside } = parts;
@@ -357,6 +360,7 @@ export class WorkflowWorker {
       onNext: hosting.onNext,
       terms: hosting.terms,
       round,
+      questions: round && this.#questions,
     });
     return execution;
   }
