@@ -164,7 +164,7 @@ export const onlyActionsSubscribe = (): QuorateError =>
 export const onlyActionsSend = (): QuorateError =>
   new QuorateError(
     'NOT_PERMITTED',
-    "Only an action has send, because the message commits with its state. Make a query an action. In a workflow, vote or bid, write 'await flow.send(…)'.",
+    "Only an action has send, because the message commits with its state. Make a query an action. In a workflow, answer, vote or bid, write 'await flow.send(…)'.",
     { reason: 'not-an-action' },
   );
 

@@ -11,6 +11,7 @@ import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
 import { aheadOf, firstEntriesOf, isDropped, ownedRowOf } from './owners.ts';
 import { refused } from './refusals.ts';
 import type { Head } from './replies.ts';
+import { isAnswer, sealed } from './rows/asked.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
 import { agentOf, findRun, isHalted, type Run, readRun, stateOf, subjectOf, unpackRun } from './rows/run.ts';
@@ -58,17 +59,20 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.agent') return done({ agent: agentOf(run), holdsUp: holdsUpItsAgent(rows, run) });
   if (query.kind === 'journal.question') {
     const index = indexIn(query.wait) ?? run.length;
-    return done(
-      index < run.length && waitIdOf(run, index) === query.wait ? entryAt(rows, run, index).value : undefined,
-    );
+    return done(index < run.length && waitIdOf(run, index) === query.wait ? shownAt(rows, run, index) : undefined);
   }
   if (query.kind !== 'journal.get') {
     const { id, token = run.number } = query;
     return token < run.number ? refused('STALE_TOKEN', { id, token }) : done(pageOfEntries(rows, run, query));
   }
   const last = run.ended === undefined ? run.refusal : run.length - 1;
-  const outcome = last === undefined ? firstInQueue(rows, run) : entryAt(rows, run, last).value;
+  const outcome = last === undefined ? firstInQueue(rows, run) : shownAt(rows, run, last);
   return done({ head: headOf(rows, run, query), ...(outcome !== undefined && { outcome }) });
+}
+
+function shownAt(rows: RowReader, run: Run, index: number): Value {
+  const entry = entryAt(rows, run, index);
+  return isAnswer(run) ? sealed(run, entry) : entry.value;
 }
 
 /** Returns whether the run and its ancestors are open, up to a durable call. */
@@ -127,12 +131,15 @@ function pageOfEntries(rows: RowReader, run: Run, query: Reading): Value {
   const { number, length, ended, starter } = run;
   const { details, last = length } = query;
   const isOutline = query.kind === 'journal.outline';
+  // Only a replay reads with a token.
+  const isSealed = isAnswer(run) && query.token === undefined;
   const from = Math.max(query.after ?? 0, length - last);
   const page: Value[] = [];
   let room = maxPageBytes;
   const left = rows.range(entries, [number, part.entry], { from: [number, part.entry, from] });
   for (const [[, , index], [kind, at, node = starter, name, call, stored, tries, tookMs]] of left) {
     let value = !details && ended !== undefined && isResult(kind, name) ? undefined : stored;
+    if (isSealed) value = sealed(run, { kind, call, value });
     if (typeof value === 'number' && !isOutline) value = rows.get(results, [number, part.result, index]);
     room -= Buffer.byteLength(name ?? '') + (typeof value === 'object' ? value.length : 0);
     if (typeof value === 'object' && isOutline && !isShort(value)) value = valueBytes(value);
@@ -234,6 +241,7 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     const run = readRun(rows, number) as Run;
     const first = token > known ? firstEntriesOf(rows, run) : undefined;
     room -= Buffer.byteLength(run.id) + Buffer.byteLength(run.workflow + (run.agent ?? '') + (run.subject ?? ''));
+    room -= Buffer.byteLength(run.sender?.round?.id ?? '');
     if (first !== undefined) room -= encodeValue(first).length;
     runs.push(ownedRowOf(run, first));
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
