@@ -18,6 +18,7 @@ import { InviteesReducer } from '../work/workflows/journal/invitees.ts';
 import { hasSubscriptions } from '../work/workflows/journal/messages/subscriptions.ts';
 import type { HomesIn } from '../work/workflows/journal/reclaims.ts';
 import { JournalReducer } from '../work/workflows/journal/reducer.ts';
+import { RoundsReducer } from '../work/workflows/journal/rounds/queries.ts';
 import { StandInsReducer } from '../work/workflows/journal/stand-ins.ts';
 import { DocumentsReducer } from './shared/documents/reducer.ts';
 import { hasDocument } from './shared/documents/store.ts';
@@ -68,5 +69,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new HomesReducer(),
     new InviteesReducer(),
     new ChannelsReducer(),
+    new RoundsReducer(),
   ];
 }

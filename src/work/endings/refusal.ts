@@ -35,6 +35,8 @@ export function refusalOfEnded(given: { readonly kind: string }, context: GuardC
     }
     case 'journal.rerun':
       return ofWork({ subject: findRun(rows, command.id)?.subject }, context);
+    case 'journal.answer':
+      return ofWork(command, context);
     case 'tasks.add':
       return command.tasks.map((task) => ofWork(task, context)).find((refusal) => refusal !== undefined);
     case 'schedules.set': {

@@ -18,6 +18,7 @@ import { alarmsQueue, type ScheduleCommand } from '../../../work/schedules/comma
 import type { StreamCommand } from '../../../work/streams/commands.ts';
 import type { JournalCommand } from '../../../work/workflows/journal/commands.ts';
 import type { InviteeCommand } from '../../../work/workflows/journal/invitees.ts';
+import { parseRoundId } from '../../../work/workflows/journal/rounds/commands.ts';
 import { isFromHome, message } from '../../../work/workflows/journal/rows/message.ts';
 import { agentOf, findRun } from '../../../work/workflows/journal/rows/run.ts';
 import type { DocumentCommand } from '../documents/commands.ts';
@@ -121,6 +122,7 @@ const byKind: Check<{ readonly of: string }> = ({ of }, sender) => ofKind(of, se
 const byName: Check<{ readonly name: string }> = ({ name }, sender) => ofName(name, sender);
 const byAgent: Check<{ readonly agent: string }> = ({ agent }, sender) => ofName(agent, sender);
 const byRun: Check<{ readonly id: string }> = ({ id }, sender) => ofRun(id, sender);
+const byRound: Check<{ readonly id: string }> = ({ id }, sender) => ofRun(parseRoundId(id)?.run ?? id, sender);
 const byRecord: Check<{ readonly id: string; readonly of: string }> = ({ id, of }, sender) =>
   ofName(id, sender) ?? ofKind(of, sender);
 const bySchedule: Check<{ readonly name: string }> = ({ name }, sender) => ofSchedule(name, sender);
@@ -181,6 +183,8 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   'journal.tell': byRun,
   'journal.delete': byRun,
   'journal.withdraw': byRun,
+  'journal.answer': byRound,
+  'journal.vacate': byRound,
   'journal.cut': (command, sender) => unlessValidator(sender, byRun(command, sender)),
   'journal.rerun': ({ id, as }, sender) => ofRun(id, sender) ?? ofRun(as, sender),
   'journal.follow': byAgent,

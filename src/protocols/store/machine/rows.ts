@@ -30,8 +30,11 @@ export const sorts = [
   ...['run', 'openRun', 'signal', 'task', 'openTask', 'output', 'answers', 'upload'],
   ...['agent', 'stream', 'document', 'entry', 'counter'],
 ] as const;
-/** A `message` is on its way to an agent, or kept after its delivery. It needs the feature `messages`. */
-export type Sort = (typeof sorts)[number] | 'message';
+/**
+ * - `message`: it is on its way to an agent, or kept after its delivery. It needs the feature `messages`.
+ * - `seat`: a person's place in a round. It needs the feature `rounds`.
+ */
+export type Sort = (typeof sorts)[number] | 'message' | 'seat';
 
 /** What one subject has in one thing. `key` is that of a task or an entry, and otherwise empty. */
 export type Share = readonly [subject: string, sort: Sort, name: string, key: string];

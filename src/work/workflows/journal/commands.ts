@@ -15,7 +15,9 @@ import {
   whole,
 } from '../../../protocols/store/declare.ts';
 import { bounceSchema } from '../../channels/commands.ts';
+import { bytesOfSeat, opening, personCommands, roundEntry } from './rounds/commands.ts';
 import {
+  bytesOfMessages,
   type Committed,
   committed,
   dependent,
@@ -97,6 +99,8 @@ const written = v.variant('kind', [
     value,
     timeoutMs: v.optional(whole(0, 2 ** 48)),
     message: since(9, v.optional(outgoing)),
+    /** The call waits for this round instead, and `timeoutMs` ends only that. */
+    round: since(9, v.optional(opening)),
   }),
   /** Stores messages for the end of an action, from this index on (`messages/send.ts`). It adds nothing to the journal. */
   v.strictObject({
@@ -141,6 +145,7 @@ const written = v.variant('kind', [
    * should get the run back.
    */
   v.strictObject({ kind: v.literal('refused'), value, holds: flag, stepsAside }),
+  roundEntry,
 ]);
 export type Written = v.InferOutput<typeof written>;
 /** The entries with which a run is undone, released or ended. There is always room for them. */
@@ -161,6 +166,22 @@ export function messagesIn(entry: Written): readonly Committed[] | undefined {
   if (entry.kind === 'stages') return entry.messages;
   if ('sends' in entry) return typeof entry.sends === 'number' ? [] : entry.sends;
   return 'message' in entry && entry.message !== undefined ? [entry.message] : undefined;
+}
+
+/** Returns whether an entry sends messages, or concerns a round. Such an entry waits for room. */
+export const involvesOthers = (entry: Written): boolean =>
+  messagesIn(entry) !== undefined || entry.kind === 'round' || 'round' in entry;
+
+/** Returns false for an entry that only writes other rows. */
+export const isJournaled = ({ kind }: Written): boolean => kind !== 'stages' && kind !== 'round';
+
+/** Returns an upper bound of the size of an entry's value, messages and participants. */
+export function bytesOfEntry(entry: Written): number {
+  const messages = messagesIn(entry);
+  let bytes = (entry.value?.length ?? 0) + (messages === undefined ? 0 : bytesOfMessages(messages));
+  const seating = entry.kind === 'waits' ? entry.round : entry;
+  if (seating !== undefined && 'seats' in seating) for (const seat of seating.seats) bytes += bytesOfSeat(seat);
+  return bytes;
 }
 
 /** Returns whether an entry is stored even if the storage is full. */
@@ -343,6 +364,7 @@ export const journalCommands = v.variant('kind', [
   v.strictObject({ kind: since(9, v.literal('journal.bounce')), message, ...bounceSchema.entries }),
   /** Only the streams give this command, with the items for a subscriber. */
   v.strictObject({ kind: since(9, v.literal('journal.post')), route, messages: v.array(message) }),
+  ...personCommands.options,
 ]);
 
 export const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;

@@ -11,7 +11,8 @@ import { free } from './holdings.ts';
 import { cancelCallee, releaseStaged } from './messages/post.ts';
 import { assign, tellOwner } from './owners.ts';
 import { expire } from './retention.ts';
-import { type Change, maxRunsAtOnce } from './rows/change.ts';
+import { releaseRounds } from './rounds/retention.ts';
+import { type Budget, type Change, maxRunsAtOnce } from './rows/change.ts';
 import { add, entryAt } from './rows/entries.ts';
 import { isApproval } from './rows/questions.ts';
 import { mayReopen, payerOf, type Run } from './rows/run.ts';
@@ -22,10 +23,6 @@ const childCost = 4;
 const copyCost = 2;
 const holdingCost = 8;
 const calleeCost = 8;
-
-interface Budget {
-  left: number;
-}
 
 export const newBudget = (): Budget => ({ left: maxRunsAtOnce * childCost });
 
@@ -43,7 +40,7 @@ export function cancel(change: Change, run: Run, node: NodeId): void {
 
 /** Has the children and callees cancelled when a run begins to be undone. From then on the run can start none. */
 export function cancelChildren({ rows, deferred }: Change, run: Run): void {
-  if (run.callees > 0) deferred.add(run);
+  if (run.callees > 0 || run.roundKey !== undefined) deferred.add(run);
   if (rows.first(children, [run.number, part.child]) === undefined) return;
   run.cancelledUpTo = 0;
   deferred.add(run);
@@ -114,9 +111,10 @@ function cancelSome(change: Change, run: Run, budget: Budget): boolean {
   return true;
 }
 
-/** Returns true unless a run that has ended, or is being undone, has callees left to cancel. */
+/** Returns true unless a run that has ended, or is being undone, has callees left to cancel or rounds to release. */
 function recallSome(change: Change, run: Run, budget: Budget): boolean {
   if (run.ended !== undefined && run.hasStaged) releaseStaged(change, run, 0);
+  if (run.roundKey !== undefined && !releaseRounds(change, run, run.roundKey, budget)) return false;
   if (run.callees === 0 || (run.ended ?? run.undoing) === undefined) return true;
   for (const [[, call]] of change.rows.range(callees, [run.number])) {
     if (budget.left <= 0) return false;

@@ -12,6 +12,7 @@ import type { Answer } from '../../../protocols/store/declare.ts';
 import { done } from '../../../protocols/store/declare.ts';
 import { type JournalCommand, runTopic } from './commands.ts';
 import { cancelCallee } from './messages/post.ts';
+import { leaveRound } from './rounds/retention.ts';
 import type { Change } from './rows/change.ts';
 import { add, isStale, watchTimeouts } from './rows/entries.ts';
 import { payerOf, type Run } from './rows/run.ts';
@@ -48,9 +49,10 @@ export function settleHolding(change: Change, run: Run, call: number, value: Val
   return true;
 }
 
-/** Frees what a call holds, or cancels what it has called. */
+/** Frees what a call holds, or cancels what it has called or asked. */
 export function free(change: Change, run: Run, call: number): void {
   if (run.callees > 0) cancelCallee(change, run, call);
+  if (run.roundKey !== undefined) leaveRound(change, run, call);
   const holding = run.holdings > 0 ? change.rows.get(holdings, [run.number, call]) : undefined;
   if (holding === undefined) return;
   forgetHolding(change, run, call);

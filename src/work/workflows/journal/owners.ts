@@ -16,7 +16,16 @@ import type { Value } from '../../../base/value.ts';
 import type { RowDeadline, RowReader } from '../../../protocols/store/declare.ts';
 import { timeOfDate } from '../../../protocols/store/declare.ts';
 import { holderToken, setDue, validHoldOf } from '../../holds.ts';
-import { forEver, maxToldBytes, nodeTopic, pollMs, runTopic, type Written } from './commands.ts';
+import {
+  entryRow,
+  forEver,
+  maxToldBytes,
+  nodeTopic,
+  pollMs,
+  runTopic,
+  type WholeEntry,
+  type Written,
+} from './commands.ts';
 import { postResult } from './messages/post.ts';
 import { keep } from './retention.ts';
 import type { Change } from './rows/change.ts';
@@ -293,4 +302,11 @@ function endParking({ context }: Change, run: Run): void {
 export function tellOwner(change: Change, run: Run): void {
   if (run.owner === undefined) unpark(change, run);
   else change.context.emit(nodeTopic(ownerKeyOf(run)), run.id);
+}
+
+/** Like `tellOwner`, for the run's last entry. The event brings a small one, which saves the owner two reads. */
+export function tellEntry(change: Change, run: Run, entry: WholeEntry): void {
+  const { id, token, length, owner } = run;
+  if (owner === undefined || (entry.value?.length ?? 0) > maxToldBytes) tellOwner(change, run);
+  else change.context.emit(nodeTopic(ownerKeyOf(run)), { id, token, index: length - 1, entry: entryRow.pack(entry) });
 }

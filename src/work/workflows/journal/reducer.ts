@@ -75,6 +75,11 @@ import {
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
+import { actOnRound, openRound } from './rounds/asker.ts';
+import { answerRound, vacateSeat } from './rounds/people.ts';
+import { endAtDeadline } from './rounds/progress.ts';
+import { dropRound, leaveRound, roundExpiryPrefix } from './rounds/retention.ts';
+import { sweepOn, sweepPrefix } from './rounds/sweep.ts';
 import { Change, maxRunsAtOnce } from './rows/change.ts';
 import {
   add,
@@ -124,6 +129,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
       case 'journal.append':
         return command.entries.every(alwaysFits) ? 'end' : 'open';
       case 'journal.hold':
+      case 'journal.answer':
         return 'open';
       case 'journal.tell':
         return command.what === 'signal'
@@ -140,7 +146,8 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   apply(command: JournalCommand, context: RowCommandContext): Answer {
     const isEncoded = valuesIn(command).every((value) => value === undefined || isStoredValue(value));
     if (!isEncoded) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
-    if (this.quotaClassOf(command) === 'new') context.limitTo(subjectBehind(command, context.rows));
+    if (this.quotaClassOf(command) === 'new' || command.kind === 'journal.answer')
+      context.limitTo(subjectBehind(command, context.rows));
     return changing(context, (change) => perform(change, context.client, command));
   }
 
@@ -179,7 +186,7 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
   }
 
   payerOfKey({ key }: RowDeadline, { rows }: RowContext): Payer | undefined {
-    const run = readRun(rows, Number(key));
+    const run = typeof key === 'number' ? readRun(rows, key) : undefined;
     return run && hasKey(run) ? payerOf(run) : undefined;
   }
 
@@ -203,6 +210,8 @@ function onNamedTimer(change: Change, key: string): void {
   else if (key.startsWith(unsubscribePrefix)) leaveSome(change, Number(subject));
   else if (key.startsWith(askAgainPrefix)) onAskAgain(change, subject);
   else if (key.startsWith(unknownPrefix)) giveUpIfUnknown(change, Number(subject));
+  else if (key.startsWith(sweepPrefix)) sweepOn(change, Number(subject));
+  else if (key.startsWith(roundExpiryPrefix)) dropRound(change, Number(subject));
   else if (key.startsWith(linePrefix)) change.lines.add(subject);
   else if (key.startsWith(parkedPrefix)) unpark(change, change.runs.get(Number(subject)));
   else if (key.startsWith(timeoutPrefix)) {
@@ -229,7 +238,7 @@ function followUp(change: Change): void {
 function subjectBehind(command: JournalCommand, rows: RowReader): string | undefined {
   if (command.kind === 'journal.rerun') return findRun(rows, command.id)?.subject;
   if (command.kind === 'journal.record') return command.calls.find(({ start }) => !start.hasBegun)?.start.subject;
-  return 'subject' in command && !command.hasBegun ? command.subject : undefined;
+  return 'subject' in command && !('hasBegun' in command && command.hasBegun) ? command.subject : undefined;
 }
 
 function valuesIn(command: JournalCommand): readonly (Uint8Array | undefined)[] {
@@ -267,6 +276,10 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
       for (const message of command.messages)
         change.letters.push({ message, route: command.route, node, name: 'subscriptions' });
       return done();
+    case 'journal.answer':
+      return answerRound(change, command);
+    case 'journal.vacate':
+      return vacateSeat(change, command);
     default:
       return performOnRun(change, node, command);
   }
@@ -343,6 +356,8 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   if ('stepsAside' in entry && entry.stepsAside) stepAside(change.rows, run);
   if ('sends' in entry && entry.sends !== undefined) sendAtEnd(change, run, entry.sends);
   if ('message' in entry && entry.message) sendNow(change, run, entryOf(entry, change.date, node), entry.message);
+  else if ('round' in entry && entry.round) openRound(change, run, entryOf(entry, change.date, node), entry.round);
+  else if (entry.kind === 'round') actOnRound(change, run, entry);
   else if (entry.kind === 'stages') stage(change, run, entry);
   else if (entry.kind === 'refused') refuse(change, node, run, entry);
   else if (entry.kind === 'left') leave(change, run, entry);
@@ -352,6 +367,7 @@ function appendOne(change: Change, node: NodeId, run: Run, entry: Written): void
   if ('at' in entry) run.lastAt = change.date;
   if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
   else if (entry.kind === 'failed') free(change, run, entry.call);
+  else if (entry.kind === 'done' && run.roundKey !== undefined) leaveRound(change, run, entry.call);
   else if (entry.kind === 'failing') cancelChildren(change, run);
   else if (entry.kind === 'ended') end(change, run);
   else if (entry.kind === 'undone' || entry.kind === 'notUndone') invalidateSources(change, run, entry.call);
@@ -401,6 +417,7 @@ function timeOut(change: Change, run: Run): void {
   for (const { at, index } of timeoutsOf(change, run, maxRunsAtOnce)) {
     if (at > date) continue;
     const { node, call, name } = entryAt(rows, run, index);
+    if (run.roundKey !== undefined && endAtDeadline(change, run, call as number)) continue;
     add(rows, run, { kind: 'failed', at: date, node, call, name });
     free(change, run, call as number);
   }

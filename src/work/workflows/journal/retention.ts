@@ -11,7 +11,7 @@ import { isFailedMessage, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { children, part, usedIds } from './rows/tables.ts';
 
 /** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
-const keptMs = 7 * 24 * 3_600_000;
+export const keptMs = 7 * 24 * 3_600_000;
 /** The shortest retention when space is needed, so that those who wait for the run can read its result. */
 const readMs = 60_000;
 /** The time that a running parent gets to store the result of its child. */

@@ -13,6 +13,7 @@ import { sendAtEnd } from './messages/send.ts';
 import { assign, end, enqueue, isDropped, release, tellOwner } from './owners.ts';
 import { refused } from './refusals.ts';
 import { forget, isAwaited, keep, mayBeUndone, mayHaveBeenUsed } from './retention.ts';
+import { passRounds } from './rounds/retention.ts';
 import { isAnswer } from './rows/asked.ts';
 import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
@@ -262,6 +263,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   runs.add(run);
   putBack(rows, former, entry.unread);
   passMail(former, run);
+  passRounds(former, run);
   if (parent !== undefined && rows.delete(children, [parent, part.child, former.number])) {
     rows.put(children, [parent, part.child, run.number], true, payerOf(run));
   }
@@ -331,6 +333,7 @@ export function rerun(
     run.firstInput = source.firstInput;
     run.home = source.home;
     run.dependent = source.dependent;
+    passRounds(source, run);
     forget(change, source);
   }
   return done();

@@ -13,17 +13,18 @@ import { type ErrorMessages, isRetryable, parseReply } from '../../../protocols/
 import { causeIn, isUnstorable, notOwner } from '../failures.ts';
 import {
   alwaysFits,
+  bytesOfEntry,
   type Entry,
   entryOf,
+  involvesOthers,
+  isJournaled,
   isLargeValue,
   isNote,
   maxBatchBytes,
-  messagesIn,
   type Written,
 } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { appendedSchema, entriesSchema } from '../journal/replies.ts';
-import { bytesOfMessages } from '../journal/rows/message.ts';
 import type { Outcomes, Tenure } from './tenure.ts';
 
 /**
@@ -39,11 +40,7 @@ const maxQueuedBytes = 16 << 20;
 
 const notOwnerCodes: ReadonlySet<string> = new Set(['STALE_TOKEN', 'NOT_FOUND', 'STOPPED']);
 const isNotOwner = (error: unknown): boolean => isQuorateError(error) && notOwnerCodes.has(error.code);
-const bytesOf = (entry: Written): number => {
-  const messages = messagesIn(entry);
-  return (entry.value?.length ?? 0) + (messages === undefined ? 0 : bytesOfMessages(messages));
-};
-const isSmall = (entry: Written): boolean => bytesOf(entry) <= maxValueBytes;
+const isSmall = (entry: Written): boolean => bytesOfEntry(entry) <= maxValueBytes;
 /** Only a result that the code has received already brings its own date. */
 const isEarly = (entry: Written): boolean => 'at' in entry;
 const endsWell = (entry: Written): boolean =>
@@ -91,7 +88,7 @@ export class OwnJournal {
   write(entry: Written): Promise<void> {
     this.hasSentEnd ||= entry.kind === 'ended';
     this.#queue.push(entry);
-    this.#queuedBytes += bytesOf(entry);
+    this.#queuedBytes += bytesOfEntry(entry);
     if (this.#writing === undefined) {
       this.#writing = Promise.withResolvers();
       const { resolve } = this.#writing;
@@ -199,7 +196,7 @@ export class OwnJournal {
       if (!mayShare) batch.length = upToResult;
       try {
         await this.#append(batch);
-        for (const entry of this.#queue.splice(0, batch.length)) this.#queuedBytes -= bytesOf(entry);
+        for (const entry of this.#queue.splice(0, batch.length)) this.#queuedBytes -= bytesOfEntry(entry);
         if (refusals > 0) run.store.services?.holdUps.end(this);
         refusals = 0;
       } catch (error) {
@@ -226,9 +223,9 @@ export class OwnJournal {
   /** Drops refused entries, if the run can end without them or has waited enough for room. Returns whether it did. */
   #givesUp(error: unknown, refusals: number): boolean {
     // A stuck sender would need a person. So messages wait for room or an upgrade, until their run is cancelled.
-    if (this.#queue.some(messagesIn)) {
+    if (this.#queue.some(involvesOthers)) {
       const { aborted } = this.#tenure.halted;
-      if (aborted) this.#replaceQueue(this.#queue.filter((entry) => messagesIn(entry) === undefined));
+      if (aborted) this.#replaceQueue(this.#queue.filter((entry) => !involvesOthers(entry)));
       return aborted;
     }
     // The run of a message has no caller at hand who could resume it, so it waits as well.
@@ -243,20 +240,20 @@ export class OwnJournal {
     const isEnding = rest.some((entry) => !isNote(entry)) || this.#tenure.halted.aborted;
     if (first === undefined || (!isEnding && refusals <= maxRoomRetries)) return false;
     this.#replaceQueue(rest);
-    const { call = -1, name: was = '' } = 'call' in first ? first : {};
+    const { call = -1, name: was = '' } = 'call' in first && first.kind !== 'round' ? first : {};
     if (!isEnding) this.#tenure.tell({ type: 'refuse', why: { call: call + 1, was, cause: causeIn(error) } });
     return true;
   }
 
   #replaceQueue(entries: Written[]): void {
     this.#queue = entries;
-    this.#queuedBytes = entries.reduce((sum, entry) => sum + bytesOf(entry), 0);
+    this.#queuedBytes = entries.reduce((sum, entry) => sum + bytesOfEntry(entry), 0);
   }
 
   #nextBatch(): Written[] {
     let bytes = 0;
     const after = this.#queue.findIndex((entry, index) => {
-      bytes += bytesOf(entry) + 1_024;
+      bytes += bytesOfEntry(entry) + 1_024;
       return bytes > maxBatchBytes && index > 0;
     });
     return this.#queue.slice(0, after < 0 ? this.#queue.length : after);
@@ -286,7 +283,7 @@ export class OwnJournal {
     // immediately, and may answer a refusal by assigning the run anew.
     if (entries.at(-1)?.kind === 'left') return;
     const isCertain = entries.every(({ kind }) => kind !== 'refused' && (kind !== 'waits' || entries.length === 1));
-    const added = entries.filter(({ kind }) => kind !== 'stages');
+    const added = entries.filter(isJournaled);
     if (isCertain && length === from + added.length) {
       const stored = added.map((entry) => entryOf(entry, at, store.self));
       this.learn(from, stored, true);

@@ -4,13 +4,13 @@ import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { isSameStored } from '../../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { mustBeHeld, stopAwaiting } from '../../../channels/rows.ts';
-import { type Entry, entryRow, maxToldBytes, nodeTopic, runTopic } from '../commands.ts';
+import { runTopic } from '../commands.ts';
 import { cancel, doDeferredWork, newBudget } from '../deferred-work.ts';
-import { isDropped, tellOwner } from '../owners.ts';
+import { isDropped, tellEntry } from '../owners.ts';
+import { receiveAnswer } from '../rounds/progress.ts';
 import type { Change } from '../rows/change.ts';
 import { add, entryAt, watchTimeouts } from '../rows/entries.ts';
 import type { Message, MessageOf } from '../rows/message.ts';
-import { ownerKeyOf, type Run } from '../rows/run.ts';
 import { calls, type Letter, part } from '../rows/tables.ts';
 import { receiveInquiry, waive } from './dependents.ts';
 import { forgetCallee } from './post.ts';
@@ -79,6 +79,7 @@ function receiveResult(change: Change, result: MessageOf<'result'>, node: NodeId
   const { id, state } = result;
   const [number, call] = result.call;
   stopAwaiting(rows, id);
+  if (receiveAnswer(change, result)) return;
   const run = change.runs.get(number);
   const wait = rows.get(calls, [number, part.call, call]);
   if (run === undefined || run.ended !== undefined || wait === undefined || wait === true) return;
@@ -92,13 +93,6 @@ function receiveResult(change: Change, result: MessageOf<'result'>, node: NodeId
   add(rows, run, entry);
   forgetCallee(change, run, call);
   watchTimeouts(change, run);
-  if (run.owner === undefined || (value?.length ?? 0) > maxToldBytes) tellOwner(change, run);
-  else tellLastEntry(change, run, entry);
+  tellEntry(change, run, entry);
   context.emit(runTopic(run.id), true);
-}
-
-/** Saves the owner of a run two reads. */
-function tellLastEntry({ context }: Change, run: Run, entry: Entry): void {
-  const { id, token, length } = run;
-  context.emit(nodeTopic(ownerKeyOf(run)), { id, token, index: length - 1, entry: entryRow.pack(entry) });
 }

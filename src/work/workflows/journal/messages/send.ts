@@ -22,7 +22,13 @@ import { callees, type Letter, releases, staged } from '../rows/tables.ts';
 import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
 
 /** `place` tells the messages of one run apart. `call` is set if the run waits for the result. */
-function callOf({ rows }: Change, run: Run, outgoing: Outgoing, place: string, call?: number): MessageOf<'call'> {
+export function callOf(
+  { rows }: Change,
+  run: Run,
+  outgoing: Outgoing,
+  place: string,
+  call?: number,
+): MessageOf<'call'> {
   const { agent, method, input, route, unlessGone, trace = entryAt(rows, run, 0).name } = outgoing;
   // The id of a message is never used for other work. Its run has another number if it arrives again after a restore.
   const life = run.sender === undefined || run.rerunOf !== undefined ? run.number : run.continued;

@@ -3,6 +3,8 @@
 import * as v from 'valibot';
 import { bytes, integer } from '../../../../protocols/store/declare.ts';
 
+const flag = v.optional(v.literal(true));
+
 export const roundEndSchema = v.picklist(['complete', 'deadline', 'settled', 'withdrawn']);
 
 const seatSchema = v.object({
@@ -41,6 +43,7 @@ export const roundSchema = v.object({
   ...summary,
   question: bytes(),
   schema: v.optional(bytes()),
+  isChecked: flag,
   verdict: v.optional(bytes()),
   /** The round has ended and its verdict is known, so it has a statement. */
   isFinal: v.boolean(),
@@ -65,6 +68,7 @@ export const decisionsSchema = v.object({ decisions: v.array(bytes()), next: v.o
 export const roundNewsSchema = v.object({
   id: v.string(),
   end: v.optional(roundEndSchema),
+  isChecked: flag,
   seats: v.optional(v.array(seatSchema)),
 });
 export type RoundNews = v.InferOutput<typeof roundNewsSchema>;

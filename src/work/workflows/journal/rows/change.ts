@@ -45,6 +45,11 @@ import { Workers } from './workers.ts';
 /** The most runs that one change assigns or cancels. Each takes about ten rows. */
 export const maxRunsAtOnce = 64;
 
+/** How many more rows a portion of work may touch. */
+export interface Budget {
+  left: number;
+}
+
 export class Change {
   readonly context: RowContext;
   readonly rows: Rows;
@@ -62,6 +67,8 @@ export class Change {
   readonly lines = new Set<string>();
   /** The messages that are yet to be delivered. See `messages/post.ts`. */
   readonly letters: Letter[] = [];
+  /** What it has spent on the participants of rounds. See `rounds/sweep.ts`. */
+  swept = 0;
   #workers: Workers | undefined;
 
   constructor(context: RowContext) {

@@ -5,7 +5,7 @@ import { valueBytes } from '../../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowDeadline, RowReader, Rows, RunCall } from '../../../../protocols/store/declare.ts';
 import { endOfDelay, timeOfDate } from '../../../../protocols/store/declare.ts';
-import { type Entry, isLargeValue, isNote, messagesIn, type WholeEntry, type Written } from '../commands.ts';
+import { type Entry, involvesOthers, isLargeValue, isNote, type WholeEntry, type Written } from '../commands.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import { isApproval, noteQuestion } from './questions.ts';
 import { payerOf, type Run } from './run.ts';
@@ -93,10 +93,12 @@ function applyControl(run: Run, { kind, at, node, name }: Entry, index: number):
 export function isStale(rows: RowReader, run: Run, entry: Written): boolean {
   if (run.ended !== undefined) return true;
   // The owner had not heard of the cancellation yet, and nothing would cancel this call.
-  if (run.undoing !== undefined && messagesIn(entry) !== undefined) return true;
+  if (run.undoing !== undefined && involvesOthers(entry)) return true;
   switch (entry.kind) {
     case 'stages':
       return run.agent === undefined;
+    case 'round':
+      return entry.act === 'prepares' && isStale(rows, run, { kind: 'waits', call: entry.call, name: '' });
     case 'done':
     case 'failed':
     case 'waits': {

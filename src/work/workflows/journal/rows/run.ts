@@ -133,6 +133,10 @@ export interface Run {
   sent: string[] | undefined;
   /** The work in another home for which the run is kept (`dependents.ts`). `home` is then set too. */
   dependent: Dependent | undefined;
+  /** The key of its rounds, once it has had one. A run that takes over its id inherits the key. */
+  roundKey: number | undefined;
+  /** Set if it has such a successor: a number up to which its rounds are passed on (`rounds/retention.ts`). */
+  passedUpTo: number | undefined;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -203,6 +207,8 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   hasStaged: false,
   sent: undefined,
   dependent: undefined,
+  roundKey: undefined,
+  passedUpTo: undefined,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -218,6 +224,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
   run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged, run.sent, run.dependent,
+  run.roundKey, run.passedUpTo,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -249,7 +256,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   isKeyless: at[57] ?? false, isInLine: at[58] ?? false, place: at[59],
   callees: at[60] ?? 0, sender: at[61], home: at[62], hasStaged: at[63] ?? false,
   sent: at[64],
-  dependent: at[65],
+  dependent: at[65], roundKey: at[66], passedUpTo: at[67],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));

@@ -1,0 +1,47 @@
+/** The commands that concern a person's seat in a round. */
+
+import { isSameStored } from '../../../../base/encoding/same-value.ts';
+import { type Answer, done } from '../../../../protocols/store/declare.ts';
+import { refused } from '../refusals.ts';
+import type { Change } from '../rows/change.ts';
+import type { PersonCommand } from './commands.ts';
+import { respond, responseWith } from './progress.ts';
+import { findRound, saveSeat, seatAt, seatOfPerson, stopAsking } from './rows.ts';
+import { sweep } from './sweep.ts';
+
+/** Stands for the subject of an erased person. */
+const nobody = '(erased)';
+
+export function answerRound(change: Change, command: PersonCommand & { kind: 'journal.answer' }): Answer {
+  const { rows } = change;
+  const { id, subject } = command;
+  const round = findRound(rows, id);
+  const index = round && rows.get(seatOfPerson, [round.number, 'person', subject]);
+  if (round === undefined || index === undefined) return refused('NOT_FOUND', { id });
+  const { state, value } = seatAt(rows, round, index);
+  const response = responseWith(command.value);
+  if (state !== 'missing') {
+    const isRepeat = value && response.value ? isSameStored(value, response.value) : state === response.state;
+    return isRepeat ? done() : refused('NOT_PERMITTED', { id, reason: 'answered' });
+  }
+  if (round.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', end: round.ended.end });
+  respond(change, round, index, response);
+  return done();
+}
+
+/** Leaves only the weight of a person's seat. An open round stops waiting for them. */
+export function vacateSeat(change: Change, { id, subject }: PersonCommand): Answer {
+  const { rows } = change;
+  const round = findRound(rows, id);
+  const index = round && rows.get(seatOfPerson, [round.number, 'person', subject]);
+  if (round === undefined || index === undefined) return done();
+  const seat = seatAt(rows, round, index);
+  const erased = { state: 'gone', why: 'erased' } as const;
+  stopAsking(rows, round, seat);
+  rows.delete(seatOfPerson, [round.number, 'person', subject]);
+  saveSeat(rows, round, index, { subject: nobody, weight: seat.weight, ...erased });
+  // The old chain would let anybody test a guess of the answer.
+  if (round.ended !== undefined) sweep(change, { ...round, cursor: 0, chain: '' });
+  else if (seat.state === 'missing') respond(change, round, index, erased);
+  return done();
+}
