@@ -337,6 +337,25 @@ export type {
   RunLockOptions,
 } from './work/workflows/mesh-flow.ts';
 export type { Addressing, FlowCallOptions, MessageOptions, Recipient } from './work/workflows/messages.ts';
+export type {
+  Round,
+  RoundAnswer,
+  RoundDecision,
+  RoundEnd,
+  RoundOutcome,
+  RoundParticipant,
+  RoundRule,
+  RoundSeat,
+  RoundStatus,
+} from './work/workflows/rounds/round.ts';
+export type {
+  AnswerRoundOptions,
+  AskRoundOptions,
+  GetRoundOptions,
+  ListRoundsOptions,
+  RoundSummary,
+  Rounds,
+} from './work/workflows/rounds/rounds.ts';
 export { borda } from './work/workflows/rounds/rules/borda.ts';
 export { majorityVote, plurality } from './work/workflows/rounds/rules/first-choices.ts';
 export { medianScore } from './work/workflows/rounds/rules/median-score.ts';

@@ -159,6 +159,7 @@ const runFields = {
           'vote',
           'auction',
           'barrier',
+          'round',
           'retry',
           'limit',
           'home',
@@ -217,7 +218,7 @@ export const step = named(
   'Step',
   v.object({
     number: whole,
-    kind: v.picklist(['step', 'sleep', 'event', 'approval', 'child', 'call', 'send']),
+    kind: v.picklist(['step', 'sleep', 'event', 'approval', 'child', 'call', 'send', 'round']),
     name: text,
     state: v.picklist(['running', 'retrying', 'waiting', 'done', 'failed', 'withdrawn', 'undone', 'notUndone']),
     startedAt: time,

@@ -52,6 +52,7 @@ import { HoldUps } from '../work/workflows/hold-ups.ts';
 import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import { defineStandIn } from '../work/workflows/proxies/stand-in.ts';
 import { StandInReconciler } from '../work/workflows/proxies/stand-in-reconciler.ts';
+import { HomeRounds } from '../work/workflows/rounds/home-rounds.ts';
 import type { RunStore } from '../work/workflows/run/tenure.ts';
 import { ShardWork } from '../work/workflows/shard-work.ts';
 import type { MemberParts } from './access/members.ts';
@@ -397,6 +398,7 @@ export async function assemble<Custom>(
     channels: () => [...channels.values()].flatMap(({ statuses }) => statuses),
     agentsHeld: () => platform.resumption?.warning,
     workflows,
+    rounds: new HomeRounds(homes),
     schedules: new HomeSchedules(homes, warn),
     streams,
     outbox,

@@ -27,6 +27,7 @@ import type { Variables } from '../protocols/variables/variables.ts';
 import type { Outbox } from '../work/outbox/outbox.ts';
 import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
+import type { Rounds } from '../work/workflows/rounds/rounds.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
 import { assemble } from './assemble.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
@@ -80,6 +81,13 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * console.log(await (await release.start('v2.0.0')).result());
    */
   readonly workflows: Workflows;
+  /**
+   * The rounds that `flow.ask` has opened: who is missing, what was answered and decided, and the answers of people.
+   *
+   * @example
+   * for (const { id } of await mesh.rounds.list({ subject: 'ada' })) await mesh.rounds.answer(id, 'yes', { subject: 'ada' });
+   */
+  readonly rounds: Rounds;
   /**
    * Starts a workflow, adds a task or calls an agent at certain times: once for each tick in the whole mesh.
    *

@@ -36,6 +36,7 @@ import type { Variables } from '../protocols/variables/variables.ts';
 import type { Outbox } from '../work/outbox/outbox.ts';
 import type { Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
+import type { Rounds } from '../work/workflows/rounds/rounds.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
 import { HealthWatch } from './health/health.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
@@ -183,6 +184,10 @@ export class Node<Custom> {
 
   get workflows(): Workflows {
     return this.#running.workflows;
+  }
+
+  get rounds(): Rounds {
+    return this.#running.rounds;
   }
 
   get schedules(): Schedules {

@@ -31,6 +31,7 @@ import type { DiskRoom } from '../storage/disk-room.ts';
 import type { Outbox, Undelivered } from '../work/outbox/outbox.ts';
 import type { FailingCalls, Schedules } from '../work/schedules/schedules.ts';
 import type { Streams } from '../work/streams/streams.ts';
+import type { Rounds } from '../work/workflows/rounds/rounds.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
 import type { FeedStatus, MeshStatus, PeerStatus } from './health/status.ts';
@@ -153,6 +154,7 @@ export interface MeshParts<Custom> extends PlatformReport {
   /** The findings about runs that cannot go on, agents that cannot wake, and the hosts of kinds. */
   readonly stuckWork: () => readonly Finding[];
   readonly workflows: Workflows;
+  readonly rounds: Rounds;
   readonly schedules: Schedules;
   readonly streams: Streams;
   readonly access: Access;

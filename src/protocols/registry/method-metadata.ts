@@ -28,7 +28,7 @@ const ofMessages = v.object({
 });
 
 /** Options for Zod and Valibot. They leave types that JSON Schema cannot express, such as dates, unconstrained. */
-const libraryOptions = { unrepresentable: 'any', errorMode: 'ignore' };
+export const libraryOptions = { unrepresentable: 'any', errorMode: 'ignore' };
 
 export interface SplitMetadata {
   /** The metadata in the form that the record stores. */

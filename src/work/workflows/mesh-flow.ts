@@ -12,6 +12,8 @@ import type { Certificate } from '../../protocols/store/certificates/certificate
 import type { InScope } from '../../protocols/store/options.ts';
 import type { Flow, WaitOptions } from './calls.ts';
 import type { Addressing } from './messages.ts';
+import type { Round } from './rounds/round.ts';
+import type { AskRoundOptions } from './rounds/rounds.ts';
 
 /**
  * The flow that the mesh gives to actions and workflows. `Flow` is the part that a test double must have.
@@ -66,6 +68,22 @@ export interface MeshFlow extends Flow {
     criteria: Criteria,
     options?: { readonly first?: number; readonly partial?: boolean } & InScope,
   ): Promise<readonly FoundAgent[]>;
+  /**
+   * Asks agents and people one question, and resolves with what each has answered. An agent answers with the function of
+   * this `name` in its `answers`. The asker can sleep meanwhile, and nobody is shown an answer before the end.
+   *
+   * @remarks
+   * - The round ends when all have responded, at its deadline, or when `until` is certain of its winner. A participant
+   *   that fails, is gone or is late does not fail it.
+   * - It is withdrawn after an abort or a lost `flow.race`, and when this run ends first.
+   * - A replay compares only the name. An open round keeps its participants, question and deadline, and one that was
+   *   opened without `schema` or `until` may end without them.
+   *
+   * @example
+   * const round = await flow.ask('rank', { participants: jury, question: drafts, schema: z.array(z.string()) });
+   * const { winner, reason } = round.decide(schulze());
+   */
+  ask<Answer = unknown>(name: string, options: AskRoundOptions<Answer>): Promise<Round<Answer>>;
   /**
    * Opens a vote, wakes the agents that take part, and resolves with the decision. That stays in the journal with its
    * certificate. If this run ends or is cancelled first, the proposal is withdrawn. It rejects like `coordination.propose`.

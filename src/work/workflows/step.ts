@@ -16,8 +16,8 @@ export interface StepsOptions extends OrderingOptions {
 export interface WorkflowStep {
   /** Counts from 1, in the order in which the code made its calls. */
   readonly number: number;
-  readonly kind: 'step' | 'sleep' | 'event' | 'approval' | 'child' | 'call' | 'send';
-  /** The name of the step, event or approval, the workflow of the child, or the agent and method of a message. */
+  readonly kind: 'step' | 'sleep' | 'event' | 'approval' | 'child' | 'call' | 'send' | 'round';
+  /** The name of the step, event, approval or round, the workflow of the child, or the agent and method of a message. */
   readonly name: string;
   /**
    * `retrying`: an attempt has failed, or a rate limit or budget holds the step back; `error` says which. `withdrawn`: it
@@ -29,7 +29,7 @@ export interface WorkflowStep {
   readonly endedAt: number | undefined;
   /** How many attempts have ended. */
   readonly tries: number | undefined;
-  /** The `input` option of a step, the question of an approval, or a child's input of up to 1 KiB. */
+  /** The `input` option of a step, the question of an approval, the id of a round, or a child's input of up to 1 KiB. */
   readonly input: Value;
   readonly result: Value;
   /** The error of the last attempt that failed, or the reason why the step was not undone. */

@@ -367,6 +367,7 @@ export interface RunDelay {
    * - `lock`, `vote`, `auction`, `barrier`: `message` names it. A semaphore counts as a lock. `run` holds it.
    * - `call`: `run` is the callee of its oldest `flow.call`. In a deadlock, `call` and `lock` have `needsRepair`, and
    *   `message` names the cycle.
+   * - `round`: `message` names who is missing, and `until` is the deadline. `run` is an answer that is held up.
    * - `sleep`, `child`: `until` and `run` have them.
    * - `retry`: a step has failed, and is tried again. `limit`: a rate limit, a budget or a breaker holds it back.
    * - `home`: a step calls an agent whose home cannot be reached, cannot wake it, is full or runs other code, or
@@ -383,6 +384,7 @@ export interface RunDelay {
     | 'vote'
     | 'auction'
     | 'barrier'
+    | 'round'
     | 'sleep'
     | 'child'
     | 'call'

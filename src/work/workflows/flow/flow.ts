@@ -21,6 +21,7 @@ import { kindAbove } from '../../host-rules.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from '../calls.ts';
 import { decoded, notApproved, onlyActionsSend, onlyActionsSubscribe, replaysForever } from '../failures.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
+import { ask } from '../rounds/ask.ts';
 import type { Execution } from '../run/execution.ts';
 import { type Call, hasHome, type Undo } from '../run/tenure.ts';
 import { address, type Naming, recipientOf } from './addressing.ts';
@@ -174,6 +175,7 @@ export function flowOver(
     arrive: handedOut((barrier, options) => coordinator().arrive(barrier, options), true),
     propose: handedOut((name, options) => coordinator().propose(name, options), true),
     auction: handedOut((name, options) => coordinator().auction(name, options), true),
+    ask: handedOut((name, options) => ask(execution, waits(), name, options), true),
     [coordinating]: coordinator,
     call: (...naming: Naming) => recipientOf<never>(flow, 'flow.call', naming),
     send: (...naming: Naming) => recipientOf<never>(flow, 'flow.send', naming),

@@ -43,12 +43,19 @@ interface Signal {
   readonly index: number;
 }
 
+/** Stores a wait that needs its owner while it is open, as that of a round does. */
+export interface Attendant {
+  open(call: number): void;
+  onNote(call: number, note: Value): void;
+}
+
 export interface WaitSpec extends Pick<Call, 'errorOf'> {
-  /** `event <name>` or `approval <name>`, unless there is a claim or a message. */
+  /** `event <name>` or `approval <name>`, unless there is a claim, a message or an attendant. */
   readonly label: string;
   readonly claim?: Claim;
   /** Stores the wait together with the message whose result ends it. */
   readonly send?: (call: number) => void;
+  readonly attendant?: Attendant;
   readonly question?: Uint8Array;
   readonly checkQuestion?: boolean | undefined;
   /** The answer, if nobody needs to be asked. */
@@ -120,6 +127,7 @@ export class Wait {
         this.begun = this.#begin(call, terms, unread).then(() => call);
       },
       hasCallee: terms.send !== undefined,
+      onNote: terms.attendant?.onNote.bind(terms.attendant),
       errorOf:
         terms.errorOf ??
         ((failure) =>
@@ -145,12 +153,14 @@ export class Wait {
 
   async #begin(call: number, terms: WaitSpec, unread: Promise<Signal | undefined> | undefined): Promise<void> {
     const execution = this.#execution;
-    const { label: name, question, timeoutMs, signal, claim, send } = terms;
+    const { label: name, question, timeoutMs, signal, claim, send, attendant } = terms;
     let written: Promise<void> | undefined;
     if (claim !== undefined && !this.isStoredAsOpen) {
       await execution.send(() => sendClaim(execution, { call, name, timeoutMs }, claim));
     } else if (send !== undefined) {
       if (!this.isStoredAsOpen && !signal?.aborted) send(call);
+    } else if (attendant !== undefined) {
+      if (!this.isStoredAsOpen && !signal?.aborted) attendant.open(call);
     } else if (!this.isStoredAsOpen) {
       const left = terms.known ?? (unread && (await unread));
       written = execution.write(

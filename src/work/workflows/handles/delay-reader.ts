@@ -14,6 +14,7 @@ import { maxActivities } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { definedSchema, foundSchema, type Head, versionsSchema } from '../journal/replies.ts';
 import { isApproval } from '../journal/rows/questions.ts';
+import { findRound, firstMissing } from '../rounds/reading.ts';
 import * as delays from './delays.ts';
 import { loadIfKept } from './journal-pages.ts';
 
@@ -38,6 +39,8 @@ type Found = { readonly head: Head; readonly outcome?: Uint8Array | undefined };
 
 /** A delay follows this many runs that wait for each other. They may form a cycle. */
 const maxDepth = 4;
+/** A delay names and follows this many of the participants that a round waits for. */
+const maxFollowed = 5;
 
 export class DelayReader {
   readonly #store: ReaderStore;
@@ -118,15 +121,45 @@ export class DelayReader {
     const ofChild = child === undefined ? undefined : delays.child(child, await this.#ofOther(child, depth));
     if (ofChild?.needsRepair) return ofChild;
     if (retry !== undefined) return delays.retrying(retry, failureIn(await this.#load(retry.error)));
-    const [firstLabel = '', , callee] = waits[0] ?? [];
-    const ofCall = firstLabel.startsWith('call ') ? await this.#ofCall(id, `${decoded(callee)}`, depth) : undefined;
-    const ofFirst = firstLabel.startsWith('lock ') ? await this.#ofLock(id, firstLabel) : ofCall;
+    const [firstLabel = '', , awaited] = waits[0] ?? [];
+    const ofFirst = await this.#ofWait(id, firstLabel, awaited, depth);
     if (ofFirst?.needsRepair) return ofFirst;
     const [label] = waits.find(([name]) => isApproval(name)) ?? (isWorking ? [] : waits[0]) ?? [];
     if (label === firstLabel && ofFirst !== undefined) return ofFirst;
     if (label !== undefined) return delays.asking(label);
     if (isWorking) return undefined;
     return ofChild ?? (sleep && delays.sleeping(fieldOf(decoded(await this.#load(sleep)), 'until') as number));
+  }
+
+  /** The wait of a call has the id of its callee, and that of a round has the round's. */
+  #ofWait(id: string, label: string, awaited: Uint8Array | undefined, depth: number): Promise<Delay> | undefined {
+    if (label.startsWith('call ')) return this.#ofCall(id, `${decoded(awaited)}`, depth);
+    if (label.startsWith('round ') && awaited !== undefined) return this.#ofRound(`${decoded(awaited)}`, depth);
+    return label.startsWith('lock ') ? this.#ofLock(id, label) : undefined;
+  }
+
+  async #ofRound(id: string, depth: number): Promise<Delay> {
+    const { client } = this.#store;
+    const round = await findRound(client, { id }, this.#options);
+    if (round === undefined || round.end !== undefined) return undefined;
+    const first = await firstMissing(client, id, maxFollowed, this.#options).catch(ignoring('NOT_FOUND'));
+    if (!first?.length) return undefined;
+    const missing = first.map(async ({ agent, subject = '', run }) => ({
+      name: agent ?? subject,
+      run,
+      its: run === undefined ? undefined : await this.#ofAnswer(run, depth),
+    }));
+    return delays.inRound(round, await Promise.all(missing));
+  }
+
+  /** Each round multiplies the reads, so one that an answer has opened is not followed further. */
+  async #ofAnswer(run: string, depth: number): Promise<Delay> {
+    try {
+      return await (await this.#readerOf(run)).#ofOther(run, Math.max(depth, maxDepth - 1));
+    } catch (error) {
+      if (!isQuorateError(error)) throw error;
+      return delays.participantAway();
+    }
   }
 
   get #graph(): WaitGraph | undefined {

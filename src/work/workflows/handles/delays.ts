@@ -6,6 +6,7 @@ import { withReadableIds } from '../../../base/reporting/run-names.ts';
 import { explainThrown, reviveThrown, type Thrown } from '../../../base/thrown.ts';
 import { rootName } from '../../homes/names.ts';
 import { type Deadlock, nameOfRun, type Stored } from '../deadlocks/graph.ts';
+import type { RoundSummaryView } from '../journal/rounds/replies.ts';
 import type { RunDelay } from '../workflows.ts';
 
 export type Delay = RunDelay & { readonly message: string };
@@ -29,7 +30,7 @@ export const stuck = (message: string): Delay => delay('stuck', message, broken)
 
 export const paused = (): Delay => delay('paused', 'It is paused. Resume it, or cancel it.');
 
-const waitKinds = ['approval', 'lock', 'vote', 'auction', 'barrier'] as const;
+const waitKinds = ['approval', 'lock', 'vote', 'auction', 'barrier', 'round'] as const;
 
 /** `label` is the kind of a wait, a space and its name. */
 export function asking(label: string): Delay {
@@ -82,6 +83,32 @@ export const calleeAway = (run: string): Delay =>
   delay('call', `${waitsForCall(run)} The home of that agent does not answer. The call goes on when it is back.`, {
     run,
   });
+
+/** A participant for whom a round waits. An agent has the `run` of its answer, and that may have a delay. */
+export interface Missing {
+  readonly name: string;
+  readonly run?: string | undefined;
+  readonly its?: Delay | undefined;
+}
+
+/** `first` are the first of the missing participants. The delay tells the gravest trouble among them. */
+export function inRound(
+  { name, participants, responded, deadlineAt }: RoundSummaryView,
+  first: readonly Missing[],
+): Delay {
+  const count = participants - responded;
+  const names = first.map((one) => one.name).join(', ');
+  const more = count > first.length ? ` and ${count - first.length} more` : '';
+  const text = `Its round '${name}' waits for ${count} of ${participants}: ${names}${more}.`;
+  const until = timeOf(deadlineAt);
+  const held = first.find(({ its }) => its?.needsRepair) ?? first.find(({ its }) => its !== undefined);
+  if (held?.its === undefined) return delay('round', text, { until });
+  const { needsRepair, message } = held.its;
+  const why = `The answer of ${held.name} ${needsRepair ? 'cannot go on' : 'waits'}: ${message}`;
+  return delay('round', `${text} ${why}`, { until, run: held.run, needsRepair });
+}
+
+export const participantAway = (): Delay => delay('home', 'Its home does not answer. It goes on when that is back.');
 
 /** Any member may have written `until`, and the journals of 0.2.0 have none. */
 export function sleeping(until: unknown): Delay {

@@ -20,8 +20,8 @@ const failuresOfWait = (label: string): readonly string[] => [
 
 /** The failure of a callee has `tries`, and counts like that of a step. */
 const isWait = (label: string, tries: number | undefined): boolean =>
-  isApproval(label) || label.startsWith('event ') || (label.startsWith('call ') && tries === undefined);
-const bare = (label: string): string => label.replace(/^(approval|event|run) /, '');
+  isApproval(label) || label.startsWith('event ') || (/^(call|round) /.test(label) && tries === undefined);
+const bare = (label: string): string => label.replace(/^(approval|event|run|round) /, '');
 
 export class RerunPlan {
   readonly #head: Head;

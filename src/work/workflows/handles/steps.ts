@@ -7,6 +7,7 @@ import type { CommandClient } from '../../../protocols/store/store.ts';
 import { orderingOptions } from '../../../protocols/store/store.ts';
 import { decoded, failureOf } from '../failures.ts';
 import { type Entry, isLargeValue } from '../journal/commands.ts';
+import { answersOf, endedRoundSchema } from '../rounds/answers.ts';
 import type { Shown } from '../run/jobs.ts';
 import type { WorkflowStep } from '../step.ts';
 import { loadIfKept, maxListedBytes, type Page, type ReadPage } from './journal-pages.ts';
@@ -104,7 +105,20 @@ function note(drafts: Map<number, Draft>, entry: Entry, index: number): void {
   }
 }
 
-const kinds = { event: 'event', approval: 'approval', run: 'child', call: 'call', send: 'send' } as const;
+const kinds = {
+  event: 'event',
+  approval: 'approval',
+  run: 'child',
+  call: 'call',
+  send: 'send',
+  round: 'round',
+} as const;
+
+function resultOf(kind: WorkflowStep['kind'], stored: Value): Value {
+  if (kind === 'round' && v.is(endedRoundSchema, stored))
+    return { end: stored.end, answers: answersOf(stored) as unknown as Value };
+  return kind === 'send' ? undefined : stored;
+}
 
 function stepOf(call: number, draft: Draft, values: Map<Role, Uint8Array | number | undefined>): WorkflowStep {
   const { label, isWait, endedAt, tries } = draft;
@@ -118,7 +132,7 @@ function stepOf(call: number, draft: Draft, values: Map<Role, Uint8Array | numbe
   const failure = read('error');
   const error = failure === undefined ? undefined : failureOf(failure);
   const isWithdrawn = isWait && error?.data?.['reason'] === 'withdrawn';
-  const [, prefix, rest = label] = /^(event|approval|run|call|send) (.+)$/s.exec(label) ?? [];
+  const [, prefix, rest = label] = /^(event|approval|run|call|send|round) (.+)$/s.exec(label) ?? [];
   // A step may have such a name, too: 'run tests'.
   const isStep = (child ?? until) === undefined && !isWait && (tries !== undefined || endedAt === undefined);
   const other = label === 'sleep' && tries === undefined ? 'sleep' : 'step';
@@ -134,7 +148,7 @@ function stepOf(call: number, draft: Draft, values: Map<Role, Uint8Array | numbe
     endedAt,
     tries,
     input: kind === 'call' ? undefined : input,
-    result: kind === 'send' ? undefined : read('result'),
+    result: resultOf(kind, read('result')),
     error: isWithdrawn ? undefined : error,
     child: typeof run === 'string' ? run : undefined,
     ...(omittedBytes > 0 && { omittedBytes }),

@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import { decodeValue } from '../../../base/encoding/codec.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
+import { maxToldBytes } from './commands.ts';
 import { findRun, isHalted, isOutOfQueue, type Run, readRun, stateOf } from './rows/run.ts';
 import { children, doubts, entries, open, part } from './rows/tables.ts';
 
@@ -78,6 +79,7 @@ function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
     if (kind !== 'began') explained.add(call);
     if (kind === 'retrying') found.retry ??= { name, tries, at, error: value };
     if (kind !== 'began' || (child !== undefined && name.startsWith('run '))) continue;
+    if (isRoundNews(name, value)) continue;
     const isDelayed = isDelayedCall(name, value);
     // An earlier note of this call has only the marks of a serving client, and must not count as work.
     if (isDelayed) explained.add(call);
@@ -91,6 +93,12 @@ function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
 function isDelayedCall(name: string, value: Uint8Array | undefined): boolean {
   const note = name.startsWith('call ') && value && value.length <= maxSleepBytes ? decodeValue(value) : undefined;
   return note?.ok === true && fieldOf(note.value, 'until') !== undefined;
+}
+
+/** The validators add such notes to the wait of a round. The note of a step with such a name has no id. */
+function isRoundNews(name: string, value: Uint8Array | undefined): boolean {
+  const note = name.startsWith('round ') && value && value.length <= maxToldBytes ? decodeValue(value) : undefined;
+  return note?.ok === true && fieldOf(note.value, 'id') !== undefined;
 }
 
 function childOf(rows: RowReader, { number }: Run, budget: Budget): string | undefined {

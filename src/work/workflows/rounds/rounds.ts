@@ -22,6 +22,11 @@ export interface AskRoundOptions<Answer = unknown> {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface GetRoundOptions extends OrderingOptions {
+  /** `false` leaves out a question above 32 KiB. Default `true`. */
+  readonly largeValues?: boolean | undefined;
+}
+
 /** A round in a list. `rounds.get` has its question, participants and answers. */
 export interface RoundSummary extends Pick<RoundStatus, 'id' | 'name' | 'run' | 'openedAt' | 'deadlineAt' | 'end'> {
   /** The number of participants. */
@@ -47,8 +52,11 @@ export interface AnswerRoundOptions extends OrderingOptions {
 
 /** The rounds that `flow.ask` has opened, in all homes. A round is kept as long as its run. */
 export interface Rounds {
-  /** Resolves with undefined if there is no such round. An open round shows who is missing, but no answers. */
-  get(id: string, options?: OrderingOptions): Promise<RoundStatus | undefined>;
+  /**
+   * Resolves with undefined if there is no such round. An open round shows who is missing. The answers follow when it has
+   * ended, and the asker's schema has checked them.
+   */
+  get(id: string, options?: GetRoundOptions): Promise<RoundStatus | undefined>;
   /** Resolves with the newest rounds first. */
   list(options?: ListRoundsOptions): Promise<readonly RoundSummary[]>;
   /**

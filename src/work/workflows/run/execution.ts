@@ -131,6 +131,8 @@ export class Execution implements RunControl, Tenure {
         return this.#open(output);
       case 'settle':
         return this.#settle(output);
+      case 'note':
+        return output.call.onNote?.(output.number, decoded(output.value));
       case 'overflow':
         throw tooManyCalls(this.id);
       case 'deliver':

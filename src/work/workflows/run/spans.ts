@@ -23,16 +23,22 @@ export function parentSpanIn(tenure: Tenure): TraceContext | undefined {
 
 /** Returns the message with the span of its sending. Call it when the message is written, so that a replay adds none. */
 export function traced(tenure: Tenure, verb: 'call' | 'send', message: Outgoing): Outgoing {
+  const trace = markSending(tenure, `${verb} ${nameOf(message)}`, { 'quorate.agent': message.agent });
+  return trace === undefined ? message : { ...message, trace };
+}
+
+/** Records the moment at which a run sends something. Returns the `traceparent` for its receivers. */
+export function markSending(tenure: Tenure, name: string, details?: Record<string, string>): string | undefined {
   const { telemetry } = tenure.run.store;
-  if (telemetry === undefined || tenure.run.isDry) return message;
+  if (telemetry === undefined || tenure.run.isDry) return undefined;
   const span = telemetry.begin({
-    name: `${verb} ${nameOf(message)}`,
+    name,
     kind: 'producer',
     parent: parentSpanIn(tenure),
-    details: { 'quorate.run': tenure.id, 'quorate.agent': message.agent },
+    details: { 'quorate.run': tenure.id, ...details },
   });
   span.end();
-  return { ...message, trace: span.trace?.traceparent };
+  return span.trace?.traceparent;
 }
 
 /** Records a span until this node stops executing the run of a message. */

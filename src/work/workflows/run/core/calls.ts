@@ -7,6 +7,7 @@
  */
 
 import { hash } from 'node:crypto';
+import type { Value } from '../../../../base/value.ts';
 import type { Entry } from '../../journal/commands.ts';
 import type { Head } from '../../journal/replies.ts';
 
@@ -23,6 +24,8 @@ export interface CallTerms {
   readonly isChild?: boolean | undefined;
   /** The call waits for the action of an agent. */
   readonly hasCallee?: boolean | undefined;
+  /** The call acts on the notes that the validators add to its wait. */
+  readonly onNote?: ((number: number, note: Value) => void) | undefined;
   /** The encoded question of an approval. */
   readonly question?: Uint8Array | undefined;
 }

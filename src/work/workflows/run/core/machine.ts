@@ -57,6 +57,7 @@ export function step<Call extends CallTerms>(state: RunState<Call>, input: Input
   else if (input.type === 'premise') state.premise = input.note;
   else if (input.type === 'recall') onRecall(state, out, input.call);
   else if (input.type === 'write') write(state, out, input.entry);
+  else if (input.type === 'piggyback') onPiggyback(state, input.entry);
   else if (input.type === 'noted') state.dueNotes -= 1;
   else if (input.type === 'performed') onPerformed(state, out, input.outcome, input.date);
   else if (input.type === 'effect') onEffect(state);
@@ -85,11 +86,28 @@ function move(state: RunState, out: Output[], transition: Transition): boolean {
 
 function write(state: RunState, out: Output[], entry: Written): void {
   const clearance = gates.write(state);
-  if (clearance === 'go') out.push({ type: 'append', entry });
+  if (clearance === 'go') append(state, out, entry);
   else if (clearance === 'wait') {
     state.heldWrites ??= [];
     state.heldWrites.push(entry);
   }
+}
+
+function append({ piggybacked, end }: RunState, out: Output[], entry: Written): void {
+  if (piggybacked !== undefined) {
+    const taken = [...(entry === end ? piggybacked.end.splice(0) : []), ...piggybacked.next.splice(0)];
+    for (const one of taken) out.push({ type: 'append', entry: one });
+  }
+  out.push({ type: 'append', entry });
+}
+
+/**
+ * If the journal has a later call, an earlier owner has stored the entry with that, unless the code has changed since.
+ * So it is repeated once, with the end, and not in every replay.
+ */
+function onPiggyback(state: RunState, entry: Written): void {
+  state.piggybacked ??= { next: [], end: [] };
+  state.piggybacked[state.calls.ahead.size > 0 ? 'end' : 'next'].push(entry);
 }
 
 // The journal
@@ -242,8 +260,9 @@ function onPerformed(state: RunState, out: Output[], outcome: Outcome, date: num
     state.early = { ...outcome, at: date };
     state.unstored.push(outcome.call);
     state.isReacting = true;
-    out.push({ type: 'deliver' }, { type: 'append', entry: state.early });
-  } else out.push({ type: 'append', entry: outcome });
+    out.push({ type: 'deliver' });
+    append(state, out, state.early);
+  } else append(state, out, outcome);
   if (date !== undefined && state.cautious > 0) state.cautious -= 1;
 }
 
@@ -272,6 +291,7 @@ export function nextDelivery(state: RunState): Delivery | undefined {
   if (entry === undefined || isUnclaimed(state, entry)) return undefined;
   if (state.delivered === state.failure) return 'value';
   if (isFrozen(state) || isRestRisky(state)) return 'entry';
+  if (readerOfNote(state, entry) !== undefined) return 'value';
   return isOutcome(entry) || questionToCheck(state, entry) !== undefined ? 'value' : 'entry';
 }
 
@@ -286,6 +306,12 @@ const isRestRisky = ({ phase, crashes, calls }: RunState): boolean =>
 /** Returns what the code asks, if this entry has the question that an earlier owner may have asked in its place. */
 const questionToCheck = ({ phase, calls }: RunState, { kind, call = -1 }: Entry): Uint8Array | undefined =>
   kind === 'waits' && (phase === 'replaying' || phase === 'unwinding') ? calls.open.get(call)?.question : undefined;
+
+/** Returns the call that acts on this entry, if that is the note of a wait which the journal has not ended. */
+function readerOfNote({ calls }: RunState, { kind, call = -1 }: Entry): CallTerms | undefined {
+  const waiting = kind === 'began' && calls.waitingSince(call) !== undefined ? calls.open.get(call) : undefined;
+  return waiting?.onNote && waiting;
+}
 
 /** The entry of this result later finds no open call. */
 function deliverEarly(state: RunState, out: Output[]): void {
@@ -308,6 +334,8 @@ function deliverEntry(state: RunState, out: Output[], value: Uint8Array | undefi
   const question = questionToCheck(state, entry);
   if (question !== undefined && value !== undefined && !isSameStored(value, question))
     refuse(state, out, { call: call + 1, was, is: was, asksOther: true });
+  const reader = readerOfNote(state, entry);
+  if (reader !== undefined && !isFrozen(state)) out.push({ type: 'note', number: call, call: reader, value });
   if (isOutcome(entry) && !isFrozen(state) && state.calls.open.has(call)) {
     state.lastOutcome = index;
     state.resumedAt = state.calls.heardAt(index, entry);

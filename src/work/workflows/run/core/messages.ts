@@ -44,6 +44,8 @@ export type Input<Call = CallTerms> =
   | { readonly type: 'recall'; readonly call: Call }
   /** The code has caused an entry. */
   | { readonly type: 'write'; readonly entry: Written }
+  /** The code has caused an entry that can wait for another, and that the validators take only once. */
+  | { readonly type: 'piggyback'; readonly entry: Written }
   /** The note of a call that had `isNoteDue` is stored. */
   | { readonly type: 'noted' }
   /** A step has ended. `date` is set if the step and the clock allow the code to receive the result early. */
@@ -96,6 +98,8 @@ export type Output<Call = CallTerms> =
   | { readonly type: 'runCode' }
   | Opened<Call>
   | Settled<Call>
+  /** An open call that has `onNote` receives a note. */
+  | { readonly type: 'note'; readonly number: number; readonly call: Call; readonly value: Uint8Array | undefined }
   /** The call throws, because the run has `maxCalls` already. */
   | { readonly type: 'overflow' }
   /** The driver lets the code come to rest, and then asks `nextDelivery`. */

@@ -114,6 +114,8 @@ export class RunState<Call extends CallTerms = CallTerms> {
   heldWrites: Written[] | undefined;
   /** Makes the note that is stored before the next call begins. */
   premise: (() => Written) | undefined;
+  /** The entries that need no commit of their own, by the write that takes them along. */
+  piggybacked: { readonly next: Written[]; readonly end: Written[] } | undefined;
   /** How many notes must be stored before a step may begin. */
   dueNotes = 0;
 
