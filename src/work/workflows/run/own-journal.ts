@@ -38,6 +38,9 @@ const maxHeldBytes = 1 << 20;
 /** No step starts while this many bytes wait to be written. */
 const maxQueuedBytes = 16 << 20;
 
+/** A dry run has no token. This one is never stale, and opens the values of a sealed run. */
+const anyToken = Number.MAX_SAFE_INTEGER;
+
 const notOwnerCodes: ReadonlySet<string> = new Set(['STALE_TOKEN', 'NOT_FOUND', 'STOPPED']);
 const isNotOwner = (error: unknown): boolean => isQuorateError(error) && notOwnerCodes.has(error.code);
 const isSmall = (entry: Written): boolean => bytesOfEntry(entry) <= maxValueBytes;
@@ -128,7 +131,8 @@ export class OwnJournal {
     if (typeof value !== 'number' && !isLargeValue(value)) return value;
     return this.#persist(async (within) => {
       const stored = typeof value === 'number' ? await this.#reread(index, within) : (value as Uint8Array);
-      return this.#tenure.run.store.client.load(stored, within).catch((error: unknown) => {
+      const { store, questions = store.client } = this.#tenure.run;
+      return (index === 0 ? questions : store.client).load(stored, within).catch((error: unknown) => {
         // No retry can mend this value. Its bytes cannot be decoded, so they fail the call.
         if (isQuorateError(error, 'UNSUPPORTED_VALUE')) return stored;
         throw error;
@@ -161,7 +165,7 @@ export class OwnJournal {
     within: OrderingOptions,
   ): Promise<{ readonly entries: readonly Entry[]; readonly next?: number | undefined }> {
     const { store, id, token } = this.#tenure.run;
-    const query = { kind, id, after, details: true, ...(token > 0 && { token }) };
+    const query = { kind, id, after, details: true, token: token || anyToken };
     return parseReply(entriesSchema, accepted(await store.client.query(query, within)));
   }
 
