@@ -32,6 +32,7 @@ import { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import { defineGroup, encodeDefinition } from '../protocols/store/group/definition.ts';
 import { rootName } from '../work/homes/names.ts';
 import { loadCron } from '../work/schedules/calendar.ts';
+import { loadJsonSchema } from '../work/workflows/rounds/schemas.ts';
 import { auditWith } from './audit.ts';
 import {
   maxNodes,
@@ -137,7 +138,7 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
 
 /** Starts a simulation whose options are already checked. @internal */
 export async function startSimulation(options: ResolvedSimulation, extend?: ExtendHost): Promise<SimulatedMesh> {
-  await Promise.all([loadCron(), loadProvider(), loadMigrations()]);
+  await Promise.all([loadCron(), loadProvider(), loadMigrations(), loadJsonSchema()]);
   const simulation = new Simulation(options, extend);
   try {
     await simulation.start();

@@ -17,7 +17,10 @@ export type Correction = v.InferOutput<typeof correctionSchema>;
 const verdictSchema = v.optional(v.array(correctionSchema), []);
 
 /** The outcome of a round's wait. It refers to no large value, so a replay needs only the journal. */
-export const endedRoundSchema = v.object({ ...v.required(roundNewsSchema).entries, verdict: v.optional(bytes()) });
+export const endedRoundSchema = v.object({
+  ...v.required(roundNewsSchema, ['end', 'seats']).entries,
+  verdict: v.optional(bytes()),
+});
 export type EndedRound = v.InferOutput<typeof endedRoundSchema>;
 
 const whyGone: Readonly<Record<string, string>> = {

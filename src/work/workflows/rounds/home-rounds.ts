@@ -134,7 +134,7 @@ async function statusOf(
   const open = { id, name, run, question, schema, openedAt, deadlineAt, participants, missing, decisions: [] };
   if (end === undefined) return open;
   // Answers that the asker's schema has yet to judge could still change.
-  if (!round.isFinal) return { ...open, end };
+  if (round.isChecked && round.verdict === undefined && !round.isFinal) return { ...open, end };
   const noted = round.decisions === 0 ? [] : await readDecisions(client, id, within);
   const [seats, verdict, decisions] = await Promise.all([
     Promise.all(stored.map((seat) => loadSeat(client, seat, within))),

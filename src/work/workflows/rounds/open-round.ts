@@ -150,21 +150,22 @@ export class OpenRound implements Attendant {
     ];
   }
 
-  async #seatsOf({ id, seats }: RoundNews): Promise<CheckedSeat[]> {
+  async #seatsOf({ id, seats, isChecked }: RoundNews): Promise<CheckedSeat[]> {
+    // The validators keep no verdict of a round that was opened without a schema.
+    const schema = isChecked && this.#terms.schema;
     const { token, run } = this.#execution;
     const stored = seats ?? (await this.#persist((within) => readSeats(run.store.client, { id, token }, within)));
     return Promise.all(
       stored.map((seat, index) => {
         if (seat.value === undefined) return { seat, correction: undefined };
-        const checking = this.#checked.get(index) ?? this.#check(seat, index);
+        const checking = this.#checked.get(index) ?? this.#check(seat, index, schema);
         this.#checked.set(index, checking);
         return checking;
       }),
     );
   }
 
-  async #check(stored: SeatView, index: number): Promise<CheckedSeat> {
-    const { schema } = this.#terms;
+  async #check(stored: SeatView, index: number, schema: RoundTerms['schema']): Promise<CheckedSeat> {
     const { client } = this.#execution.run.store;
     const seat = isLargeValue(stored.value)
       ? await this.#persist((within) => loadSeat(client, stored, within))

@@ -45,9 +45,14 @@ export function encodeJsonSchema(schema: StandardSchemaV1): Uint8Array | undefin
   return converted && encodeLarge('The schema of a round', jsonFormOf(converted));
 }
 
+let library: Promise<typeof import('@cfworker/json-schema')> | undefined;
+
+/** Few nodes take the answers of people, so the validator is loaded on demand. */
+export const loadJsonSchema = (): NonNullable<typeof library> => (library ??= import('@cfworker/json-schema'));
+
 /** Resolves with the reason why an answer does not fit a JSON Schema, or with undefined if it does. */
 export async function misfitOf(jsonSchema: object, answer: unknown): Promise<string | undefined> {
-  const { Validator } = await import('@cfworker/json-schema');
+  const { Validator } = await loadJsonSchema();
   const { valid, errors } = new Validator(jsonSchema, '2020-12').validate(jsonFormOf(answer));
   if (valid) return undefined;
   // An error that is followed by those of its subschemas only says that these have failed.
