@@ -25,7 +25,7 @@ export interface RunScope {
     beforeEffect(): Promise<void> | undefined;
     beforeRead(): Promise<unknown> | undefined;
   };
-  readonly step?: { readonly call: number; readonly isUndo: boolean };
+  readonly step?: { readonly call: number; readonly key: string; readonly isUndo: boolean };
 }
 
 export const runScope = new AsyncLocalStorage<RunScope>();

@@ -4,6 +4,9 @@
  * - It is `deleted` while it has a tombstone: from its deletion until it gets an ordinary durable call, saves a state or
  *   is started. A mere wake changes nothing, so being asked cannot revive it.
  * - It is `unknown` if no node has ever hosted its kind. An agent that sleeps, moves or has lost its hosts is not gone.
+ *
+ * An agent that has stored nothing is not gone either. It answers as a *guest*: no search finds it, and its record ends
+ * with its sleep.
  */
 import { hash } from 'node:crypto';
 import type { RowCommandContext, RowContext, RowDeadline, RowReader } from '../protocols/store/declare.ts';
@@ -15,30 +18,41 @@ export const tombstoneMs = 90 * 86_400_000;
 /** How long an unknown participant is waited for, because its first host may be starting. Milliseconds. */
 export const unknownGraceMs = 60_000;
 
+/** The most ids in `states.deleted` and `states.guests`. */
+export const maxProbedIds = 64;
+/** Has the id of each agent that gets a tombstone. */
+export const deletedTopic = 'states/deleted';
+
 /** What the agents of a kind share. The first host of a sleeping kind stores it, and it stays. */
 export const descriptions = table<[kind: string], Uint8Array>('states.description');
 /** The time at which each expires. The key is a digest, because an id may name a user who has been erased. */
 export const tombstones = table<[digest: string], number>('states.tombstone');
+/** The agents whose record only a wake has created, and whether they have been asked, which makes them guests. */
+export const newcomers = table<[id: string], boolean>('states.newcomer');
 
 const digestOf = (agent: string): string => hash('sha256', agent, 'base64url').slice(0, 22);
 const expiryOf = (digest: string, at: number): RowDeadline => ({ at, key: digest, kind: 'spare' });
 
 export const isDeleted = (rows: RowReader, agent: string): boolean => rows.has(tombstones, [digestOf(agent)]);
 
+export const isGuest = (rows: RowReader, agent: string): boolean => rows.get(newcomers, [agent]) === true;
+
 export const isOfKnownKind = (rows: RowReader, agent: string): boolean =>
   rows.has(descriptions, [kindAbove(agent)]) || rows.has(hostRules, [kindAbove(agent)]);
 
 /** For the reducer `states`, which passes the tombstone's deadline to `expireTombstone`. */
-export function putTombstone(agent: string, { rows, time, client, schedule }: RowCommandContext): void {
+export function putTombstone(agent: string, { rows, time, client, schedule, emit }: RowCommandContext): void {
   const digest = digestOf(agent);
+  emit(deletedTopic, agent);
   if (rows.has(tombstones, [digest])) return;
   const payer = { node: client, name: kindAbove(agent) };
   rows.put(tombstones, [digest], time + tombstoneMs, payer);
   schedule(expiryOf(digest, time + tombstoneMs), payer);
 }
 
-/** Any reducer may call this, so the deadline stays. */
-export function removeTombstone(agent: string, { rows }: RowContext): void {
+/** Notes that an agent is in ordinary use. Any reducer may call this, so the deadline of a tombstone stays. */
+export function noteUse(agent: string, { rows }: RowContext): void {
+  if (rows.has(newcomers, [agent])) rows.delete(newcomers, [agent]);
   if (isDeleted(rows, agent)) rows.delete(tombstones, [digestOf(agent)]);
 }
 

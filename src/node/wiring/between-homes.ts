@@ -4,6 +4,7 @@ import type { KnownHomes } from '../../agents/shared/homes/known-homes.ts';
 import { ChannelDriver } from '../../work/channels/driver.ts';
 import { type Groups, type Home, servedBy } from '../../work/homes/homes.ts';
 import { ZoneTicks } from '../../work/schedules/zone-ticks.ts';
+import { BarrierWatch } from '../../work/workflows/proxies/barrier-watch.ts';
 import { InviteeDriver } from '../../work/workflows/proxies/invitee-driver.ts';
 import type { Assembly } from '../parts.ts';
 
@@ -46,10 +47,11 @@ export function connectHomes<Custom>(
       },
     };
   };
-  // A mesh without homes pays only for the channels, which also keep its delayed messages.
+  // A mesh without homes pays only for its barriers, and for the channels, which also keep its delayed messages.
   whileValidator(homes.root, () => (hasHomes() ? new ZoneTicks(groups) : undefined));
   for (const home of servedBy(homes)) {
     whileValidator(home, () => (hasHomes() ? new InviteeDriver(homes, home) : undefined));
+    whileValidator(home, () => new BarrierWatch(homes, home));
     whileValidator(home, () => driveChannels(home));
   }
   return drivers;

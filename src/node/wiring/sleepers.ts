@@ -2,7 +2,7 @@
 import { isAwaited } from '../../agents/durable/sleep/held-up.ts';
 import { kindKey } from '../../agents/shared/hosts/entries.ts';
 import { startSuffix } from '../../base/access/owned-ids.ts';
-import { whenSettled } from '../../base/catching.ts';
+import { ignoring, whenSettled } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
@@ -11,9 +11,12 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { Sleepers } from '../../protocols/store/store.ts';
+import { isRetryable, type Sleepers } from '../../protocols/store/store.ts';
+import { agentsThatAre } from '../../work/gone-queries.ts';
 import { type Homes, servedBy } from '../../work/homes/homes.ts';
 import { rootName, zoneIn } from '../../work/homes/names.ts';
+import { fetchAuction } from '../../work/workflows/proxies/invitations.ts';
+import { reportLoss } from '../../work/workflows/proxies/losses.ts';
 import type { Assembly } from '../parts.ts';
 
 const firstPauseMs = 50;
@@ -42,6 +45,15 @@ export function sleepersOver<Custom>(
       .values()
       .some((entry) => 'clients' in Object(entry));
   const has: Sleepers['has'] = (agent) => messaging.sendQueues.waker?.known.mayWake(agent) === true;
+  /** Resolves with true if the agent is deleted, and the vote or auction knows. It wakes nobody. */
+  const excuseIfDeleted = async (home: string, ...[agent, to, id, signal]: Parameters<Sleepers['invite']>) => {
+    const { store } = homes().at(home);
+    if (store.locate(agent) !== undefined) return false;
+    const own = await homes().find(agent, { signal });
+    if ((await agentsThatAre('deleted', own.store, [agent], { signal })).length === 0) return false;
+    const of = to === 'vote' ? { home, id } : (await fetchAuction(store, id)).of;
+    return reportLoss(store, of, agent, signal);
+  };
   return (home) => ({
     has,
     learn: (agent) => messaging.unheard?.learn(agent),
@@ -59,6 +71,8 @@ export function sleepersOver<Custom>(
         const deploy = Promise.withResolvers<void>();
         using _watching = { [Symbol.dispose]: entries.onKey(kindKey(kind), () => deploy.resolve()) };
         try {
+          // The invitation itself waits for an absent home, whose journal then checks again.
+          if (await excuseIfDeleted(home, agent, to, id, signal).catch(ignoring(isRetryable))) return;
           await messaging.call(agent, home === rootName ? id : { id, home }, {
             method: `$${to}${startSuffix}`,
             idempotencyKey,

@@ -14,6 +14,7 @@ import { type FindOptions, type FoundAgent, type FoundAgents, maxFound } from '.
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { isRetryable, orderingOptions, parseReply, unwrap } from '../../../protocols/store/store.ts';
+import { agentsThatAre } from '../../../work/gone-queries.ts';
 import type { Home, Homes } from '../../../work/homes/homes.ts';
 import { askEach } from '../../../work/homes/listing.ts';
 import { rootName, zoneIn } from '../../../work/homes/names.ts';
@@ -107,8 +108,12 @@ export class AgentSearch {
       id > after && id.startsWith(prefix) && (through === undefined || id <= through);
     const isInHome = ({ id }: Candidate): boolean =>
       only === undefined || this.#homeOf(id, this.#parts.homes.known(id)) === only;
-    const awake = this.#parts.registry.query(copy).filter(isInPage).filter(isInHome);
+    const registered = this.#parts.registry.query(copy).filter(isInPage).filter(isInHome);
     const matches = parts.flatMap((part) => part.matches).filter(isInPage);
+    const stored = new Set(matches.map(({ id }) => id));
+    const unstored = registered.filter(({ id }) => !stored.has(id));
+    const present = homes.filter(({ name }) => !absent.includes(name));
+    const awake = await this.#withoutGuests(unstored, present, wait);
     const byId = new Map<AgentId, Candidate>([...awake.slice(0, limit + 1), ...matches].map((one) => [one.id, one]));
     const ids = [...byId.keys()].sort();
     const readsMetadata = tests.some(({ path }) => path[0] === 'custom');
@@ -119,6 +124,16 @@ export class AgentSearch {
       indexing: [...new Set(indexing.map(({ kind }) => kind))],
       ...(absent.length > 0 && { absent }),
     };
+  }
+
+  /** An agent that is awake only because it was asked is in the registry too. */
+  async #withoutGuests(awake: Candidate[], present: readonly Home[], wait: OrderingOptions): Promise<Candidate[]> {
+    const { kinds, homes } = this.#parts;
+    const ids = awake.map(({ id }) => id).filter((id) => kinds.has(kindAbove(id)));
+    const byHome = Map.groupBy(ids, (id) => homes.known(id));
+    const asking = present.map((home) => agentsThatAre('guests', home.store, byHome.get(home) ?? [], wait));
+    const guests = new Set((await Promise.all(asking)).flat());
+    return awake.filter(({ id }) => !guests.has(id));
   }
 
   /** A single process keeps the agents of all zones in one store, so their ids decide. */

@@ -198,6 +198,7 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   'journal.leave': open,
 
   'invitees.add': open,
+  'invitees.lose': open,
   'invitees.free': byRun,
   'invitees.answer': (command, sender) => unlessValidator(sender, byRun(command, sender)),
 

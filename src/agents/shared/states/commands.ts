@@ -13,6 +13,7 @@ import {
   storedValue,
   whole,
 } from '../../../protocols/store/declare.ts';
+import { maxProbedIds } from '../../../work/gone.ts';
 import { recordCommand, startCommand } from '../../../work/workflows/journal/commands.ts';
 import { filterBytes } from './id-filter.ts';
 import { decodeMetadata, defaultZone, maxMetadataBytes, maxTermLength, maxTerms, termsOf } from './terms.ts';
@@ -170,6 +171,8 @@ const ofIndex = v.variant('kind', [
 
 export const commands = v.variant('kind', [...ofRecords.options, ...ofIndex.options]);
 
+const probedIds = v.pipe(v.array(name), v.maxLength(maxProbedIds));
+
 export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('states.get'), id: name }),
   v.strictObject({ kind: v.literal('states.page'), prefix, after: v.optional(name) }),
@@ -189,6 +192,9 @@ export const queries = v.variant('kind', [
     start: whole(),
     end: whole(),
   }),
+  // These two answer with some of their ids (`work/gone.ts`).
+  v.strictObject({ kind: since(9, v.literal('states.deleted')), ids: probedIds }),
+  v.strictObject({ kind: since(9, v.literal('states.guests')), ids: probedIds }),
   v.strictObject({ kind: v.literal('states.count'), of: name }),
   v.strictObject({ kind: v.literal('states.orphans'), of: name, after: v.optional(name) }),
   v.strictObject({ kind: since(8, v.literal('states.kinds')), after: v.optional(name) }),

@@ -30,7 +30,15 @@ import {
 } from '../../../protocols/store/declare.ts';
 import { isSuspect } from '../../../protocols/store/store.ts';
 import { deleteAnswers, sweepAnswers } from '../../../work/endings/answers.ts';
-import { expireTombstone, isOfKnownKind, putTombstone, removeTombstone } from '../../../work/gone.ts';
+import {
+  expireTombstone,
+  isDeleted,
+  isGuest,
+  isOfKnownKind,
+  newcomers,
+  noteUse,
+  putTombstone,
+} from '../../../work/gone.ts';
 import {
   asHolder,
   attempts,
@@ -57,6 +65,7 @@ import {
 import { kindAbove } from '../../../work/host-rules.ts';
 import { hasSubscriptions } from '../../../work/workflows/journal/messages/subscriptions.ts';
 import { findRun } from '../../../work/workflows/journal/rows/run.ts';
+import { firstOpenOf } from '../../../work/workflows/journal/rows/turns.ts';
 import {
   type Command,
   type CommandOf,
@@ -165,6 +174,11 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
         if (token !== 0 && validHoldOf(rows, id)?.token !== token) return refused('STALE_TOKEN', { id, token });
         return done(pageOfItems(rows, id, list, start, end));
       }
+      case 'states.deleted':
+        // An agent that is awake again may take part by hand.
+        return done(query.ids.filter((id) => isDeleted(rows, id) && validHoldOf(rows, id) === undefined));
+      case 'states.guests':
+        return done(query.ids.filter((id) => isGuest(rows, id)));
       case 'states.count':
         return done(countOf(rows, query.of));
       case 'states.orphans':
@@ -214,7 +228,7 @@ function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answ
   }
   putSave(id, save, { before, stay }, context);
   list(save.kind, id, undefined, context);
-  removeTombstone(id, context);
+  noteUse(id, context);
   addToFilter([id, kindMark(save.kind)], { node: context.client, name: save.kind }, context);
   return done();
 }
@@ -246,7 +260,7 @@ function write(command: CommandOf<'write'>, context: RowCommandContext): Answer 
   putSave(id, { ...save, kind }, { before, subject: payerOfState(context, id, before, writer) }, context);
   list(kind, id, listing, context);
   if (!before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
-    removeTombstone(id, context);
+    noteUse(id, context);
     const isKeyed = hold.crashes !== undefined && id.startsWith(`${kind}/`);
     addToFilter([kindMark(kind), ...(isKeyed ? keyedMarks(kind) : [id])], { node: client, name: kind }, context);
   }
@@ -370,7 +384,7 @@ function stateVersionOf([only, conflicting]: readonly StoredSave[]): number | un
 
 /** Creates the record if that is wanted. Returns a refusal if it may not be taken. */
 function admit(
-  { id, of: kind, mode, input, listing }: Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'listing'>,
+  { id, of: kind, mode, input, listing, call }: Omit<CommandOf<'take'>, 'kind' | 'turn' | 'attempt'>,
   before: readonly StoredSave[],
   isOrphan: boolean,
   context: RowCommandContext,
@@ -388,6 +402,8 @@ function admit(
   putSave(id, { kind, savedAt: 0, ...deletion, until: undefined }, { before, stay }, context);
   list(kind, id, listing, context);
   if (input !== undefined) context.rows.put(inputs, [id], input, { node: context.client, name: kind });
+  else if (context.features.gone && call === undefined && firstOpenOf(context.rows, id) === undefined)
+    context.rows.put(newcomers, [id], isNeeded, { node: context.client, name: kind });
   return undefined;
 }
 
@@ -398,7 +414,7 @@ function keep({ id, of }: CommandOf<'keep'>, context: RowCommandContext): Answer
   const refusal = admit({ id, of, mode: 'create' }, before, false, context);
   const isBlank = !rows.has(inputs, [id]) && before.every(({ state }) => state === undefined);
   if (refusal === undefined && isBlank) rows.put(inputs, [id], encodeValue(undefined), { node, name: of });
-  removeTombstone(id, context);
+  noteUse(id, context);
   return refusal ?? done();
 }
 
@@ -408,7 +424,14 @@ function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext)
   const before = savesOf(rows, id);
   const [only, other] = before;
   if (only === undefined || other !== undefined || only.state !== undefined) return;
-  if (rows.has(inputs, [id]) || hasRuns(rows, id) || ownsRows(rows, id)) return;
+  // The runs of a newcomer are only answers.
+  const isNewcomer = rows.has(newcomers, [id]);
+  if (rows.has(inputs, [id]) || (isNewcomer ? isDue(rows, id) : hasRuns(rows, id))) return;
+  if (ownsRows(rows, id)) {
+    if (isNewcomer && !isGuest(rows, id)) noteUse(id, context);
+    return;
+  }
+  if (isNewcomer) rows.delete(newcomers, [id]);
   if (only.savedAt === 0) removeOnlySave(id, only, context);
   else putSave(id, { ...only, until: time + deletionMs }, { before }, context);
 }
@@ -417,6 +440,7 @@ function dropIfBlank(id: string, ownsRows: OwnsRows, context: RowCommandContext)
 function erase(id: string, before: readonly StoredSave[], context: RowCommandContext): boolean {
   const wasHeld = withdraw(id, context);
   deleteBelongings(id, context);
+  if (context.rows.has(newcomers, [id])) context.rows.delete(newcomers, [id]);
   if (context.features.gone && isOfKnownKind(context.rows, id)) {
     putTombstone(id, context);
     // An agent without a record may have been due.
@@ -448,7 +472,8 @@ function page(query: Query & { kind: 'states.page' | 'states.records' }, rows: R
   const { found, next } = pageOfSaves(rows, query.prefix, query.after, pageIds);
   const more = next === undefined ? {} : { next };
   const ofKind = (save: StoredSave): boolean => query.kind === 'states.page' || save.kind === query.of;
-  const records = [...found].map(([id, kept]) => recordOf(rows, id, kept.filter(ofKind))).filter((one) => !!one);
+  const listed = [...found].filter(([id]) => !isGuest(rows, id));
+  const records = listed.map(([id, kept]) => recordOf(rows, id, kept.filter(ofKind))).filter((one) => !!one);
   if (query.kind === 'states.records') return done({ records, ...more });
   return done({ saves: records.flatMap(([id, kind, bytes]) => (bytes > 0 ? [[id, kind, bytes]] : [])), ...more });
 }

@@ -6,7 +6,7 @@
  */
 
 import type { RowReader } from '../../../protocols/store/declare.ts';
-import { descriptions } from '../../../work/gone.ts';
+import { descriptions, isGuest } from '../../../work/gone.ts';
 import { validHoldOf } from '../../../work/holds.ts';
 import type { Query } from './commands.ts';
 import { editions, listedOf, postings } from './listing-rows.ts';
@@ -72,7 +72,8 @@ class Join {
 
   hasAgent(id: string): boolean {
     this.reads += 1;
-    return savesOf(this.#rows, id).some((save) => save.kind === this.#kind && exists(save));
+    const save = savesOf(this.#rows, id).find((one) => one.kind === this.#kind && exists(one));
+    return save !== undefined && (save.state !== undefined || !isGuest(this.#rows, id));
   }
 
   everyAgent(): Seek {

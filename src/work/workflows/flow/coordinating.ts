@@ -218,7 +218,8 @@ export class Coordinator implements Coordinating {
     const needsHost = isForOther && roams(store, as) && isAway(store, as);
     const check: Claim['check'] = needsHost ? (within) => requireHost(store, id, as, within) : undefined;
     if (!isHere) {
-      const request = { what: 'arrive', name, options: { ...terms, as } } as const;
+      const losable = config.onLost !== 'wait' && { run: this.tenure.id };
+      const request = { what: 'arrive', name, options: { ...terms, as }, ...losable } as const;
       return delegate(this, label, request, { timeoutMs, signal }, check).outcome<BarrierPassage>(`outcome of ${name}`);
     }
     const command = () => ({ kind: 'barrier.hold', id, terms: config, nonce: this.store.rng.bytes(16), as, zone });

@@ -49,7 +49,7 @@ async function isMissingAfterRestore({ client }: Store, id: string, signal: Abor
 export function delegate(
   coordinator: Holder,
   label: string,
-  request: Pick<StandInRequest, 'what' | 'name' | 'options' | 'agent'>,
+  request: Pick<StandInRequest, 'what' | 'name' | 'options' | 'agent' | 'run'>,
   patience: Patience,
   check?: Claim['check'],
 ): Delegated {

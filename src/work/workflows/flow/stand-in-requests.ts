@@ -16,6 +16,8 @@ export interface StandInRequest {
   readonly zone: string;
   /** The agent that is shown as the holder of a lock. */
   readonly agent?: string;
+  /** The run that arrives, if its barrier must hear of its cancellation. */
+  readonly run?: string;
 }
 
 /** The result of a stand-in. `value` is a `BarrierPassage`, or the certificate of a vote or auction. */

@@ -8,6 +8,7 @@ import { decodeValue } from '../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { isPatchNote, runTopic } from './commands.ts';
 import { free } from './holdings.ts';
+import { endInvitation } from './invitations.ts';
 import { cancelCallee, releaseStaged } from './messages/post.ts';
 import { assign, tellOwner } from './owners.ts';
 import { expire } from './retention.ts';
@@ -53,6 +54,7 @@ export function doDeferredWork(change: Change, budget = newBudget()): void {
   for (const run of deferred) {
     const isDone = [copySome, cancelSome, recallSome, freeSome, dropSome].every((work) => work(change, run, budget));
     if (!isDone) context.schedule({ at: time, key: run.number, kind: 'timer' }, payerOf(run));
+    else if (run.isBeside && run.ended !== undefined) endInvitation(change, run);
     deferred.delete(run);
   }
 }

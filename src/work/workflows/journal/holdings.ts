@@ -62,7 +62,8 @@ export function free(change: Change, run: Run, call: number): void {
 
 /** Frees a holding in its own reducer. For a lock, the answer is the command that takes it again. */
 export function giveUp(change: Change, run: Run, call: number, [kind, id]: readonly [string, string]): Answer {
-  const command = { kind: `${kind.slice(0, kind.indexOf('.'))}.free`, id };
+  const isLost = kind === 'barrier.hold' && run.undoing === 'cancelled' && change.context.features.gone;
+  const command = { kind: `${kind.slice(0, kind.indexOf('.'))}.free`, id, ...(isLost && { isLost }) };
   return change.context.forward(command, noNode, { call: [run.number, call], run: run.id });
 }
 

@@ -3,9 +3,11 @@
  * answers its own. So the run has a row here, and `invitee-driver.ts` answers for that home, also while the agent sleeps.
  */
 import * as v from 'valibot';
+import { noNode } from '../../../base/identity/node-id.ts';
 import { amountSchema } from '../../../protocols/coordination/primitives/auctions/config.ts';
 import type { Answer, QuotaClass, RowCommandContext, RowReader, RowReducer } from '../../../protocols/store/declare.ts';
 import { done, name, since, table, whole } from '../../../protocols/store/declare.ts';
+import { isDeleted } from '../../gone.ts';
 import { rootName } from '../../homes/names.ts';
 import { refused } from './refusals.ts';
 
@@ -21,6 +23,8 @@ const terms = {
   of: v.strictObject({ home: v.union([v.literal(rootName), name]), id: name, opening: v.optional(whole()) }),
   /** Set while a bidder waits for its turn, as in `auction.await`. Otherwise the answer cancels the run. */
   most: v.optional(amountSchema),
+  /** Set once the run was cancelled or deleted. The other home must be told. */
+  isGone: v.optional(v.literal(true)),
 };
 const call = v.strictTuple([whole(), whole(-1)]);
 
@@ -33,6 +37,8 @@ const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('invitees.free'), id: name }),
   /** `minimum` is the lowest useful bid. Without it, the vote or the bidding is over. */
   v.strictObject({ kind: v.literal('invitees.answer'), id: name, call, minimum: v.optional(whole()) }),
+  /** Gives a vote or auction of this group the `lossOf` an agent. Any node may, if the agent's tombstone is here. */
+  v.strictObject({ kind: v.literal('invitees.lose'), id: name, opening: v.optional(whole()), agent: name }),
 ]);
 export type InviteeCommand = v.InferOutput<typeof commands>;
 
@@ -40,6 +46,10 @@ const queries = v.variant('kind', [v.strictObject({ kind: v.literal('invitees.li
 type Query = v.InferOutput<typeof queries>;
 
 const invitees = table<[run: string], Invitee>('invitees.invitee');
+
+/** Returns the command after which a vote or auction no longer waits for an agent. */
+export const lossOf = ({ id, opening }: Omit<Invitee['of'], 'home'>, agent: string) =>
+  opening === undefined ? { kind: 'proposals.lose', id, agent } : { kind: 'auction.pass', id, opening, agent };
 
 const isSameCall = (one: Pick<Invitee, 'call'>, other: Pick<Invitee, 'call'>): boolean =>
   one.call[0] === other.call[0] && one.call[1] === other.call[1];
@@ -53,12 +63,14 @@ export class InviteesReducer implements RowReducer<InviteeCommand, Query> {
     return kind === 'invitees.add' ? 'open' : 'end';
   }
 
-  apply(command: InviteeCommand, { rows, claimant, client, answer, emit }: RowCommandContext): Answer {
+  apply(command: InviteeCommand, { rows, claimant, client, answer, emit, forward }: RowCommandContext): Answer {
     const { id } = command;
+    if (command.kind === 'invitees.lose')
+      return forward(lossOf(command, command.agent), isDeleted(rows, command.agent) ? noNode : client);
     if (command.kind === 'invitees.add') {
       if (claimant?.run !== id) return refused('NOT_PERMITTED', { id });
-      const { agent, of, most } = command;
-      const added: Invitee = { id, agent, of, most, call: [...claimant.call] };
+      const { agent, of, most, isGone } = command;
+      const added: Invitee = { id, agent, of, most, call: [...claimant.call], ...(isGone && { isGone }) };
       rows.put(invitees, [id], added, { node: client, name: 'invitations' });
       emit(inviteesTopic, added);
       return done();

@@ -48,6 +48,7 @@ import {
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
 import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { free, hold, settleHolding } from './holdings.ts';
+import { invitations } from './invitations.ts';
 import { bounce } from './messages/bounce.ts';
 import { deliverLetters, receive } from './messages/delivery.ts';
 import { releasePrefix } from './messages/post.ts';
@@ -161,7 +162,10 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
       if (run === undefined || run.ended !== undefined) return;
       if (call >= 0) {
         if (!answerDoubt(change, run, call, value) && settleHolding(change, run, call, value)) announce(change, run);
-      } else if (run.isBeside && run.undoing === undefined) cancel(change, run, run.starter);
+      } else if (run.isBeside && run.undoing === undefined) {
+        change.rows.delete(invitations, [run.number]);
+        cancel(change, run, run.starter);
+      }
     });
   }
 

@@ -3,11 +3,12 @@
 import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done, mayOpenWork } from '../../../protocols/store/declare.ts';
-import { removeTombstone, tombstones } from '../../gone.ts';
+import { isDeleted, newcomers, noteUse, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
 import { dropRun } from './agent-changes.ts';
 import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
 import { cancelChildren } from './deferred-work.ts';
+import { type Attends, noteInvitation } from './invitations.ts';
 import { keepFor } from './messages/dependents.ts';
 import { sendAtEnd } from './messages/send.ts';
 import { assign, end, enqueue, isDropped, release, tellOwner } from './owners.ts';
@@ -130,6 +131,10 @@ export function startCall(
   const attended =
     attends && change.context.forward(Object.assign({}, attends, { agent }), node, { call: [run.number, -1], run: id });
   if (attended?.ok === false) return attended;
+  if (attends && change.context.features.gone) {
+    noteInvitation(change, run, attends as Attends);
+    if (isDeleted(rows, agent)) dropRun(change, run);
+  }
   return run.owner === node ? claimed(run, run.token, run.startedAt) : done();
 }
 
@@ -137,9 +142,9 @@ export function startCall(
 const mayHaveBegun = ({ rows, date }: Change, agent: string, { at }: Start): boolean =>
   at !== undefined && Math.abs(date - at) <= recordLeaseMs && firstOpenOf(rows, agent) === undefined;
 
-/** An ordinary call creates a deleted agent anew. A group without tombstones saves the digest. */
+/** An ordinary call creates a deleted agent anew, and makes a guest stay. A group without tombstones saves the digest. */
 export function revive({ rows, context }: Change, agent: string): void {
-  if (rows.first(tombstones, []) !== undefined) removeTombstone(agent, context);
+  if (rows.first(tombstones, []) !== undefined || rows.has(newcomers, [agent])) noteUse(agent, context);
 }
 
 export function createCall(change: Change, node: NodeId, command: Omit<Start, 'kind' | 'input'>, at?: number): Run {

@@ -9,6 +9,7 @@ import { type Following, isExpected, parseReply, type Store, unwrap } from '../.
 import type { Home, Homes } from '../../homes/homes.ts';
 import { type Invitee, inviteeSchema, inviteesPerPage, inviteesTopic } from '../journal/invitees.ts';
 import { readTurn, type Turn } from './invitations.ts';
+import { reportLoss } from './losses.ts';
 
 /** Most agents answer within this time, and then cost the other home no reads. Milliseconds. */
 const thinkMs = 1_000;
@@ -62,13 +63,13 @@ export class InviteeDriver {
   }
 
   #follow(invitee: Invitee): void {
-    const { id, call, of, most } = invitee;
+    const { id, call, of, most, isGone } = invitee;
     const known = this.#followed.get(id);
     // A page of the list may be older than the last event.
-    if (known?.call[0] === call[0] && known.call[1] >= call[1]) return;
+    if (!isGone && known?.call[0] === call[0] && known.call[1] >= call[1]) return;
     known?.stop();
     let following: Following | undefined;
-    const timer = this.#home.store.clock.after(most === undefined ? thinkMs : 0, () => {
+    const timer = this.#home.store.clock.after(most === undefined && !isGone ? thinkMs : 0, () => {
       following = this.#homes.at(of.home).store.client.follow({
         topics: [of.opening === undefined ? decisionTopic(of.id) : topics.auction(of.id)],
         everyMs: readMs,
@@ -99,7 +100,12 @@ export class InviteeDriver {
   }
 }
 
-async function turnOf(store: Store, { of: { id, opening }, agent, most }: Invitee, signal: AbortSignal): Promise<Turn> {
+async function turnOf(store: Store, { of, agent, most, isGone }: Invitee, signal: AbortSignal): Promise<Turn> {
+  const { id, opening } = of;
+  if (isGone) {
+    await reportLoss(store, of, agent, signal);
+    return null;
+  }
   if (opening !== undefined) return readTurn(store, { id, opening, agent, most }, signal);
   return (await fetchRecord(store, id, { signal }))?.state === 'open' ? undefined : null;
 }

@@ -10,13 +10,15 @@ import { OwnContext } from '../../../base/runtime/own-context.ts';
 import { firstOf } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import { graceMs } from '../../../protocols/coordination/primitives/locks/grace.ts';
-import { isExpected, parseReply, unwrap } from '../../../protocols/store/store.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import { type CommandClient, isExpected, parseReply, unwrap } from '../../../protocols/store/store.ts';
 import type { Homes } from '../../homes/homes.ts';
 import { encodeFailure } from '../failures.ts';
 import { resendForever } from '../flow/claims.ts';
 import type { Coordinator } from '../flow/coordinating.ts';
 import { partsOfFlow } from '../flow/flow.ts';
 import type { StandInOutcome, StandInRequest } from '../flow/stand-in-requests.ts';
+import { foundSchema } from '../journal/replies.ts';
 import { freedTopic, standInWorkflow } from '../journal/stand-in-commands.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import type { Workflows } from '../workflows.ts';
@@ -54,13 +56,17 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
   };
 
   /** A step would count each restart against the run, and keep a node from stopping at once. */
-  function signalWhenFreed({ tenure }: Coordinator, id: string, { home }: StandInRequest): void {
+  function signalWhenFreed({ tenure }: Coordinator, id: string, { home, run }: StandInRequest): void {
     if (tenure.run.isDry) return;
     const { client, onError } = homes.at(home).store;
     // What this node has read in a home must not take effect after the grace period of a restored one.
     const soon = { timeoutMs: graceMs / 2 };
-    const end = (): Promise<unknown> =>
-      workflows.get(id).signal('freed', undefined, soon).catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'));
+    /** A barrier tells a lost participant from one that has left by whether its run was cancelled. */
+    const end = async (signal: AbortSignal): Promise<void> => {
+      const isLost = run !== undefined && (homes.isForgotten(home) || (await isGone(client, run, { ...soon, signal })));
+      const ending = isLost ? workflows.get(id).cancel(soon) : workflows.get(id).signal('freed', undefined, soon);
+      await ending.catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'));
+    };
     const following = client.follow({
       topics: [freedTopic],
       key: id,
@@ -68,7 +74,7 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
       async read(signal) {
         const isHeld = async (): Promise<boolean> =>
           parseReply(v.boolean(), unwrap(await client.query({ kind: 'standIns.isHeld', id }, { signal })));
-        if (homes.isForgotten(home) || !(await isHeld())) await end();
+        if (homes.isForgotten(home) || !(await isHeld())) await end(signal);
       },
       onError: reportUnless(onError, `the stand-in '${id}'`, isExpected),
     });
@@ -80,6 +86,12 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
   }
 
   workflows.define(standInWorkflow, code, { concurrency: 10_000, namedKeys: true });
+}
+
+async function isGone(client: CommandClient, run: string, options: OrderingOptions): Promise<boolean> {
+  const answer = await client.query({ kind: 'journal.get', id: run }, options);
+  if (!answer.ok && answer.code === 'NOT_FOUND') return true;
+  return parseReply(foundSchema, unwrap(answer)).head.state === 'cancelled';
 }
 
 /** Resolves with the token of a lock, or with the outcome. */

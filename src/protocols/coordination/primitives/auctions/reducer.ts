@@ -241,7 +241,10 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
 
   #onPass(record: AuctionRecord, { agent }: CommandOf<'auction.pass'>, context: CommandContext): Answer {
     const { bidders } = record.terms;
-    if (bidders === undefined || !isInvited(record, agent, context)) return forbidden('not-invited', record.id, agent);
+    // The validators pass for a bidder that is gone.
+    const mayPass =
+      context.client === noNode ? bidders?.some((one) => one.agent === agent) : isInvited(record, agent, context);
+    if (bidders === undefined || !mayPass) return forbidden('not-invited', record.id, agent);
     if (record.phase === 'bidding') this.#pass(record, agent, context);
     return done();
   }

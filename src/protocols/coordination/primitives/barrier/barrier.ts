@@ -4,7 +4,8 @@ import type { InScope, OrderingOptions } from '../../../store/options.ts';
 import type { Invitee } from '../invitee.ts';
 
 /**
- * What happens to a generation when a participant is lost.
+ * What happens to a generation when a participant is lost. A durable agent is lost when it is deleted, or when its call
+ * is cancelled while it waits with others. It is not lost while it sleeps or moves.
  *
  * - `wait`: it waits for the participant to return, and breaks at the deadline.
  * - `break`: it breaks immediately, for all participants.
@@ -31,7 +32,7 @@ export interface BarrierOptions extends OrderingOptions {
   /**
    * - `flat` (default): each participant contacts the validators.
    * - `hierarchical`: one node per zone batches the zone's arrivals and forwards the outcome. This reduces the load on
-   *   the validators, and adds one hop.
+   *   the validators, and adds one hop. An arrival within a step goes directly, so that its repeat is recognised.
    */
   readonly strategy?: 'flat' | 'hierarchical';
   /** Default `wait`. */

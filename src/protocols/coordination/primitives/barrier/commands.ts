@@ -44,6 +44,14 @@ export const arrivalTag = (participant: string, attempt: number): string => tagO
 /** The fields that identify one attempt of a participant. */
 export const attemptFields = { at: atSchema, as: nameSchema, attempt: attemptSchema };
 
+/** Has the id of a barrier whenever a generation begins to wait for agents whose deletion would matter. */
+export const watchedTopic = 'barriers';
+export const watchedPerPage = 100;
+
+/** See `steps.ts`. `token` is that of the run's owner. */
+const stepSchema = v.strictObject({ tag: v.pipe(v.string(), v.length(32)), token: whole(), isFirst: v.boolean() });
+export type StepOfArrival = v.InferOutput<typeof stepSchema>;
+
 export const commandSchema = v.variant('kind', [
   v.strictObject({
     kind: v.literal('barrier.open'),
@@ -55,7 +63,13 @@ export const commandSchema = v.variant('kind', [
   }),
   /** A validator's answer to the dispute of `time`: where these participants live according to its registry. */
   v.strictObject({ kind: v.literal('barrier.witness'), at: atSchema, time: whole(), homes: locationsSchema }),
-  v.strictObject({ kind: v.literal('barrier.arrive'), ...attemptFields, zone: nameSchema, nonce: knownNonce }),
+  v.strictObject({
+    kind: v.literal('barrier.arrive'),
+    ...attemptFields,
+    zone: nameSchema,
+    nonce: knownNonce,
+    step: since(9, v.optional(stepSchema)),
+  }),
   v.strictObject({
     kind: v.literal('barrier.relay'),
     at: atSchema,
@@ -75,7 +89,13 @@ export const commandSchema = v.variant('kind', [
     ),
   }),
   v.strictObject({ kind: v.literal('barrier.renew'), ...attemptFields, lost: lostSchema, nonce: knownNonce }),
-  v.strictObject({ kind: v.literal('barrier.report'), at: atSchema, lost: lostSchema }),
+  v.strictObject({
+    kind: v.literal('barrier.report'),
+    at: atSchema,
+    lost: lostSchema,
+    /** A validator has read their tombstones. That needs no second report in a group that tolerates no fault. */
+    areDeleted: since(9, v.optional(v.literal(true))),
+  }),
   v.strictObject({ kind: v.literal('barrier.withdraw'), ...attemptFields }),
   /** For a person, from any node: arrives without a lease, unless the person has. */
   v.strictObject({ kind: since(8, v.literal('barrier.enter')), at: atSchema, as: nameSchema }),
@@ -88,7 +108,12 @@ export const commandSchema = v.variant('kind', [
     as: nameSchema,
     zone: nameSchema,
   }),
-  v.strictObject({ kind: since(8, v.literal('barrier.free')), id: nameSchema }),
+  v.strictObject({
+    kind: since(8, v.literal('barrier.free')),
+    id: nameSchema,
+    /** The run was cancelled or deleted. */
+    isLost: since(9, v.optional(v.literal(true))),
+  }),
 ]);
 export type AnyCommand = v.InferOutput<typeof commandSchema>;
 export type RunCommand = Extract<AnyCommand, { kind: 'barrier.hold' | 'barrier.free' }>;

@@ -9,6 +9,7 @@
  * - The arrival of a run is that of `noNode`. It has no lease, and stays wherever its agent moves.
  * - A participant that renews its lease is not lost, even if other nodes report it.
  * - A participant that never arrived is lost once two nodes report it, so one false report cannot break a barrier.
+ *   Only a validator of a group that tolerates no fault is trusted alone.
  *
  * Source: the cyclic barrier for shared memory (Hensgen, Finkel, Manber, 1988), with leases added because participants
  * can fail.
@@ -225,29 +226,32 @@ export abstract class Generations {
     return true;
   }
 
-  report(reporter: string, lost: readonly string[]): void {
+  report(reporter: string, lost: readonly string[], isTrusted = false): void {
     for (const agent of lost) {
       if (!this.isNamed(agent) || this.arrivals.has(agent) || this.reported.has(agent)) continue;
       const first = this.reports.get(agent);
-      if (first === undefined) this.reports.set(agent, reporter);
-      else if (first !== reporter) {
+      if (isTrusted || (first !== undefined && first !== reporter)) {
         this.reports.delete(agent);
         // A participant whose lease expired already counts as lost.
         if (!this.lapsed.has(agent)) this.reported.set(agent, true);
-      }
+      } else if (first === undefined) this.reports.set(agent, reporter);
     }
   }
 
   /** Marks the participants whose lease has expired as lost, and returns their names. */
   lapse(time: number): string[] {
     return this.expired(time).map((arrival) => {
-      const { node, as, zone } = arrival;
-      this.#removeArrival(arrival);
-      if (this.lapsed.size >= this.header.expected) this.#removeLapsed(oldestIn(this.lapsed));
-      this.lapsed.set(this.keyOf(node, as), [as, zone]);
-      this.count(this.lapsedIn, zone, 1);
-      return as;
+      this.lose(arrival);
+      return arrival.as;
     });
+  }
+
+  lose(arrival: Arrival): void {
+    const { node, as, zone } = arrival;
+    this.#removeArrival(arrival);
+    if (this.lapsed.size >= this.header.expected) this.#removeLapsed(oldestIn(this.lapsed));
+    this.lapsed.set(this.keyOf(node, as), [as, zone]);
+    this.count(this.lapsedIn, zone, 1);
   }
 
   /** Returns '' if the generation opens now, the reason if it breaks, or undefined if it continues. */

@@ -18,6 +18,7 @@ import {
   nonceSchema,
   outcomeSchema,
   type RelayedArrival,
+  type StepOfArrival,
   topicOf,
 } from './commands.ts';
 import { type BarrierConfig, configSchema } from './config.ts';
@@ -65,7 +66,7 @@ const openedSchema = v.object({
 });
 const termsSchema = v.object({ terms: configSchema, at: atSchema });
 const relayedSchema = v.object({ refused: v.array(v.number()) });
-const statusSchema = v.object({
+export const statusSchema = v.object({
   epoch: v.number(),
   generation: v.number(),
   expected: v.number(),
@@ -113,7 +114,7 @@ export class GroupClient {
   }
 
   async arrive(
-    arrival: AttemptWithNonce & { readonly zone: string },
+    arrival: AttemptWithNonce & { readonly zone: string; readonly step?: StepOfArrival },
     options: OrderingOptions,
   ): Promise<ArrivalAnswer> {
     const answer = await this.#submit({ kind: 'barrier.arrive', ...arrival }, options);

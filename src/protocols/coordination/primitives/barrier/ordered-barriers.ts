@@ -23,6 +23,7 @@ import type { Outcome } from './commands.ts';
 import { checkId, configFromOptions, nameSchema } from './config.ts';
 import { GroupClient } from './group-client.ts';
 import { arriveAsPerson } from './person.ts';
+import { stepOfArrival } from './steps.ts';
 import { BarrierWaiter } from './waiter.ts';
 import { type ZoneParts, ZoneRelay } from './zone-relay.ts';
 
@@ -135,12 +136,14 @@ export class OrderedBarriers implements Barriers {
     }
     this.#waiting.add(key);
     try {
+      const step = stepOfArrival(barrier.id, options.as);
       const waiter = new BarrierWaiter({
         store: this.#store,
         group: this.#group,
         barrier,
-        zone: barrier.config.strategy === 'hierarchical' ? this.#relay?.participant : undefined,
+        zone: barrier.config.strategy === 'hierarchical' && step === undefined ? this.#relay?.participant : undefined,
         as,
+        step,
         nextAttempt: (above) => this.#nextAttempt(above),
         stopping: this.#stopping.signal,
       });

@@ -1,5 +1,6 @@
 /** The barrier reducer: the rules of `rules.ts` on the rows of `row-barrier.ts`. */
 
+import * as v from 'valibot';
 import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type {
@@ -11,17 +12,21 @@ import type {
   RowReader,
   RowReducer,
 } from '../../../store/declare.ts';
-import { dateAt, done, table } from '../../../store/declare.ts';
+import { dateAt, done, since, table } from '../../../store/declare.ts';
 import { speaksFor } from '../voices.ts';
 import {
   type AnyCommand,
+  type BarrierCommand,
   type BarrierQuery,
   commandSchema,
   type Outcome,
   querySchema,
   type RunCommand,
   tagOf,
+  watchedPerPage,
+  watchedTopic,
 } from './commands.ts';
+import { nameSchema } from './config.ts';
 import { type Arrival, newHeader } from './generations.ts';
 import { refused } from './refusals.ts';
 import { RowBarrier } from './row-barrier.ts';
@@ -35,16 +40,23 @@ import {
   type Timer,
   type VerifySignature,
 } from './rules.ts';
+import { earlierPassage, noteStep } from './steps.ts';
 
 export type { VerifySignature } from './rules.ts';
 
 /** The runs that wait in the present generation, with the names under which they have arrived. */
 const runs = table<[epoch: number, run: number, call: number], string>('barrier.run');
+/** The barriers whose present generation would not wait for a deleted agent. The validators look for such agents. */
+const watched = table<[id: string]>('barrier.watched');
 
-export class BarrierReducer implements RowReducer<AnyCommand, BarrierQuery> {
+const watchedQuery = v.strictObject({ kind: since(9, v.literal('barrier.watched')), after: v.optional(nameSchema) });
+const rowQueries = v.variant('kind', [...querySchema.options, watchedQuery]);
+type RowQuery = BarrierQuery | v.InferOutput<typeof watchedQuery>;
+
+export class BarrierReducer implements RowReducer<AnyCommand, RowQuery> {
   readonly name = 'barrier';
   readonly commands = commandSchema;
-  readonly queries = querySchema;
+  readonly queries = rowQueries;
   readonly verify: VerifySignature;
 
   constructor(verify: VerifySignature) {
@@ -68,7 +80,11 @@ export class BarrierReducer implements RowReducer<AnyCommand, BarrierQuery> {
     return answer;
   }
 
-  query(query: BarrierQuery, rows: RowReader): Answer {
+  query(query: RowQuery, rows: RowReader): Answer {
+    if (query.kind === 'barrier.watched') {
+      const page = rows.range(watched, [], { after: query.after === undefined ? undefined : [query.after] });
+      return done(Array.from(page.take(watchedPerPage), ([[id]]) => id));
+    }
     return answerQuery(
       query,
       (id) => RowBarrier.load(rows, id),
@@ -76,8 +92,8 @@ export class BarrierReducer implements RowReducer<AnyCommand, BarrierQuery> {
     );
   }
 
-  settled(query: BarrierQuery, rows: RowReader): Value | undefined {
-    return finalResult(query, (id) => RowBarrier.load(rows, id));
+  settled(query: RowQuery, rows: RowReader): Value | undefined {
+    return query.kind === 'barrier.watched' ? undefined : finalResult(query, (id) => RowBarrier.load(rows, id));
   }
 
   expire({ key }: RowDeadline, context: RowContext): void {
@@ -100,6 +116,16 @@ class RulesOnRows extends BarrierRules<RowBarrier> {
     this.context = context;
   }
 
+  override apply(command: BarrierCommand, client: NodeId): Answer {
+    if (command.kind !== 'barrier.arrive' || command.step === undefined) return super.apply(command, client);
+    const found = this.find(command.at.id);
+    const outcome = found?.epoch === command.at.epoch ? earlierPassage(found, command) : undefined;
+    if (outcome !== undefined) return done({ state: 'over', outcome });
+    const answer = super.apply(command, client);
+    if (answer.ok) noteStep(this.barrier as RowBarrier, command, client);
+    return answer;
+  }
+
   applyForRun(command: RunCommand, context: RowCommandContext): Answer {
     const { claimant, client, rows, nextToken } = context;
     if (claimant === undefined) return refused('NOT_PERMITTED');
@@ -108,7 +134,10 @@ class RulesOnRows extends BarrierRules<RowBarrier> {
       const as = barrier && rows.get(runs, [barrier.epoch, ...claimant.call]);
       if (barrier === undefined || as === undefined) return done();
       rows.delete(runs, [barrier.epoch, ...claimant.call]);
-      barrier.withdraw(noNode, as, nextToken(), false);
+      const arrival = command.isLost && barrier.arrivalOf(noNode, as);
+      // A loss matters only to those who wait.
+      if (arrival && barrier.arrivals.size > 1) barrier.lose(arrival);
+      else barrier.withdraw(noNode, as, nextToken(), false);
       this.endOrSchedule(barrier);
       return done();
     }
@@ -127,7 +156,7 @@ class RulesOnRows extends BarrierRules<RowBarrier> {
       return refused('NOT_PERMITTED', { id, agent: as, reason: 'lives-elsewhere' });
     if (barrier.arrivalOf(noNode, as) !== undefined)
       return refused('NOT_PERMITTED', { id, agent: as, reason: 'name-in-use' });
-    const refusal = super.admit(barrier, { node: noNode, as, zone, attempt: nextToken() });
+    const refusal = this.#admitAndWatch(barrier, { node: noNode, as, zone, attempt: nextToken() });
     if (refusal !== undefined) return refusal;
     rows.put(runs, [barrier.epoch, ...claimant.call], as, barrier.payer);
     this.endOrSchedule(barrier);
@@ -136,8 +165,22 @@ class RulesOnRows extends BarrierRules<RowBarrier> {
 
   protected override admit(barrier: RowBarrier, arrival: Omit<Arrival, 'until'>): Answer | undefined {
     const { node, as: agent } = arrival;
-    if (this.context.voiceOf?.(agent)?.hosts?.includes(node) !== false) return super.admit(barrier, arrival);
+    if (this.context.voiceOf?.(agent)?.hosts?.includes(node) !== false) return this.#admitAndWatch(barrier, arrival);
     return refused('NOT_PERMITTED', { id: barrier.header.id, agent, reason: 'lives-elsewhere' });
+  }
+
+  #admitAndWatch(barrier: RowBarrier, arrival: Omit<Arrival, 'until'>): Answer | undefined {
+    const { rows, features, emit } = this.context;
+    const { id, onLost } = barrier.header;
+    const isFirst = barrier.arrivals.size === 0;
+    const refusal = super.admit(barrier, arrival);
+    if (refusal !== undefined || !isFirst || onLost === 'wait' || !features.gone) return refusal;
+    const { who } = barrier.config();
+    if (who.kind === 'list' && who.agents.some((agent) => agent.includes('/'))) {
+      rows.put(watched, [id], true, barrier.payer);
+      emit(watchedTopic, id);
+    }
+    return undefined;
   }
 
   protected override end(barrier: RowBarrier, reason: Outcome['reason']): Outcome {
@@ -167,7 +210,10 @@ class RulesOnRows extends BarrierRules<RowBarrier> {
   }
 
   protected schedule(barrier: RowBarrier, timer: Timer, at: number | undefined): void {
+    const { rows } = this.context;
+    const { id } = barrier.header;
     barrier.setTimer(timer, at);
+    if (timer === 'f' && barrier.arrivals.size === 0 && rows.has(watched, [id])) rows.delete(watched, [id]);
   }
 
   protected override noteLocations(

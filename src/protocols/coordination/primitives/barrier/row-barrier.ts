@@ -25,6 +25,7 @@ type HeaderRow = readonly [
 ];
 type Storage = readonly [creator: NodeId, serial: number, times: Times, slots: Slot[]];
 type EndedRow = readonly [Outcome['reason'], missing: string[], missingUnnamed: number, token: number, arrivals: Slot];
+type StepNote = Pick<Arrival, 'node' | 'as' | 'attempt'> & { readonly generation: number; readonly token: number };
 
 const headers = table<[id: string], HeaderRow>('barrier.header');
 const configs = table<[epoch: number], BarrierConfig>('barrier.config');
@@ -123,6 +124,12 @@ export class RowBarrier extends Generations implements Owner {
   get context(): RowContext {
     if (this.#context === undefined) throw new Error('A query tried to change a barrier.');
     return this.#context;
+  }
+
+  /** The arrivals of steps (`steps.ts`). A header has this slot only once it is used, as formats before 9 lack it. */
+  get steps(): RowMap<StepNote> {
+    this.#slots[11] ??= [0, 0];
+    return new RowMap(this, this.#slots[11], { index: true });
   }
 
   nextSerial(): number {

@@ -6,6 +6,7 @@
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
+import { maxFaulty } from '../../../pbft/group.ts';
 import { type Answer, type Context, done } from '../../../store/declare.ts';
 import { isPerson } from '../voices.ts';
 import {
@@ -231,10 +232,11 @@ export abstract class BarrierRules<Stored extends Generations> {
     });
   }
 
-  #report(barrier: Stored, { at, lost }: CommandOf<'barrier.report'>, client: NodeId): Answer {
+  #report(barrier: Stored, { at, lost, areDeleted }: CommandOf<'barrier.report'>, client: NodeId): Answer {
+    const { validators } = this.context;
     // Ignore reports until a participant is waiting.
     if (at.generation === barrier.header.generation && barrier.arrivals.size > 0) {
-      barrier.report(client, lost);
+      barrier.report(client, lost, areDeleted && validators.includes(client) && maxFaulty(validators.length) === 0);
       this.endOrSchedule(barrier);
     }
     return stateOf(barrier, at.generation);

@@ -12,7 +12,15 @@ import type { OrderingOptions } from '../../../store/options.ts';
 import type { Store } from '../../../store/store.ts';
 import { isRetryable } from '../../../store/store.ts';
 import type { BarrierView } from './barrier-view.ts';
-import { type Announcement, endedOf, type GenerationRef, keyOf, maxReports, type Outcome } from './commands.ts';
+import {
+  type Announcement,
+  endedOf,
+  type GenerationRef,
+  keyOf,
+  maxReports,
+  type Outcome,
+  type StepOfArrival,
+} from './commands.ts';
 import type { ArrivalAnswer, ArrivalState, GroupClient } from './group-client.ts';
 import { Mailbox } from './mailbox.ts';
 import type { ZoneParticipant } from './zone-participant.ts';
@@ -27,6 +35,7 @@ export interface WaiterParts {
   /** Undefined for a flat barrier. */
   readonly zone: ZoneParticipant | undefined;
   readonly as: string;
+  readonly step?: StepOfArrival | undefined;
   readonly nextAttempt: (above: number) => number;
   /** Aborts when the mesh stops. */
   readonly stopping: AbortSignal;
@@ -62,7 +71,7 @@ export class BarrierWaiter {
     signal.addEventListener('abort', () => this.#over.abort(signal.reason), { signal: this.#over.signal });
     try {
       const outcome = await this.#wait();
-      barrier.after(this.#current.at);
+      barrier.after({ ...this.#current.at, generation: outcome.generation });
       return outcome;
     } catch (error) {
       // After a timeout or abort, report that reason instead of the error that it caused.
@@ -179,11 +188,12 @@ export class BarrierWaiter {
   }
 
   async #arrive(options: OrderingOptions): Promise<ArrivalAnswer> {
-    const { group, as, store } = this.#parts;
+    const { group, as, step, store } = this.#parts;
     const before = this.#mayBeRecorded;
     this.#mayBeRecorded = true;
     try {
-      return await group.arrive({ ...this.#current, as, zone: store.zone, nonce: this.#nonce }, options);
+      const ofStep = step && (await store.client.supports('gone', options)) && { step };
+      return await group.arrive({ ...this.#current, as, zone: store.zone, nonce: this.#nonce, ...ofStep }, options);
     } catch (error) {
       const mayHaveRun = isQuorateError(error, 'UNKNOWN_OUTCOME') || this.#over.signal.aborted;
       if (!mayHaveRun) this.#mayBeRecorded = before;

@@ -71,9 +71,11 @@ export const commands = v.variant('kind', [
   // From the journal: a run answers the invitation of this agent; a run no longer waits for the decision.
   v.strictObject({ kind: since(8, v.literal('proposals.attend')), id: name, agent: name }),
   v.strictObject({ kind: since(8, v.literal('proposals.free')), id: name }),
+  /** The participant is gone, so the proposal no longer waits for its vote. */
+  v.strictObject({ kind: since(9, v.literal('proposals.lose')), id: name, agent: name }),
 ]);
 export type AnyCommand = v.InferOutput<typeof commands>;
-export type Command = Exclude<AnyCommand, { kind: 'proposals.attend' | 'proposals.free' }>;
+export type Command = Exclude<AnyCommand, { kind: 'proposals.attend' | 'proposals.free' | 'proposals.lose' }>;
 export type OpenCommand = Extract<Command, { kind: 'proposals.open' }>;
 export type VoteCommand = Extract<Command, { kind: 'proposals.vote' }>;
 

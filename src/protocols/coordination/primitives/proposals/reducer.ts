@@ -1,7 +1,7 @@
 /** Keeps proposals in rows. Each participant has a row of its own, so a vote reads and writes no other vote. */
 
 import * as v from 'valibot';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type NodeId, noNode } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../../store/declare.ts';
 import {
@@ -30,7 +30,15 @@ import {
 } from './commands.ts';
 import { refused, tooMany } from './refusals.ts';
 import { nodesOf, ProposalRules, type ProposalStore, type StoredProposal, voteRecord } from './rules.ts';
-import { type Amounts, countVote, type RunningTally, runningTally, type Verdict } from './tally.ts';
+import {
+  type Amounts,
+  amountsOf,
+  canPassWithout,
+  countVote,
+  type RunningTally,
+  runningTally,
+  type Verdict,
+} from './tally.ts';
 
 /** A decision is kept this long even if space is short, so that its proposer can read and certify it. */
 const leastKeptMs = 60_000;
@@ -68,6 +76,8 @@ const participants = table<[number: number, agent: string], ParticipantRow>('pro
 // These have rows only while the proposal is open.
 const tallies = table<[number: number], readonly [needed: Amounts, missing: Amounts]>('proposals.tally');
 const choices = table<[number: number, key: string], Amounts>('proposals.choice');
+/** The participants that are gone. They stay missing in the record, and a vote that is cast by hand still counts. */
+const gone = table<[number: number, agent: string], Amounts>('proposals.gone');
 const listings = table<Listing, string>('proposals.open');
 /** The ids of the proposals that were decided with the feature `latestDecisions`. */
 const decided = table<[at: number, number: number], string>('proposals.decided');
@@ -91,6 +101,7 @@ export class ProposalsReducer implements RowReducer<AnyCommand, RowQuery> {
     const { id } = command;
     const store = new ProposalRows(context);
     const rules = new ProposalRules(store, context);
+    if (command.kind === 'proposals.lose') return lose(command, store, rules, client);
     const before = claimant && store.find(id);
     if (command.kind !== 'proposals.attend' && command.kind !== 'proposals.free') {
       const answer = rules.apply(command, client);
@@ -136,6 +147,21 @@ export class ProposalsReducer implements RowReducer<AnyCommand, RowQuery> {
   isBlank(rows: RowReader): boolean {
     return !rows.has(lastNumber, []);
   }
+}
+
+/** Only the validators, as `noNode`, and a node that could vote for a participant can say that it is gone. */
+function lose(
+  { id, agent }: AnyCommand & { kind: 'proposals.lose' },
+  store: ProposalRows,
+  rules: ProposalRules<Stored>,
+  client: NodeId,
+): Answer {
+  const proposal = store.find(id);
+  if (proposal?.header.state !== 'open') return done();
+  const seat = client === noNode ? store.participant(proposal, agent) : rules.seatOf(proposal, agent, client);
+  if (seat !== undefined && 'ok' in seat) return seat;
+  if (seat !== undefined && seat.vote === undefined && !store.lose(proposal, seat)) rules.reject(proposal);
+  return done();
 }
 
 export class ProposalRows implements ProposalStore<Stored> {
@@ -206,8 +232,31 @@ export class ProposalRows implements ProposalStore<Stored> {
     const [position, node] = rows.get(participants, [number, voter.agent]) as ParticipantRow;
     rows.put(participants, [number, voter.agent], rowOf(position, { ...voter, node }, vote, via), payer);
     if (voter.follows) rows.delete(attendees, [number, voter.agent]);
+    if (rows.has(gone, [number, voter.agent])) rows.delete(gone, [number, voter.agent]);
+    const tally = this.#tallyOf(proposal);
+    const verdict = countVote(tally, header, voter, vote);
+    if (verdict !== 'open') return verdict;
+    rows.put(tallies, [number], [tally.needed, tally.missing], payer);
+    return this.#canPass(proposal, tally) ? 'open' : 'rejected';
+  }
+
+  /** Stops waiting for a participant. Returns whether the proposal can still be accepted. */
+  lose(proposal: Stored, seat: Seat): boolean {
+    this.#context.rows.put(gone, [proposal.number, seat.agent], amountsOf(proposal.header, seat), payerOf(proposal));
+    return this.#canPass(proposal, this.#tallyOf(proposal));
+  }
+
+  #canPass({ number }: Stored, tally: RunningTally): boolean {
+    const lost = Array.from(this.#context.rows.range(gone, [number]), ([, amounts]) => amounts);
+    return lost.length === 0 || canPassWithout(tally, lost);
+  }
+
+  #tallyOf(proposal: Stored): RunningTally {
+    const { rows } = this.#context;
+    const { number } = proposal;
+    const payer = payerOf(proposal);
     const [needed, missing] = rows.get(tallies, [number]) as readonly [Amounts, Amounts];
-    const tally: RunningTally = {
+    return {
       needed,
       missing,
       choices: {
@@ -217,9 +266,6 @@ export class ProposalRows implements ProposalStore<Stored> {
         [Symbol.iterator]: () => rows.range(choices, [number]).map(([[, key], amounts]) => [key, amounts] as const),
       },
     };
-    const verdict = countVote(tally, header, voter, vote);
-    if (verdict === 'open') rows.put(tallies, [number], [needed, tally.missing], payer);
-    return verdict;
   }
 
   close(proposal: Stored): ProposalRecord {
@@ -230,6 +276,7 @@ export class ProposalRows implements ProposalStore<Stored> {
     if (features.latestDecisions) rows.put(decided, [header.decidedAt ?? 0, number], header.id, payerOf(proposal));
     rows.delete(tallies, [number]);
     for (const [key] of rows.range(choices, [number])) rows.delete(choices, key);
+    for (const [key] of rows.range(gone, [number])) rows.delete(gone, key);
     for (const [key] of listingsOf(number, header.id, this.seats(proposal))) rows.delete(listings, key);
     for (const [[, run, call]] of rows.range(keepers, [number])) answer([run, call]);
     for (const [key, run] of rows.range(attendees, [number])) {

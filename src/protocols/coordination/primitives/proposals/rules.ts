@@ -85,6 +85,10 @@ export class ProposalRules<Stored extends StoredProposal> {
     return refused('NOT_PERMITTED', { id, agent, reason: 'lives-elsewhere', node: seat.node });
   }
 
+  reject(proposal: Stored): void {
+    this.#decide(proposal, 'rejected');
+  }
+
   /** Ends an open proposal at its deadline. */
   expire(proposal: Stored): void {
     this.#decide(proposal, 'expired');

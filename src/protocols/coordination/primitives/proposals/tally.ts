@@ -97,7 +97,7 @@ export type Verdict = 'open' | 'accepted' | 'rejected';
 
 type Rule = Pick<Countable, 'rule' | 'zones'>;
 
-const amountsOf = ({ rule, zones }: Rule, { weight, zone }: ParticipantRecord): Amounts => [
+export const amountsOf = ({ rule, zones }: Rule, { weight, zone }: ParticipantRecord): Amounts => [
   typeof rule === 'string' || 'weighted' in rule ? weight : 1,
   ...zones.map((name) => (name === zone ? weight : 0)),
 ];
@@ -112,6 +112,14 @@ export function runningTally(proposal: Countable): RunningTally {
   const tally = { needed: [thresholdOf(rule, participants).needed, ...ofZones], missing, choices: new Map() };
   for (const one of participants) if (one.vote !== undefined) countVote(tally, proposal, one, one.vote);
   return tally;
+}
+
+/** Returns whether a value can still be accepted without the votes of those who are gone. */
+export function canPassWithout({ needed, missing, choices }: RunningTally, gone: readonly Amounts[]): boolean {
+  const expected = gone.reduce((left, amounts) => plus(left, amounts, -1), missing);
+  return (
+    reaches(expected, needed) || Iterator.from(choices).some(([, votes]) => reaches(plus(votes, expected), needed))
+  );
 }
 
 /** Adds a vote to the tally. If the verdict is `accepted`, it is this vote's value that was accepted. */

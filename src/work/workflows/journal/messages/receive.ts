@@ -63,7 +63,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
     enqueue(change, run, agent, false);
   }
   if (message.unlessGone) watchUnknown(change, run, home);
-  else if (run.ended === undefined) revive(change, agent);
+  if (!isQuestion && run.ended === undefined) revive(change, agent);
   runs.saveOne(run);
 }
 
