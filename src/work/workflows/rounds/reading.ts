@@ -27,7 +27,7 @@ export async function readSeats(
   return pages.flatMap(({ seats }) => seats);
 }
 
-/** Resolves with the first `count` of those for whom a round waits. */
+/** Resolves with `count` of those for whom a round waits. Agents come first, because only their answers can be stuck. */
 export async function firstMissing(
   client: CommandClient,
   id: string,
@@ -39,7 +39,7 @@ export async function firstMissing(
   for await (const { seats } of client.pages(query, seatsSchema, nextOf, options)) {
     if (missing.push(...seats) >= count) break;
   }
-  return missing.slice(0, count);
+  return missing.sort((a, b) => Number(a.run === undefined) - Number(b.run === undefined)).slice(0, count);
 }
 
 export async function readDecisions(client: CommandClient, id: string, options?: ReadOptions): Promise<Uint8Array[]> {

@@ -76,7 +76,7 @@ export function respond(change: Change, round: OpenedRound, index: number, respo
 export function checkThreshold(change: Change, round: OpenedRound): void {
   if (round.threshold !== undefined && round.weight >= round.threshold * tolerance) {
     round.threshold = undefined;
-    tell(change, round, 'began', { id: idOf(round) });
+    tell(change, round, 'began', { id: idOf(round), isChecked: round.terms.isChecked });
   }
   saveRound(change.rows, round);
 }
