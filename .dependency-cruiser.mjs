@@ -67,6 +67,7 @@ const orders = {
     ['failures.ts', 'flow-services.ts'],
     ['journal', 'workflows.ts'],
     ['mesh-flow.ts'],
+    ['allocation'],
     ['messages.ts', 'rounds'],
     ['calls.ts', 'step.ts', 'patches.ts', 'hold-ups.ts'],
   ],

@@ -21,7 +21,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 IS_CLONE = (ROOT / "scripts/build-programs.ts").exists()
-TOOLS = ["esbuild", "preact"] if IS_CLONE else []
+TOOLS = ["esbuild", "highs", "preact"] if IS_CLONE else []
 READ_BY_COMMANDS = ["package.json", "docs/reference/errors.md", "templates/python"]
 LICENCE = re.compile(r"licen[cs]e|notice|copying", re.I)
 NEVER_RUN = re.compile(r"\.(map|[cm]?ts|md)$")

@@ -1,7 +1,7 @@
 /**
  * `npm run build` writes dist/ for publishing (see decision record 27). Our own code is bundled, in chunks that are
- * loaded on demand, and imports its packages by name. Only the dashboard and the ready-made files for pages contain
- * packages. The compiler emits the types, one file for each source file that the types of an entry point reach.
+ * loaded on demand, and imports its packages by name. Only the dashboard, the solver and the ready-made files for pages
+ * contain packages. The compiler emits the types, one file for each source file that the types of an entry point reach.
  */
 
 import { execSync } from 'node:child_process';
@@ -23,6 +23,7 @@ import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
 import { currentCommit } from '../src/base/commit.ts';
 import { oldestNode } from '../src/base/version.ts';
+import { highsFiles } from '../src/work/workflows/allocation/solver/highs-files.ts';
 import { checkedFrameworks } from './checked-frameworks.ts';
 import { unreachedDeclarations } from './declarations.ts';
 import { billOfMaterials } from './supply-chain.ts';
@@ -63,6 +64,23 @@ const builtPage: Plugin = {
     onLoad({ filter: /dashboard[\\/]page-files\.ts$/ }, async () => ({
       contents: `export const pageFiles = async () => (${JSON.stringify(await buildPage())});`,
     }));
+  },
+};
+
+/** Puts the solver into the code for the same reason: an application's bundler would leave its WebAssembly behind. */
+const builtSolver: Plugin = {
+  name: 'built-solver',
+  setup({ onLoad }) {
+    onLoad({ filter: /solver[\\/]highs-files\.ts$/ }, () => {
+      const { loader, wasm } = highsFiles();
+      const contents = `/*! ${licenceOf('node_modules/highs')} */
+        import { gunzipSync } from 'node:zlib';
+        export const highsFiles = () => ({
+          loader: ${JSON.stringify(loader)},
+          wasm: gunzipSync(Buffer.from('${gzipSync(wasm).toString('base64')}', 'base64')),
+        });`;
+      return { contents };
+    });
   },
 };
 
@@ -232,7 +250,7 @@ export async function buildPrograms(folder: string): Promise<void> {
     target: `node${oldestNode}`,
     sourcemap: true,
     sourcesContent: false, // src/ is published too.
-    plugins: [fixedCommit, builtPage, meshInOnePiece, checkedFrameworks, packagesByName],
+    plugins: [fixedCommit, builtPage, builtSolver, meshInOnePiece, checkedFrameworks, packagesByName],
     logOverride: { 'ignored-bare-import': 'silent' }, // Those of `meshInOnePiece` only group the files.
     metafile: true,
     logLevel: 'warning',
@@ -298,22 +316,25 @@ export async function buildPage(): Promise<Readonly<Record<string, string>>> {
 /** The folders of all packages that this process has bundled. */
 const bundled = new Set<string>();
 
+/** Notes that the package in `folder` is bundled, and returns its name and licence text. */
+function licenceOf(folder: string): string {
+  bundled.add(folder);
+  const { name, version, license } = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
+  const texts = readdirSync(join(root, folder))
+    .filter((file) => /^(licen[cs]e|notice|copying)/i.test(file))
+    .map((file) => readFileSync(join(root, folder, file), 'utf8').trim());
+  // Some packages name their licence and leave its text out.
+  if (texts.length === 0 && !license.includes('Apache-2.0')) throw new Error(`${name} has no licence file.`);
+  return [`${name} ${version} (${license})`, ...(texts.length === 0 ? ['See the LICENSE of Quorate.'] : texts)].join(
+    '\n\n',
+  );
+}
+
 /** Returns the licence texts of all bundled packages with their authors, as the licences require. */
 function licences({ outputs }: Metafile): string {
   const files = Object.values(outputs).flatMap(({ inputs }) => Object.keys(inputs));
   const folders = new Set(files.flatMap((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []));
-  for (const folder of folders) bundled.add(folder);
-  const entries = [...folders].sort().map((folder) => {
-    const { name, version, license } = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
-    const texts = readdirSync(join(root, folder))
-      .filter((file) => /^(licen[cs]e|notice|copying)/i.test(file))
-      .map((file) => readFileSync(join(root, folder, file), 'utf8').trim());
-    // Some packages name their licence and leave its text out.
-    if (texts.length === 0 && !license.includes('Apache-2.0')) throw new Error(`${name} has no licence file.`);
-    return [`${name} ${version} (${license})`, ...(texts.length === 0 ? ['See the LICENSE of Quorate.'] : texts)].join(
-      '\n\n',
-    );
-  });
+  const entries = [...folders].sort().map(licenceOf);
   return `The files in this folder contain these packages:\n\n${entries.join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;
 }
 

@@ -479,8 +479,8 @@ step('installs from git with the files of the tarball, and import, command and t
 
 // The step above has installed all tools, which takes minutes. The next one is about where npm puts the package.
 step('the tools that the build does not need are removed from that repository', () => {
-  const { esbuild, node, preact, typescript, '@types/node': types } = manifest.devDependencies;
-  const devDependencies = { esbuild, node, preact, typescript, '@types/node': types };
+  const { esbuild, highs, node, preact, typescript, '@types/node': types } = manifest.devDependencies;
+  const devDependencies = { esbuild, highs, node, preact, typescript, '@types/node': types };
   const tree = mkdtempSync(join(folder, 'tree-'));
   writeFileSync(join(tree, 'package.json'), JSON.stringify({ ...manifest, devDependencies }));
   commitFrom(tree, 'package.json');

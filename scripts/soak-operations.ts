@@ -10,6 +10,7 @@ import { existsSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { allocationScenarios } from '../test/simulation/operations/allocations-plan.ts';
 import { homeScenarios } from '../test/simulation/operations/homes-plan.ts';
 import { paymentScenarios } from '../test/simulation/operations/payments-plan.ts';
 import { restoreScenarios } from '../test/simulation/operations/restores-plan.ts';
@@ -46,6 +47,7 @@ const known = Object.keys({
   ...homeScenarios,
   ...restoreScenarios,
   ...paymentScenarios,
+  ...allocationScenarios,
   ...yearScenarios,
 });
 // Earlier releases have no homes.

@@ -327,6 +327,15 @@ export type {
   SubscribeOptions,
   TopicSubscription,
 } from './work/streams/streams.ts';
+export type {
+  AcceptedAward,
+  AllocateOptions,
+  Allocation,
+  AllocationBid,
+  AllocationGoal,
+  Award,
+  UnawardedLot,
+} from './work/workflows/allocation/allocation.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './work/workflows/calls.ts';
 export type {
   FlowVariable,

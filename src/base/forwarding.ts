@@ -65,6 +65,8 @@ export interface Addressed {
   readonly misfit?: Error | Promise<Error | undefined> | undefined;
   /** A few letters by which code that recalls its journal finds this message again. */
   readonly tag?: string | undefined;
+  /** The call fails instead of creating a deleted agent again. */
+  readonly unlessGone?: true;
 }
 
 /** Each `Flow` has its `Address` under this key. */

@@ -10,6 +10,7 @@ import type { SemaphoreOptions } from '../../protocols/coordination/primitives/l
 import type { Decision, ProposeOptions } from '../../protocols/coordination/primitives/proposals/proposals.ts';
 import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
 import type { InScope } from '../../protocols/store/options.ts';
+import type { AllocateOptions, Allocation } from './allocation/allocation.ts';
 import type { Flow, WaitOptions } from './calls.ts';
 import type { Addressing } from './messages.ts';
 import type { Round } from './rounds/round.ts';
@@ -84,6 +85,22 @@ export interface MeshFlow extends Flow {
    * const { winner, reason } = round.decide(schulze());
    */
   ask<Answer = unknown>(name: string, options: AskRoundOptions<Answer>): Promise<Round<Answer>>;
+  /**
+   * Shares out lots to the lowest costs or the highest bids, within each bidder's capacity and budget. A bidder's function
+   * `name` in `answers` gets the lots, and returns an `AllocationBid`. Each winner's action `award` then gets an `Award`.
+   * If that returns `false` or throws, the lot goes to another bidder.
+   *
+   * @remarks
+   * Accepted awards stand if this run later fails or is cancelled. After a lost `flow.race`, no further awards are sent,
+   * but you do not learn of the earlier ones. So limit the time with `deadlineMs` and `awardMs` instead.
+   *
+   * @example
+   * const { awards, unawarded } = await flow.allocate('jobs', { bidders: workers, lots: jobs, goal: 'lowestCost' });
+   */
+  allocate<Lot = string, Result = unknown>(
+    name: string,
+    options: AllocateOptions<Lot>,
+  ): Promise<Allocation<Lot, Result>>;
   /**
    * Opens a vote, wakes the agents that take part, and resolves with the decision. That stays in the journal with its
    * certificate. If this run ends or is cancelled first, the proposal is withdrawn. It rejects like `coordination.propose`.

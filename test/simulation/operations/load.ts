@@ -43,7 +43,7 @@ type Program = Pick<Client, 'name' | 'process' | 'signal'>;
 
 export interface Pace {
   /** `homes` runs with the counter and `holdings` alone, each only if it is the busy one. */
-  readonly busy: WorkloadName | 'homes' | 'holdings' | 'payments' | 'none';
+  readonly busy: WorkloadName | 'homes' | 'holdings' | 'payments' | 'allocations' | 'none';
   /** Below 1, it slows all workloads. Above 1, it quickens the busy one. */
   readonly speed?: number;
   /** Tasks, steps, entries of maps and saved states have up to this size. Without it, they have a few bytes. */
@@ -75,6 +75,7 @@ export class Load {
       homes: { counter, homes: () => homedAgents(record, this.homes) },
       none: {},
       payments: {},
+      allocations: {},
       holdings: { holdings: () => holdings(record, this.takers) },
     };
     const chosen: { [name: string]: (record: Record, payloads: Payloads) => Workload } =

@@ -13,9 +13,9 @@ type Fault = (d: Deployment, host: Host, setup: PaymentsSetup) => Promise<void>;
 
 const dayMs = 86_400_000;
 
-const crash: Fault = (d, host) => crashAtWrite(d, [host], 1 + d.rng.below(12), 'log');
+export const crash = (d: Deployment, host: Host): Promise<void> => crashAtWrite(d, [host], 1 + d.rng.below(12), 'log');
 
-const cut: Fault = async (d, host) => {
+export const cut = async (d: Deployment, host: Host): Promise<void> => {
   d.cutOff([host], pick(d.rng, ['all', 'incoming', 'outgoing']));
   await work(d, 2_000 + d.rng.below(15_000));
   d.cutOff([]);

@@ -1,6 +1,7 @@
 /** One run: a scenario under load, then the wait until the mesh is whole, then the last checks. */
 
 import * as quorate from '../../../src/index.ts';
+import { allocationScenarios } from './allocations-plan.ts';
 import { Stuck, untilWhole } from './calm.ts';
 import { Deployment } from './deployment.ts';
 import { homeScenarios } from './homes-plan.ts';
@@ -39,7 +40,14 @@ export async function simulate(job: Job): Promise<Outcome> {
   const scenario =
     name === undefined
       ? drawScenario(rng)
-      : { ...scenarios, ...homeScenarios, ...restoreScenarios, ...paymentScenarios, ...yearScenarios }[name];
+      : {
+          ...scenarios,
+          ...homeScenarios,
+          ...restoreScenarios,
+          ...paymentScenarios,
+          ...allocationScenarios,
+          ...yearScenarios,
+        }[name];
   if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);
   const { checkpointInterval = usualInterval } = scenario;
   Object.assign(coordinationParameters, { checkpointInterval, window: 2 * checkpointInterval });

@@ -23,6 +23,13 @@ if (has('src/storage/chunk-file.ts')) {
   substitute('src/storage/chunk-file.ts', (await import('./machine/chunk-files.ts')).chunkFiles);
   await import('./machine/quirks.ts');
 }
+if (has('src/work/workflows/allocation/solver/solver.ts')) {
+  // The solver must know that time is virtual, and these hosts have what looks like the real clock.
+  const solver = await import('../../../src/work/workflows/allocation/solver/solver.ts');
+  await solver.loadSolver();
+  const solverFor = (_: unknown, signal: AbortSignal) => solver.solverFor({ hold() {} }, signal);
+  substitute('src/work/workflows/allocation/solver/solver.ts', { ...solver, solverFor });
+}
 substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
 await import('../../../src/node/neighbours/on-machine.ts');

@@ -21,16 +21,16 @@ export interface AllocateOptions<Lot = string> {
   readonly deadlineMs?: number | undefined;
   /** How long to wait for a winner's action. After that, its lot is listed as `unknown`. Default: no limit. */
   readonly awardMs?: number | undefined;
-  /** How long the solver may work on one plan. After that, the best plan so far is used. Default 10,000. */
+  /** Budgets can make the best plan hard to find. The search then stops after about this long. Default 1,000. */
   readonly solveMs?: number | undefined;
 }
 
 /** A bidder's answer. It has either `prices` or `price`. Prices may have fractions, and range from 0 to 10¹⁵. */
 export interface AllocationBid {
   /** The price of one unit of each lot, in the order of the lots. `undefined` or `null` passes on that lot. */
-  readonly prices?: readonly (number | null | undefined)[] | undefined;
+  readonly prices?: readonly (number | null | undefined)[] | null | undefined;
   /** The same price for every lot. */
-  readonly price?: number | undefined;
+  readonly price?: number | null | undefined;
   /** The most awards that the bidder takes. Default: no limit. */
   readonly capacity?: number | null | undefined;
   /** The most that the prices of its awards may add up to. Default: no limit. */
@@ -50,9 +50,9 @@ export interface Award<Lot = string> {
   readonly round: string;
 }
 
-export interface AcceptedAward<Lot = string> extends Award<Lot> {
+export interface AcceptedAward<Lot = string, Result = unknown> extends Award<Lot> {
   /** What the winner's action has returned. */
-  readonly result: unknown;
+  readonly result: Result;
 }
 
 export interface UnawardedLot<Lot = string> extends Pick<Award<Lot>, 'lot' | 'index' | 'unit'> {
@@ -69,9 +69,9 @@ export interface UnawardedLot<Lot = string> extends Pick<Award<Lot>, 'lot' | 'in
   readonly agent?: AgentId;
 }
 
-export interface Allocation<Lot = string> extends RoundOutcome {
+export interface Allocation<Lot = string, Result = unknown> extends RoundOutcome {
   /** Each unit is either here or in `unawarded`. Both are in the order of the lots. */
-  readonly awards: readonly AcceptedAward<Lot>[];
+  readonly awards: readonly AcceptedAward<Lot, Result>[];
   readonly unawarded: readonly UnawardedLot<Lot>[];
   /** The sum of the prices in `awards`. */
   readonly total: number;

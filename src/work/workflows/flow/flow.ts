@@ -25,7 +25,9 @@ import { ask } from '../rounds/ask.ts';
 import type { Execution } from '../run/execution.ts';
 import { type Call, hasHome, type Undo } from '../run/tenure.ts';
 import { address, type Naming, recipientOf } from './addressing.ts';
+import { checkAllocate } from './allocate-arguments.ts';
 import { Coordinator } from './coordinating.ts';
+import { flowAllocate } from './flow-allocate.ts';
 import { flowFind } from './flow-find.ts';
 import { flowVariable } from './flow-variable.ts';
 import { Messenger } from './messenger.ts';
@@ -173,6 +175,11 @@ export function flowOver(
     lock: handedOut((name, options) => coordinator().lock(name, options), true),
     semaphore: handedOut((name, options) => coordinator().semaphore(name, options), true),
     arrive: handedOut((barrier, options) => coordinator().arrive(barrier, options), true),
+    allocate: handedOut(async (name, options) => {
+      const tender = checkAllocate(name, options, agent);
+      execution.assertOutsideOfSteps('allocate');
+      return (await flowAllocate(flow, execution.run.store.clock, tender)) as never;
+    }, true),
     propose: handedOut((name, options) => coordinator().propose(name, options), true),
     auction: handedOut((name, options) => coordinator().auction(name, options), true),
     ask: handedOut((name, options) => ask(execution, waits(), name, options), true),

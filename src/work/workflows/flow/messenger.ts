@@ -42,7 +42,7 @@ const callOptions = v.object({
   timeoutMs: v.optional(timeFrom(1)),
 });
 
-function checkMethod(method: string): void {
+export function checkMethod(method: string): void {
   if (!/^[^_$.][^.]*$/.test(method) || method.length > maxMethodLength)
     throw invalid(`'${method}' cannot be called`, {
       method: `must have 1 to ${maxMethodLength} characters, no dot, and no leading '_' or '$'`,
@@ -161,7 +161,7 @@ export class Messenger {
     }
   }
 
-  #outgoing(way: Way, { kind, key, method, message }: Addressed, delayMs = 0): Outgoing {
+  #outgoing(way: Way, { kind, key, method, message, unlessGone }: Addressed, delayMs = 0): Outgoing {
     const { run } = this.#execution;
     this.#assertMaySend(way);
     const { id: agent } = agentNamed(way, kind, key);
@@ -171,7 +171,8 @@ export class Messenger {
     const homes = run.store.services?.homes;
     // A kind of which this node has not heard may have a home.
     const to = homes?.isDeclared(kind) ? homes.known(agent)?.name : undefined;
-    return { agent, method, input, route: { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) } };
+    const route = { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) };
+    return { agent, method, input, route, ...(unlessGone && { unlessGone }) };
   }
 
   /** A delay does not help a call, because the action cannot return before the result. */
