@@ -95,6 +95,9 @@ export interface Subscribing {
   unsubscribe(topic: string): void;
 }
 
+/** Under this key, each `Flow` has the function that makes a built-in rule of rounds from its name and options. */
+export const ruleByName: unique symbol = Symbol.for('quorate.ruleByName');
+
 /** Code in a client cannot ask the node in the middle of a turn. So it is told ahead what it needs to decide alone. */
 export interface ClientControl {
   /** The patches that earlier owners have recorded. */

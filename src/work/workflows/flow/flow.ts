@@ -9,6 +9,7 @@ import {
   forwarded,
   type Messaging,
   messaging,
+  ruleByName,
   type Subscribing,
   subscribing,
 } from '../../../base/forwarding.ts';
@@ -22,6 +23,7 @@ import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from '../
 import { decoded, notApproved, onlyActionsSend, onlyActionsSubscribe, replaysForever } from '../failures.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
 import { ask } from '../rounds/ask.ts';
+import { builtInRule } from '../rounds/rules/built-in.ts';
 import type { Execution } from '../run/execution.ts';
 import { type Call, hasHome, type Undo } from '../run/tenure.ts';
 import { address, type Naming, recipientOf } from './addressing.ts';
@@ -80,6 +82,7 @@ const coordinating = Symbol('coordinating');
 type OwnFlow = MeshFlow & {
   readonly [forwarded]: Execution;
   readonly [addressing]: typeof address;
+  readonly [ruleByName]: typeof builtInRule;
   readonly [messaging]: Messaging;
   readonly [subscribing]: () => Subscribing;
   readonly [coordinating]: () => Coordinator;
@@ -183,6 +186,7 @@ export function flowOver(
     propose: handedOut((name, options) => coordinator().propose(name, options), true),
     auction: handedOut((name, options) => coordinator().auction(name, options), true),
     ask: handedOut((name, options) => ask(execution, waits(), name, options), true),
+    [ruleByName]: builtInRule,
     [coordinating]: coordinator,
     call: (...naming: Naming) => recipientOf<never>(flow, 'flow.call', naming),
     send: (...naming: Naming) => recipientOf<never>(flow, 'flow.send', naming),
