@@ -32,11 +32,8 @@ import { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import { defineGroup, encodeDefinition } from '../protocols/store/group/definition.ts';
 import { rootName } from '../work/homes/names.ts';
 import { loadCron } from '../work/schedules/calendar.ts';
-<<<<<<< Updated upstream
-import { loadJsonSchema } from '../work/workflows/rounds/schemas.ts';
-=======
 import { loadSolver } from '../work/workflows/allocation/solver/solver.ts';
->>>>>>> Stashed changes
+import { loadJsonSchema } from '../work/workflows/rounds/schemas.ts';
 import { auditWith } from './audit.ts';
 import {
   maxNodes,
@@ -142,11 +139,7 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
 
 /** Starts a simulation whose options are already checked. @internal */
 export async function startSimulation(options: ResolvedSimulation, extend?: ExtendHost): Promise<SimulatedMesh> {
-<<<<<<< Updated upstream
-  await Promise.all([loadCron(), loadProvider(), loadMigrations(), loadJsonSchema()]);
-=======
-  await Promise.all([loadCron(), loadProvider(), loadMigrations(), loadSolver()]);
->>>>>>> Stashed changes
+  await Promise.all([loadCron(), loadProvider(), loadMigrations(), loadJsonSchema(), loadSolver()]);
   const simulation = new Simulation(options, extend);
   try {
     await simulation.start();
