@@ -55,6 +55,9 @@ it('a refusal of any part holds only codes, and texts that callers gave', () => 
   ]) {
     check(command, new Replica().step({ client: 0, afterMs: 0, command }).answer);
   }
+  // This part has only queries.
+  const round = { kind: 'rounds.get', id: 'a/round-1' };
+  check(round, new Replica().machine.query(encodePayload(round, 65_536)));
   expect([...refusing]).toEqual(expect.arrayContaining(allReducers().map(({ name }) => name)));
 });
 
