@@ -38,7 +38,8 @@ export interface SubjectItem {
     | 'entry'
     | 'counter'
     | 'answer'
-    | 'message';
+    | 'message'
+    | 'round';
   readonly name: string;
   readonly key?: string;
 }

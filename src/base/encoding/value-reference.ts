@@ -22,6 +22,9 @@ const digestLength = 32;
 /** The SHA-256 of the canonical form of each large value that validators compare. It follows the value's reference. */
 export const digests = new WeakMap<Uint8Array, Uint8Array>();
 
+/** Values that are stored as large ones whatever their size, because many rows may refer to them. */
+export const storedApart = new WeakSet<Uint8Array>();
+
 export function encodeReference({ hash, bytes }: ValueReference, digest?: Uint8Array): Uint8Array {
   const encoded = new Uint8Array(digest === undefined ? length : length + digestLength);
   if (digest !== undefined) encoded.set(digest, length);

@@ -116,6 +116,8 @@ async function remove(inventory: Inventory, { type, name, key = '' }: SubjectIte
   if (type === 'agent') await parts.agents.delete(name, options);
   else if (type === 'message')
     unwrap(await home.store.client.repeat({ kind: 'endings.erase', of: inventory.subject, id: key }, options));
+  else if (type === 'round')
+    unwrap(await home.store.client.repeat({ kind: 'journal.vacate', id: name, subject: inventory.subject }, options));
   else if (type === 'stream') await parts.streams.get(name).delete(options);
   else if (type === 'document') await parts.documents.delete(name, options);
   else await home.coordination.map(name).delete(key, options);

@@ -4,6 +4,7 @@ import type { ExportedItem, SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring, isOneOf } from '../../base/catching.ts';
 import type { Value } from '../../base/value.ts';
 import type { Stream } from '../../work/streams/streams.ts';
+import { seatsSchema } from '../../work/workflows/journal/rounds/replies.ts';
 import type { Inventory } from './inventory.ts';
 
 export async function* exportFrom(inventory: Inventory): AsyncGenerator<ExportedItem, void> {
@@ -61,6 +62,10 @@ async function* valuesOf(inventory: Inventory, { type, name, key = '' }: Subject
   } else if (type === 'message') {
     const stored = (await inventory.message(key))?.value;
     if (stored !== undefined) yield await home.store.client.loadValue(stored, options);
+  } else if (type === 'round') {
+    const { seats } = await inventory.ask({ kind: 'rounds.seats', id: name, subject: inventory.subject }, seatsSchema);
+    for (const { state, value } of seats)
+      yield { state, ...(value && { value: await home.store.client.loadValue(value, options) }) };
   } else if (type === 'task') {
     const task = await home.coordination.tasks(name).get(key, options);
     if (task !== undefined) yield task;

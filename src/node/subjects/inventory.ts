@@ -97,6 +97,8 @@ export class Inventory {
     }
     for (const type of ['counter', 'signal'] as const)
       for await (const [name] of this.things(type)) yield { item: { type, name }, isOwn: false };
+    if (await this.home.store.client.supports('rounds', this.options))
+      for await (const [name] of this.things('seat')) yield { item: { type: 'round', name }, isOwn: true };
   }
 
   /** A share outlasts its run while others use one of its large values, and the id may then go to another run. */

@@ -13,7 +13,7 @@ import { rootName } from '../homes/names.ts';
 export const keepSentMs = 7 * 86_400_000;
 /** The most messages that one command handles. Each costs about ten rows. */
 export const batchSize = 100;
-/** A batch of several messages has at most this many bytes, so that it fits into a command. */
+/** A batch of several messages has at most this many bytes besides its large values, so that it fits into a command. */
 export const batchBytes = 48 * 1024;
 export const pageSize = 64;
 

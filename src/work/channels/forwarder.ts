@@ -7,6 +7,8 @@
  */
 import * as v from 'valibot';
 import { isOneOf } from '../../base/catching.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
+import { storedApart } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import type { Semaphore } from '../../base/runtime/semaphore.ts';
@@ -33,6 +35,9 @@ const windowBytes = 4 << 20;
 
 const optionalState = v.optional(channelState);
 const optionalPage = v.optional(rowsPage);
+
+/** The large values of a window, by their references. */
+type Loads = Map<string, Promise<Uint8Array>>;
 
 export interface ForwarderParts {
   readonly store: Store;
@@ -122,10 +127,11 @@ export class Forwarder {
     const batches = await this.#readWindow(state);
     const hasLarge = referencesIn(batches).length > 0;
     if (hasLarge) await large.acquire(signal);
+    const loads: Loads = new Map();
     // No batch may overtake one whose values must first be loaded.
     let loading: Promise<unknown> = Promise.resolve();
     const deliveries = batches.map(async (batch) => {
-      if (hasLarge) loading = loading.then(() => this.#withValues(batch));
+      if (hasLarge) loading = loading.then(() => this.#withValues(batch, loads));
       return receiver.deliver(this.#channel[1], hasLarge ? ((await loading) as Batch) : batch);
     });
     const outcomes = await Promise.allSettled(deliveries);
@@ -164,12 +170,19 @@ export class Forwarder {
   }
 
   /** Replaces each reference by its value, because the receiver has a store of its own. */
-  async #withValues(part: unknown): Promise<unknown> {
-    const { store, signal } = this.#parts;
+  async #withValues(part: unknown, loads: Loads): Promise<unknown> {
     if (referencesIn(part).length === 0) return part;
-    if (part instanceof Uint8Array) return store.client.load(part, { signal });
-    if (Array.isArray(part)) return Promise.all(part.map((item) => this.#withValues(item)));
-    return Object.fromEntries((await this.#withValues(Object.entries(part as object))) as [string, unknown][]);
+    if (part instanceof Uint8Array) return getOrInsert(loads, part.join(), () => this.#load(part));
+    if (Array.isArray(part)) return Promise.all(part.map((item) => this.#withValues(item, loads)));
+    return Object.fromEntries((await this.#withValues(Object.entries(part as object), loads)) as [string, unknown][]);
+  }
+
+  async #load(reference: Uint8Array): Promise<Uint8Array> {
+    const { store, signal } = this.#parts;
+    const value = await store.client.load(reference, { signal });
+    // The batch has room only for the reference.
+    storedApart.add(value);
+    return value;
   }
 
   async #tell({ channel, version }: ChannelState, command: Sent): Promise<ChannelState | undefined> {

@@ -1,5 +1,6 @@
 /** Answers the queries of forwarders and of health. */
 import { encodeValue } from '../../base/encoding/codec.ts';
+import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import type { Value } from '../../base/value.ts';
 import { type RowReader, referencesIn } from '../../protocols/store/declare.ts';
 import {
@@ -51,19 +52,28 @@ export function stateOf(rows: RowReader, channel: ChannelKey): ChannelState | un
   return { channel, version, origin, cursor, acknowledged, backlog, since, receiver };
 }
 
-/** Returns as many rows as fit into a batch, or undefined if there are none in this version of the channel. */
+/**
+ * Returns as many rows as fit into a batch, or undefined if there are none in this version of the channel. Only the
+ * first message may bring large values. The others may share them, as the questions of a round do.
+ */
 function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }): RowsPage | undefined {
   const { channel, version, after, until } = query;
   const head = rows.get(heads, channel);
   if (head?.version !== version) return undefined;
   const envelopes: Envelope[] = [];
   let page: RowsPage | undefined;
+  let large: readonly ValueReference[] | undefined;
+  let inlineBytes = 0;
   const later = rows.range(sent, channel, { after: [...channel, after] }).take(batchSize);
   for (const [[, , number], [id, date, digest, gapUntil]] of later) {
     const parcel = rows.get(parcels, [id]);
     const envelope = parcel && { receiver: parcel.receiver, subject: parcel.subject, message: parcel.message };
-    const bytes = (page?.bytes ?? 0) + bytesOf(envelope);
-    if (number > until || (page !== undefined && bytes > batchBytes)) break;
+    const references = referencesIn(envelope);
+    large ??= references;
+    inlineBytes += encodeValue(envelope).length;
+    const fits = inlineBytes <= batchBytes && areAmong(references, large);
+    if (number > until || (page !== undefined && !fits)) break;
+    const bytes = large.reduce((sum, value) => sum + value.bytes, inlineBytes);
     if (envelope !== undefined) envelopes.push(envelope);
     page = { end: { epoch: epochOf(head, number), number, date, digest }, envelopes, gapUntil, bytes };
     if (gapUntil !== undefined) break;
@@ -86,8 +96,8 @@ function pageOfDelayed(rows: RowReader, { date, after = 0 }: ChannelQuery & { ki
   return { messages, next };
 }
 
-const bytesOf = (value: Value): number =>
-  referencesIn(value).reduce((sum, { bytes }) => sum + bytes, encodeValue(value).length);
+const areAmong = (some: readonly ValueReference[], all: readonly ValueReference[]): boolean =>
+  some.every(({ hash }) => all.some((one) => one.hash === hash));
 
 function* unitsAfter(rows: RowReader, start = ''): Generator<string, undefined> {
   const next = (after: string): string | undefined => rows.first(held, [], { after: [after] })?.[0][0];

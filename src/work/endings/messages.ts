@@ -3,6 +3,7 @@ import { type Answer, done, type RowCommandContext, type RowReader, refused } fr
 import { eraseMessage, parcels, stopAwaiting } from '../channels/rows.ts';
 import { hostsOfKind, kindAbove } from '../host-rules.ts';
 import type { Message } from '../workflows/journal/rows/message.ts';
+import { findRun } from '../workflows/journal/rows/run.ts';
 
 /** Returns the message that a share of the sort `message` names, if it is this subject's. */
 export function messageOf(rows: RowReader, subject: string, id: string): Message | undefined {
@@ -11,11 +12,14 @@ export function messageOf(rows: RowReader, subject: string, id: string): Message
 }
 
 /** Returns what an export shows of a message: the run that it starts or answers, or its topic, and its value. */
-export function contentOf(message: Message | undefined) {
+export function contentOf(rows: RowReader, message: Message | undefined) {
   if (message?.kind === 'item') return { name: message.topic, value: message.input };
   if (message?.kind === 'inquiry' || message?.kind === 'waiver') return { name: message.id, value: undefined };
   if (message?.kind === 'call') return { name: message.id, value: message.input };
-  return message?.kind === 'result' ? { name: message.id, value: message.value } : undefined;
+  if (message?.kind !== 'result') return undefined;
+  // This home does not know whether the round of an answer has ended.
+  const isSealed = findRun(rows, message.id)?.sender?.round !== undefined;
+  return { name: message.id, value: isSealed ? undefined : message.value };
 }
 
 function endsOf(message: Message): readonly string[] {

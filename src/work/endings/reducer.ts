@@ -118,7 +118,7 @@ export class EndingsReducer implements RowReducer<Command, Query> {
   }
 
   query(query: Query, rows: RowReader): Answer {
-    if (query.kind === 'endings.message') return done(contentOf(messageOf(rows, query.of, query.id)));
+    if (query.kind === 'endings.message') return done(contentOf(rows, messageOf(rows, query.of, query.id)));
     const { of, scope } = query;
     const ending = rows.get(endings, [of, scope]);
     return done({ isDone: ending === undefined || isDone(scope, ending), sparedKind: ending?.sparedKind });

@@ -6,7 +6,7 @@
  */
 
 import { ignorePromise } from '../../../base/catching.ts';
-import { digests, encodeReference, type ValueReference } from '../../../base/encoding/value-reference.ts';
+import { digests, encodeReference, storedApart, type ValueReference } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { inSlices, type Sliced } from '../../../base/runtime/slices.ts';
@@ -243,7 +243,7 @@ function mostBytesOf(part: unknown, inlineBytes: number): number {
 
 function hasLarge(part: unknown, inlineBytes: number): boolean {
   if (typeof part !== 'object' || part === null) return false;
-  if (part instanceof Uint8Array) return part.length > inlineBytes;
+  if (part instanceof Uint8Array) return part.length > inlineBytes || storedApart.has(part);
   if (Array.isArray(part)) return part.some((item) => hasLarge(item, inlineBytes));
   for (const key in part) if (hasLarge((part as Sent)[key], inlineBytes)) return true;
   return false;

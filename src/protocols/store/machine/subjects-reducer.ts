@@ -15,7 +15,7 @@ const maxPageThings = 200;
 const maxPageBytes = 64 * 1024;
 
 const thing = v.strictTuple([v.string(), v.string()]);
-const sort = v.union([v.picklist(sorts), since(9, v.literal('message'))]);
+const sort = v.union([v.picklist(sorts), since(9, v.picklist(['message', 'seat']))]);
 const commands = v.strictObject({
   kind: v.literal('subjects.limit'),
   of: name,

@@ -102,6 +102,8 @@ export const roundQueries = v.variant('kind', [
     id: roundId,
     after,
     onlyMissing: flag,
+    /** Asks only for the seat of this person. */
+    subject: v.optional(name),
     token: v.optional(whole(1)),
   }),
   v.strictObject({ kind: since(9, v.literal('rounds.decisions')), id: roundId, after }),

@@ -1,11 +1,15 @@
 /** Splits the opening of a round into entries that each fit into a command. */
 
+import { storedApart } from '../../../../base/encoding/value-reference.ts';
 import { maxValueBytes } from '../../../../protocols/store/declare.ts';
 import type { Written } from '../commands.ts';
 import { bytesOfSeat, maxSeatsAtOnce, type Opening, type Participant } from './commands.ts';
 
 /** An entry has room for this beside its value. */
 const maxSeatBytes = maxValueBytes / 2;
+/** The run of each answer has a copy of the question, unless one copy and all together exceed these sizes. */
+const maxCopyBytes = 1024;
+const maxCopiedBytes = 256 * 1024;
 
 export interface Asking extends Omit<Opening, 'from' | 'seats'> {
   readonly call: number;
@@ -19,6 +23,7 @@ export interface Asking extends Omit<Opening, 'from' | 'seats'> {
 /** Returns the entries to write, in order. The last is the wait. */
 export function entriesToOpen(asking: Asking): Written[] {
   const { call, label, deadlineMs, question, schema, participants, ...terms } = asking;
+  if (question.length > Math.max(maxCopyBytes, maxCopiedBytes / participants.length)) storedApart.add(question);
   const entries: Written[] = [];
   if (schema !== undefined) entries.push({ kind: 'round', act: 'prepares', call, from: 0, seats: [], value: schema });
   let from = 0;

@@ -44,7 +44,7 @@ const maxPageRounds = 100;
 /** Only reads. A round changes together with its run, so the journal has its commands. */
 export class RoundsReducer implements RowReducer<never, RoundQuery> {
   readonly name = 'rounds';
-  readonly commands = v.never();
+  readonly commands = v.variant('kind', []);
   readonly queries = roundQueries;
 
   quotaClassOf(command: never): QuotaClass {
@@ -159,7 +159,7 @@ function pageOf<Item extends Value>(
 
 function pageOfSeats(rows: RowReader, round: OpenedRound, query: Query<'seats'>): Answer {
   const { number, asker, ended } = round;
-  const { after = -1, onlyMissing, token } = query;
+  const { after = -1, onlyMissing, subject, token } = query;
   if (ended === undefined && token !== undefined && token !== readRun(rows, asker.number)?.token)
     return refused('STALE_TOKEN', { id: asker.id, token });
   const shown = (seat: Seat): SeatView | undefined => {
@@ -168,7 +168,11 @@ function pageOfSeats(rows: RowReader, round: OpenedRound, query: Query<'seats'>)
     if (onlyMissing) return undefined;
     return token === undefined ? { ...participantOf(seat), state: 'sealed' } : seat;
   };
-  const left = rows.range(seats, [number, 'seat'], { after: [number, 'seat', after] });
+  const only = subject === undefined ? undefined : rows.get(seatOfPerson, [number, 'person', subject]);
+  if (subject !== undefined && only === undefined) return refused('NOT_FOUND', { id: query.id });
+  const left = rows.range(seats, only === undefined ? [number, 'seat'] : [number, 'seat', only], {
+    after: [number, 'seat', after],
+  });
   const candidates = left.map(([[, , index], seat]) => [index, shown(seat)] as const);
   const { items, next } = pageOf(candidates, maxPageSeats);
   return done({ seats: items, end: ended?.end, next });
