@@ -1,4 +1,4 @@
-/** `quorate/certificates`: stores and verifies the signed results of votes and auctions. Needs no running mesh. */
+/** `quorate/certificates`: stores and verifies the signed results of votes, auctions and rounds. Needs no running mesh. */
 
 export { type AuctionStatement, verifyAuction } from './protocols/coordination/primitives/auctions/statement.ts';
 export { type CertifiedDecision, verifyDecision } from './protocols/coordination/primitives/proposals/decisions.ts';
@@ -19,3 +19,9 @@ export {
   type LocalTrust,
   verifyCertificate,
 } from './protocols/store/certificates/verify.ts';
+export {
+  type VerifiedDecision,
+  type VerifiedRound,
+  type VerifyRoundOptions,
+  verifyRound,
+} from './work/workflows/rounds/verifying.ts';

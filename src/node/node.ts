@@ -275,10 +275,12 @@ export class Node<Custom> {
     const members: Record<MemberState, number> = { alive: 0, suspect: 0, unreachable: 0, removed: 0, left: 0 };
     for (const member of parts.membership.members()) members[member.state] += 1;
     const calls = parts.messaging.status();
+    const coordination = parts.coordination.status();
     return {
       mode: this.#options.mode,
       state: this.#state,
       mesh: this.#options.mesh,
+      meshId: coordination.group,
       id: parts.id,
       name,
       zone,
@@ -302,7 +304,7 @@ export class Node<Custom> {
         retried: calls.retries,
         refused: calls.refused,
       },
-      coordination: parts.coordination.status(),
+      coordination,
       variables: parts.variables.status(),
       infrastructure: parts.infrastructure.status(),
       lag: parts.lag(),

@@ -48,6 +48,7 @@ function describe(found: Status, reader: Reader): string {
     `${paint.bold(`Node ${name}`)}\n`,
     row('id', found.id),
     row('mesh', `${mesh}${mode === 'local' ? ' (one process, no network)' : ''}, zone ${zone}`),
+    ...(found.meshId === undefined ? [] : [row('mesh id', found.meshId)]),
     row('running', `for ${ago(startedAt, Date.now())}, quorate ${version}`),
     ...describeHealth(found.health),
     ...addresses.map((address) => row('address', address)),

@@ -36,6 +36,11 @@ export interface MeshStatus {
   readonly state: 'running' | 'stopping' | 'stopped';
   /** Name of the mesh. */
   readonly mesh: string;
+  /**
+   * The id against which outsiders verify exported rounds: that of the root's group of validators, once it is known.
+   * It outlasts changes of validators. A restore or recovery gives the mesh a new one.
+   */
+  readonly meshId?: string | undefined;
   readonly id: NodeId;
   /** Name of this node. */
   readonly name: string;

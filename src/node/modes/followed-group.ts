@@ -36,7 +36,7 @@ import {
   type ReconfigurationParts,
   validatorRole,
 } from '../../protocols/store/group/reconfiguration.ts';
-import { requireReach, statusOf, trustOf } from '../../protocols/store/group/status.ts';
+import { requireReach, statusOf } from '../../protocols/store/group/status.ts';
 import { isFullDisk } from '../../protocols/store/group/validator-lifecycle.ts';
 import { declareQuota } from '../../protocols/store/quota/quota-declaration.ts';
 import type { Store } from '../../protocols/store/store.ts';
@@ -311,7 +311,7 @@ export class FollowedGroup<Custom> {
       ...(home === undefined && {
         zone: {
           link: new NetworkZoneLink(network, clock, zonePeers, this.#ensureConnected),
-          check: (certificate) => verifyCertificate(certificate, trustOf(ordering)),
+          check: (certificate) => verifyCertificate(certificate, ordering.trust()),
         },
       }),
       validators: new GroupValidators(ordering, this.#nameOf, ofZone),

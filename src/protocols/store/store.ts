@@ -67,6 +67,7 @@ export {
 } from './client/session.ts';
 export { defaultMaxCrashes, graceMs, isPoison, isSuspect, type Trial } from './client/suspects.ts';
 export type { Following } from './client/watcher.ts';
+export { cut } from './values/chunk-tree.ts';
 export type { FetchChunks } from './values/tree-walk.ts';
 export { ValueStore } from './values/value-store.ts';
 

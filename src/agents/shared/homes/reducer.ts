@@ -12,6 +12,7 @@
  * - The root pins nothing while a shard owes it units. Otherwise it has a pin for each unit of each listed shard.
  * - So a unit is settled in one home at most.
  */
+
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { maxFaulty } from '../../../protocols/pbft/group.ts';
 import {
@@ -26,6 +27,7 @@ import {
   table,
 } from '../../../protocols/store/declare.ts';
 import { rootName } from '../../../work/homes/names.ts';
+import type { Keeper } from '../../../work/homes/proof.ts';
 import { hostsOfKind, kindAbove } from '../../../work/host-rules.ts';
 import {
   type CommandOf,
@@ -44,6 +46,7 @@ import {
   refused,
   tooMany,
 } from '../policy/home-commands.ts';
+import { keeperOf, noteSuccessor } from './keepers.ts';
 import {
   dissolved,
   hasUnit,
@@ -51,6 +54,7 @@ import {
   isElsewhere,
   keptOfKind,
   listings,
+  ofMesh,
   pinOf,
   pins,
   stranded,
@@ -81,8 +85,6 @@ const units = table<[hash: string]>('homes.unit');
 const unitsByNumber = table<[serial: number], readonly [kind: string, hash: string]>('homes.settled');
 
 const unlisted = { origin: undefined, isShard: false, isForgotten: false, conflicts: 0 };
-/** Every node depends on these rows, so none of them pays. */
-const ofMesh = { node: '' as NodeId, name: 'homes' };
 
 export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
   readonly name = 'homes';
@@ -108,6 +110,8 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         return forget(command, context);
       case 'homes.close':
         return close(command, context);
+      case 'homes.continue':
+        return noteSuccessor(command, context);
       case 'homes.strand':
         return strand(command, context);
       case 'homes.pin':
@@ -132,6 +136,8 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         const awaited = rows.first(debts, [])?.[0][0];
         return done({ term: termOf(rows), home, isPinned: pinned !== undefined, awaited });
       }
+      case 'homes.keeper':
+        return done(keeperOf(query.name, rows));
       case 'homes.check':
         return refusalOf({ ...query, isRecalled: false }, rows) ?? done();
       case 'homes.isReplaced':
@@ -145,6 +151,10 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         return done([...later.map(([[number], unit]) => [number, ...unit])]);
       }
     }
+  }
+
+  settled(query: HomesQuery, rows: RowReader): Keeper | undefined {
+    return query.kind === 'homes.keeper' ? keeperOf(query.name, rows) : undefined;
   }
 
   /** The state has every pin up to its last number, except those that were owed already. */

@@ -1,4 +1,5 @@
 /** The root's rows about homes, and where they say that a name lives. */
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type RowReader, type Table, table } from '../../../protocols/store/declare.ts';
 import { validHoldOf } from '../../../work/holds.ts';
 import { type HomeRule, isCutShort, rootName, unitOf } from '../../../work/homes/names.ts';
@@ -10,6 +11,9 @@ import { numbers as runs } from '../../../work/workflows/journal/rows/tables.ts'
 import { heads as documents } from '../documents/store.ts';
 import { hashOfUnit, type Listing } from '../policy/home-commands.ts';
 import { countOf, firstIdFrom, savesOf } from '../states/saves.ts';
+
+/** Every node depends on these rows, so none of them pays. */
+export const ofMesh = { node: '' as NodeId, name: 'homes' };
 
 export const homeRules = table<[kind: string], HomeRule>('homes.rule');
 export const listings = table<[home: string], Omit<Listing, 'name' | 'owesAfter' | 'stranded'>>('homes.listing');

@@ -74,6 +74,8 @@ export const homesCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('homes.forget'), home, origin: since(9, v.optional(origin)) }),
   /** Closes a shard or the root to new keys, or opens it again. */
   since(9, v.strictObject({ kind: v.literal('homes.close'), home: homeOrRoot, isClosed: v.boolean() })),
+  /** Names the group that has continued a listed home since its restore. */
+  since(9, v.strictObject({ kind: v.literal('homes.continue'), home, origin, group: origin })),
   /** Says whether the sender's home keeps agents of a kind whose rule `zone` the root has refused. */
   v.strictObject({ kind: v.literal('homes.strand'), home, of: kind, isStranded: v.boolean() }),
   /** Pins a unit to `home`, unless it has a home already. Answered with a `numberedPin`. */
@@ -94,6 +96,8 @@ export const homesQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('homes.locate'), name }),
   /** Is refused as `homes.declare` would be. A home has no rules, so it refuses `zone` if it keeps anything of the kind. */
   v.strictObject({ kind: v.literal('homes.check'), of: kind, rule }),
+  /** The home that keeps a name, and its group. The root certifies the answer. */
+  since(9, v.strictObject({ kind: v.literal('homes.keeper'), name })),
   /** Whether a group was forgotten, and another has taken its name. */
   since(9, v.strictObject({ kind: v.literal('homes.isReplaced'), origin })),
 

@@ -16,6 +16,7 @@ import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
+import type { GroupTrust, LocalTrust } from '../certificates/verify.ts';
 import type { Answer } from '../machine/context.ts';
 import { clientFormat, type Feature, featureFormats, newestFormat } from '../machine/formats.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
@@ -290,6 +291,10 @@ export class CommandClient {
     const isBeyond = (name: string): boolean => name > prefix && !name.startsWith(prefix);
     const cursor = ({ next }: v.InferOutput<S>): Value => (next === undefined || isBeyond(next) ? undefined : next);
     return this.pages(after === '' ? query : { ...query, after }, schema, cursor, options);
+  }
+
+  trust(): GroupTrust | LocalTrust {
+    return this.#parts.ordering.trust();
   }
 
   certify(query: Sent, options?: OrderingOptions): Promise<Certificate> {

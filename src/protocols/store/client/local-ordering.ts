@@ -8,6 +8,7 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import { type ClockReading, readClock } from '../../pbft/agreed-time.ts';
 import { type Certificate, localGroupId, statementBytes } from '../certificates/certificate.ts';
+import type { LocalTrust } from '../certificates/verify.ts';
 import { type CoordinationMachine, type MachineEvent, tickCommand } from '../machine/machine.ts';
 import type { OrderingOptions } from '../options.ts';
 import { LocalValues } from '../values/local-values.ts';
@@ -79,6 +80,10 @@ export class LocalOrdering implements Ordering {
     const signature = this.#parts.identity.sign(statementBytes(this.#group, 0, query, statement));
     const signatures = [{ validator: this.self, signature }];
     return { group: this.#group, epoch: 0, query, statement, signatures, succession: [] };
+  }
+
+  trust(): LocalTrust {
+    return { local: this.self };
   }
 
   stop(): void {

@@ -3,6 +3,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Emitter } from '../../../base/runtime/emitter.ts';
 import type { Certificate } from '../certificates/certificate.ts';
+import type { GroupTrust, LocalTrust } from '../certificates/verify.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import type { ValueCarrier } from '../values/carrier.ts';
 
@@ -58,4 +59,6 @@ export interface Ordering {
   subscribe(topic: string, subscriber: Subscriber): () => void;
   /** Returns a result signed by enough validators for third parties. Rejects with `NOT_SETTLED` until it is final. */
   certify(query: Uint8Array, options?: OrderingOptions): Promise<Certificate>;
+  /** Returns the founders, against which those certificates verify. Throws `NO_VALIDATORS` while none are known. */
+  trust(): GroupTrust | LocalTrust;
 }

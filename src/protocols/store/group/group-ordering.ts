@@ -4,12 +4,13 @@
  * founded (`founding.ts`). When the node switches to another group (`switching.ts`), both are replaced.
  */
 
-import { isQuorateError, type QuorateError, stopped } from '../../../base/errors.ts';
+import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { ClientRequestOptions } from '../../pbft/driver/client-driver.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
 import type { Certificate } from '../certificates/certificate.ts';
+import type { GroupTrust } from '../certificates/verify.ts';
 import type { CommandOptions, Ordering, Subscriber } from '../client/ordering.ts';
 import type { OrderingOptions, ReadOptions } from '../options.ts';
 import { GroupValues } from '../values/group-values.ts';
@@ -202,6 +203,13 @@ export class GroupOrdering implements Ordering {
   async certify(query: Uint8Array, options: OrderingOptions = {}): Promise<Certificate> {
     const { client, ...within } = await this.#callWhenReady(options);
     return client.certify(query, within);
+  }
+
+  trust(): GroupTrust {
+    const { definition } = this;
+    if (definition === undefined) throw new QuorateError('NO_VALIDATORS', 'No validators of this mesh are known yet.');
+    const { name, founders: first, parameters } = definition;
+    return { mesh: name, validators: first.validators, f: first.f, parameters };
   }
 
   /** Votes for new validators. Returns the sequence after which they take over, or 0 while votes are missing. */

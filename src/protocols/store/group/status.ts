@@ -4,7 +4,6 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Network } from '../../../p2p/network.ts';
 import type { Membership } from '../../membership/membership.ts';
 import { quorum } from '../../pbft/group.ts';
-import type { GroupTrust } from '../certificates/verify.ts';
 import type { OrderingStatus } from '../status.ts';
 import { idOf } from './definition.ts';
 import type { GroupOrdering } from './group-ordering.ts';
@@ -125,9 +124,3 @@ export function requireHome(
 /** After a link is back, commands succeed a moment before membership counts the validators as alive again. */
 const isReached = (id: NodeId, membership: Membership, network: Pick<Network, 'isConnected'>): boolean =>
   ['alive', 'suspect'].includes(membership.get(id)?.state ?? '') || network.isConnected(id);
-
-export function trustOf({ definition }: GroupOrdering): GroupTrust {
-  if (definition === undefined) throw new QuorateError('NO_VALIDATORS', 'No validators of this mesh are known yet.');
-  const { name, founders: first, parameters } = definition;
-  return { mesh: name, validators: first.validators, f: first.f, parameters };
-}

@@ -1,4 +1,5 @@
 /** `mesh.rounds`: the rounds of all homes. A round lives with the run that its id names. */
+
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { checkCall, invalid, oneOf, wholeFrom } from '../../../base/checks/arguments.ts';
@@ -15,6 +16,7 @@ import { parseRoundId } from '../journal/rounds/commands.ts';
 import { type RoundSummaryView, type RoundView, roundsSchema } from '../journal/rounds/replies.ts';
 import { untilStored } from '../run/tenure.ts';
 import { answersOf, seatOf } from './answers.ts';
+import { exportRound } from './exporting.ts';
 import { findRound, loadSeat, readDecisions, readSeats } from './reading.ts';
 import type { RoundDecision, RoundStatus } from './round.ts';
 import type { AnswerRoundOptions, GetRoundOptions, ListRoundsOptions, RoundSummary, Rounds } from './rounds.ts';
@@ -22,6 +24,7 @@ import { misfitOf } from './schemas.ts';
 
 const byId = { id: v.string('must be the id of a round'), ...orderingOptions };
 const getArguments = v.object({ ...byId, largeValues: v.optional(v.boolean('must be true or false'), true) });
+const exportArguments = v.object(byId);
 const answerArguments = v.object({ ...byId, subject: givenName });
 const listArguments = v.object({
   run: v.optional(givenName),
@@ -87,6 +90,19 @@ export class HomeRounds implements Rounds {
     if (reply.ok) return;
     if (reply.code === 'NOT_FOUND') throw notAsked(id, subject);
     throw conflictOf(round, subject, reply.data['reason']) ?? refusalError(reply, {});
+  }
+
+  async export(id: string, options?: OrderingOptions): Promise<string> {
+    const { signal, timeoutMs } = checkCall('rounds.export', exportArguments, options, { id });
+    const within = { signal, timeoutMs };
+    const client = await this.#clientOf(id, within);
+    const round = client && (await findRound(client, { id }, within));
+    if (round === undefined) {
+      throw new QuorateError('NOT_FOUND', `There is no round '${id}'. A round is kept only as long as its run.`, {
+        id,
+      });
+    }
+    return exportRound(round, await this.#homes.find(round.run, within), this.#homes.root, within);
   }
 
   /** Resolves with undefined if no round can have this id. */

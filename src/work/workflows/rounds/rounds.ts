@@ -70,4 +70,14 @@ export interface Rounds {
    * await mesh.rounds.answer(round.id, ['b', 'a', 'c'], { subject: 'ada' });
    */
   answer(id: string, value: unknown, options: AnswerRoundOptions): Promise<void>;
+  /**
+   * Resolves with an ended round as JSON text, which the validators have signed. `verifyRound` of `quorate/certificates`
+   * checks it offline, from `mesh.status().meshId` alone. It has the decisions that the run has stored so far.
+   *
+   * Rejects with `NOT_FOUND`, and with `NOT_SETTLED` while the round is open. A round in a home also needs the root.
+   *
+   * @example
+   * await writeFile('round.json', await mesh.rounds.export(round.id));
+   */
+  export(id: string, options?: OrderingOptions): Promise<string>;
 }

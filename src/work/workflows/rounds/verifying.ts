@@ -1,0 +1,159 @@
+/** Verifies an exported round from the id of its mesh alone: no network, no node, no clock. */
+import * as v from 'valibot';
+import { attempt } from '../../../base/catching.ts';
+import { checkCall } from '../../../base/checks/arguments.ts';
+import { decodeText, withoutMark } from '../../../base/encoding/text.ts';
+import { encodeReference, referenceIn } from '../../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { atOnce } from '../../../base/runtime/slices.ts';
+import { cut } from '../../../protocols/store/store.ts';
+import { unproved, verifyProof } from '../../homes/proof.ts';
+import { decoded } from '../failures.ts';
+import { parseRoundId } from '../journal/rounds/commands.ts';
+import { chainSeat, digestOfValue, roundStatementSchema } from '../journal/rounds/statement.ts';
+import { roundOf } from './answers.ts';
+import { type FileValue, fileFormat, fileSchema, fileValueOf, plainJson, type RoundFile } from './file-format.ts';
+import type { Round, RoundDecision, RoundStatus } from './round.ts';
+import { builtInRule } from './rules/built-in.ts';
+
+export interface VerifyRoundOptions {
+  /** The id of the mesh, as `quorate status` shows it. Get it from the operators, never from the file. */
+  readonly mesh: string;
+}
+
+export interface VerifiedDecision extends RoundDecision {
+  /** False for a rule that is not built in. The outcome is then only the asker's claim: repeat it with `decide`. */
+  readonly isRecomputed: boolean;
+}
+
+/** A round that was read from a verified file. */
+export interface VerifiedRound<Answer = unknown>
+  extends Round<Answer>,
+    Pick<RoundStatus, 'run' | 'question' | 'schema' | 'openedAt' | 'deadlineAt'> {
+  readonly endedAt: number;
+  readonly decisions: readonly VerifiedDecision[];
+  /** The home whose validators have signed, unless those of the root have. */
+  readonly home?: { readonly name: string; readonly wasRestored: boolean };
+  readonly signers: readonly NodeId[];
+  /** The number of changes of those validators since their founders. */
+  readonly epoch: number;
+}
+
+const notAnId = "must be the id of the mesh, not its name: the 64 hexadecimal digits that 'quorate status' shows";
+const verifyArguments = v.object({
+  file: v.union([v.string(), v.instance(Uint8Array)], 'must be the text or the bytes of an exported round'),
+  mesh: v.pipe(v.string(notAnId), v.trim(), v.toLowerCase(), v.regex(/^[0-9a-f]{64}$/, notAnId)),
+});
+
+/**
+ * Verifies the content of a file from `mesh.rounds.export`, and recomputes each decision of a built-in rule. Bytes may
+ * be UTF-8 or UTF-16.
+ *
+ * Throws `CERTIFICATE_INVALID`. Its `data.reason` is `changed` if the content is not what was signed, `other-outcome` if
+ * a decision does not follow from the answers, or one of those of `verifyCertificate`.
+ *
+ * @example
+ * const round = verifyRound(await readFile('round.json'), { mesh: meshId });
+ * const { winner } = round.decide(schulze());
+ */
+export function verifyRound<Answer = unknown>(
+  file: string | Uint8Array,
+  options: VerifyRoundOptions,
+): VerifiedRound<Answer> {
+  const { mesh } = checkCall('verifyRound', verifyArguments, options, { file });
+  const content = parse(typeof file === 'string' ? withoutMark(file) : decodeText(file, 'the file of the round'));
+  const { id, name, end, openedAt, deadlineAt, endedAt } = content;
+  const run = parseRoundId(id)?.run;
+  if (run === undefined) throw changed('id');
+  const { query, statement, signers, epoch, keeper } = verifyProof(content.proof, mesh, run);
+  if (!v.is(v.object({ kind: v.literal('rounds.statement') }), query) || !v.is(roundStatementSchema, statement)) {
+    throw unproved('malformed', 'its certificate is not that of a round');
+  }
+  requireSigned(content, statement);
+
+  const seats = content.seats.map((seat) => ({ ...seat, value: seat.value && bytesOf(seat.value) }));
+  const round = roundOf<Answer>(name, { id, end, seats, verdict: content.verdict && bytesOf(content.verdict) });
+  return Object.assign(round, {
+    run,
+    question: decoded(bytesOf(content.question)),
+    schema: content.schema && decoded(bytesOf(content.schema)),
+    openedAt,
+    deadlineAt,
+    endedAt,
+    decisions: content.decisions.map((decision) => recompute(decoded(bytesOf(decision)), round)),
+    ...(keeper && { home: { name: keeper.home, wasRestored: keeper.group !== keeper.origin } }),
+    signers,
+    epoch,
+  });
+}
+
+function parse(text: string): RoundFile {
+  const json: unknown = attempt(() => JSON.parse(text), SyntaxError);
+  if (json === undefined) throw unproved('malformed', 'it is not JSON. Pass the whole content, and not a path');
+  const parsed = v.safeParse(fileSchema, json, { abortEarly: true });
+  if (parsed.success) return parsed.output;
+  const field = v.getDotPath(parsed.issues[0]) ?? 'format';
+  const otherFormat = `its format is not '${fileFormat}', so it is not an exported round, or needs a later release`;
+  throw unproved('malformed', field === 'format' ? otherFormat : `its field '${field}' is malformed`);
+}
+
+const changed = (field: string): Error => unproved('changed', `its field '${field}' is not what the validators signed`);
+
+const bytesOf = ({ cbor }: FileValue): Uint8Array => new Uint8Array(Buffer.from(cbor, 'base64'));
+
+function requireSigned(
+  { format: _, proof: __, ...content }: RoundFile,
+  signed: Readonly<Record<string, unknown>>,
+): void {
+  const statement = {
+    ...content,
+    question: digestOf(content.question, 'question'),
+    schema: digestOf(content.schema, 'schema'),
+    seats: content.seats.reduce((chain, seat, at) => chainSeat(chain, seat, digestOf(seat.value, `seats.${at}`)), ''),
+    verdict: digestOf(content.verdict, 'verdict'),
+    decisions: content.decisions.map((decision, at) => digestOf(decision, `decisions.${at}`)),
+  };
+  for (const [field, value] of Object.entries(statement)) {
+    if (!isSameJson(value, signed[field])) throw changed(field);
+  }
+}
+
+/** Also checks the readable copy, because that is what a person believes. */
+function digestOf(value: FileValue | undefined, field: string): string | undefined {
+  if (value === undefined) return undefined;
+  const bytes = bytesOf(value);
+  if (bytes.length === 0 || !isSameJson(value, fileValueOf(bytes, value.chunked === true))) throw changed(field);
+  if (value.chunked) return digestOfValue(encodeReference(atOnce(cut(bytes)).reference));
+  // A reference has the digest of its value, so it would let a file withhold a large answer.
+  if (referenceIn(bytes) !== undefined) throw changed(field);
+  return digestOfValue(bytes);
+}
+
+/** The order of keys does not count, because formatters change it. */
+function isSameJson(a: unknown, b: unknown): boolean {
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return a === b;
+  const fields = Object.entries(a);
+  if (Array.isArray(a) !== Array.isArray(b) || fields.length !== Object.keys(b).length) return false;
+  return fields.every(([name, field]) => Object.hasOwn(b, name) && isSameJson(field, Reflect.get(b, name)));
+}
+
+const decisionSchema = v.object({
+  rule: v.string(),
+  options: v.optional(v.unknown()),
+  outcome: v.looseObject({ reason: v.string() }),
+});
+
+function recompute(decision: unknown, round: Round): VerifiedDecision {
+  if (!v.is(decisionSchema, decision)) throw unproved('malformed', 'one of its decisions cannot be read');
+  // Options that no built-in rule takes belong to a user's rule of that name, or to a later release.
+  const rule = attempt(() => builtInRule({ name: decision.rule, options: decision.options }), 'INVALID_ARGUMENT');
+  if (rule === undefined) return { ...decision, isRecomputed: false };
+  const outcome = round.decide(rule);
+  if (isSameJson(resultOf(decision.outcome), resultOf({ ...outcome })))
+    return { ...decision, outcome, isRecomputed: true };
+  throw unproved('other-outcome', `its answers are genuine, but ${rule.name} does not give the recorded outcome`);
+}
+
+/** Leaves out the texts of an outcome, which another release may word differently. */
+const resultOf = ({ winner, winners, ranking, scores, median }: Readonly<Record<string, unknown>>): unknown =>
+  plainJson([winner, winners, ranking, scores, median]);
