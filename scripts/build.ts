@@ -68,7 +68,7 @@ const builtPage: Plugin = {
 };
 
 /** Puts the solver into the code for the same reason: an application's bundler would leave its WebAssembly behind. */
-const builtSolver: Plugin = {
+export const builtSolver: Plugin = {
   name: 'built-solver',
   setup({ onLoad }) {
     onLoad({ filter: /solver[\\/]highs-files\.ts$/ }, () => {
