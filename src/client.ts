@@ -17,6 +17,7 @@ export type {
   ClientOptions,
   ClientPhase,
   ClientQueue,
+  ClientRounds,
   ClientRun,
   ClientStatus,
   ClientStream,

@@ -30,8 +30,9 @@ export function asking(operation: Operation): CliCommand {
         for await (const item of client.stream(operation.name, input as Record<string, Value>, interrupted)) {
           clearTimeout(timer);
           const { certificate, answer } = typeof file === 'string' ? certified(item) : { answer: item };
+          const shown = json || operation.isVerbatim ? answer : readableReply(answer);
           if (json) for (const value of linesOf(operation, answer)) terminal.out(`${toJson(value)}\n`);
-          else terminal.out(operation.text?.(readableReply(answer), reader, readable(input)) ?? '');
+          else terminal.out(operation.text?.(shown, reader, readable(input)) ?? '');
           code ||= exitCodes[operation.outcome?.(answer, input) ?? 'ok'];
           if (certificate !== undefined) await writeCertificate(String(file), certificate);
         }

@@ -28,6 +28,8 @@ import type {
 import type { NewTask, TaskInfo } from '../protocols/coordination/primitives/tasks/tasks.ts';
 import type { Certificate } from '../protocols/store/certificates/certificate.ts';
 import type { ReadStreamOptions, StreamEntry, StreamItem, StreamStatus } from '../work/streams/streams.ts';
+import type { RoundStatus } from '../work/workflows/rounds/round.ts';
+import type { RoundSummary } from '../work/workflows/rounds/rounds.ts';
 import type { WorkflowStatus } from '../work/workflows/workflows.ts';
 
 export interface ClientOptions {
@@ -226,12 +228,32 @@ export interface ClientBarrier {
   status(options?: RequestOptions): Promise<BarrierStatus>;
 }
 
+/** The rounds that ask the subject. Any other is `NOT_FOUND`, unless the grant has `manage`. */
+export interface ClientRounds {
+  /**
+   * Lists the open rounds that wait for the subject, newest first, without those of other homes that are offline. With
+   * `manage`, it lists every round, and `as` chooses a person.
+   */
+  list(
+    options?: RequestOptions & Some<{ as: string; run: string; state: 'open' | 'ended'; limit: number }>,
+  ): Promise<RoundSummary[]>;
+  /** Reads the question and who is missing, and after the end the answers and outcomes. */
+  get(id: string, options?: RequestOptions): Promise<RoundStatus>;
+  /** Gives the subject's answer, which is final. One that does not fit the schema rejects with `INVALID_ARGUMENT`. */
+  answer(id: string, value: unknown, options?: RequestOptions): Promise<void>;
+  abstain(id: string, options?: RequestOptions): Promise<void>;
+  /** Resolves with the file of an ended round, for `verifyRound`. */
+  export(id: string, options?: RequestOptions): Promise<string>;
+}
+
 /**
  * A client takes part as the subject of its token, whose id among participants is `subject:NAME`. Whatever does not
  * invite it is `NOT_FOUND`. `propose`, `auction` and `barrier` need `manage`, and the first two also `invite` on each
  * agent that they name.
  */
 export interface TakingPart {
+  readonly rounds: ClientRounds;
+
   /**
    * Lists the open votes that invite the subject, oldest first. That includes those in which it has voted. `zone` lists
    * those of a zone or home. A token that a home has signed does so by default.

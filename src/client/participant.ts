@@ -1,11 +1,12 @@
-/** The handles of votes, auctions and barriers. */
+/** The handles of rounds, votes, auctions and barriers. */
 import type { AuctionTerms } from '../protocols/coordination/primitives/auctions/auctions.ts';
-import type { ClientAuction, ClientBarrier, TakingPart } from './client.ts';
+import type { ClientAuction, ClientBarrier, ClientRounds, TakingPart } from './client.ts';
 import { fieldsOf, loopOf } from './handles.ts';
 import type { Requests } from './requests.ts';
 
 export function takingPart(requests: Requests): TakingPart {
   return {
+    rounds: roundsOf(requests),
     openProposals: (options) => requests.ask('votes/list', fieldsOf(options), options),
     vote: (id, ballot, options) =>
       requests.ask('votes/cast', { ...(typeof ballot === 'object' ? ballot : { accept: ballot }), id }, options),
@@ -21,6 +22,14 @@ export function takingPart(requests: Requests): TakingPart {
     },
   };
 }
+
+const roundsOf = (requests: Requests): ClientRounds => ({
+  list: (options) => requests.ask('rounds/list', fieldsOf(options), options),
+  get: (id, options) => requests.ask('rounds/show', { id }, options),
+  answer: (id, value, options) => requests.ask('rounds/answer', { id, value }, options),
+  abstain: (id, options) => requests.ask('rounds/abstain', { id }, options),
+  export: async (id, options) => (await requests.ask<{ file: string }>('rounds/export', { id }, options)).file,
+});
 
 const auctionOf = (requests: Requests, { id, terms }: { id: string; terms: AuctionTerms }): ClientAuction => ({
   id,

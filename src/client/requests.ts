@@ -10,7 +10,7 @@ import { hasUserLeft } from './tokens.ts';
 const hex = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
 
 /** These routes only read, and need no idempotency key. An unlisted read gets a key, which the node ignores. */
-const reads = /\/(get|suggest|search|list|info|status|result|attach|show|steps|input|questions)$/;
+const reads = /\/(get|suggest|search|list|info|status|result|attach|show|steps|input|questions|export)$/;
 
 export class Requests {
   readonly #connection: Connection;

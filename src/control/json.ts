@@ -9,8 +9,11 @@ export const fromJson = (text: string): Value => (wantsPlainJson() ? JSON.parse(
 
 /** Writes a value so that it is safe to print. */
 export function toJson(value: unknown, indent?: number): string {
-  const text = (wantsPlainJson() ? writePlain : writeValue)(value, indent);
-  // JSON escapes only some terminal control characters. Escaping the others does not change the value.
+  return printableJson((wantsPlainJson() ? writePlain : writeValue)(value, indent));
+}
+
+/** JSON escapes only some terminal control characters. Escaping the others does not change the value. */
+export function printableJson(text: string): string {
   return text.replace(/[\u007f-\u009f\u2028\u2029\p{Cf}]/gu, escaped);
 }
 

@@ -101,6 +101,8 @@ export interface Operation<Of extends Fields = Fields, Answer = unknown> extends
    * `src/cli/commands`.
    */
   text?(answer: Answer, reader: Reader, input: Input<Of>): string;
+  /** Whether `text` gets the reply unescaped, and makes it safe to print by itself. A signed file must not change. */
+  readonly isVerbatim?: boolean;
   /** Returns the values that `--json` prints, one per line. Default: the reply, or each item if it is a list. */
   json?(answer: Answer): readonly unknown[];
   /** Classifies a reply, and returns undefined for success. The first unsuccessful reply sets the exit code. */

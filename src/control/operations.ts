@@ -29,6 +29,7 @@ import { endMember, members } from './operations/members.ts';
 import { outbox } from './operations/outbox.ts';
 import { proposals } from './operations/proposals.ts';
 import { rateLimits } from './operations/rate-limits.ts';
+import { rounds } from './operations/rounds.ts';
 import { schedules } from './operations/schedules.ts';
 import { scoped } from './operations/scope.ts';
 import { search } from './operations/search.ts';
@@ -80,6 +81,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...leases,
     ...[...atoms, barrier, ...barriers, ...proposals, ...votes, ...auctions].map(scoped),
     ...workflows,
+    ...rounds,
     ...schedules,
     ...streams,
     ...documents,
@@ -100,6 +102,7 @@ export const groups: Readonly<Record<string, string>> = {
   barriers: 'barriers, for clients',
   auction: 'run auctions among agents',
   workflows: 'start, inspect, approve and manage workflow runs',
+  rounds: 'show, answer and export the rounds that runs ask',
   schedules: 'start work at set times, like cron',
   streams: 'list, read and delete durable streams',
   documents: 'Yjs documents, for clients',

@@ -39,7 +39,7 @@ export class AskError extends Error {
   }
 }
 
-/** Runs an operation on the node, and yields its replies. Throws `AskError`. */
+/** Runs an operation on the node, and yields its replies unescaped. Throws `AskError`. */
 async function* ask<Answer>(operation: string, input: object = {}, signal?: AbortSignal): AsyncGenerator<Answer, void> {
   const response = await fetch(new URL('ask', import.meta.url), {
     method: 'POST',
@@ -59,7 +59,7 @@ async function* ask<Answer>(operation: string, input: object = {}, signal?: Abor
       const { answer, error, end } = JSON.parse(event.slice('data: '.length));
       if (error !== undefined) throw new AskError(error.code, printable(error.message));
       if (end === true) return;
-      yield readable(answer) as Answer;
+      yield answer as Answer;
     }
   }
   if (signal?.aborted !== true) throw new AskError('LOST', 'The node has gone away.');
@@ -67,8 +67,14 @@ async function* ask<Answer>(operation: string, input: object = {}, signal?: Abor
 
 /** Runs an operation, and returns its first reply. */
 export async function askOnce<Answer>(operation: string, input: object = {}, signal?: AbortSignal): Promise<Answer> {
-  for await (const answer of ask<Answer>(operation, input, signal)) return answer;
+  for await (const answer of ask<Answer>(operation, input, signal)) return readable(answer) as Answer;
   return undefined as Answer;
+}
+
+/** Runs an operation whose reply is a file to save, and so must not be escaped. */
+export async function askForFile(operation: string, input: object): Promise<string> {
+  for await (const { file } of ask<{ readonly file: string }>(operation, input)) return file;
+  throw new AskError('LOST', 'The node has sent no file.');
 }
 
 const wakers = new Set<() => void>();
@@ -105,7 +111,7 @@ async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<strin
 }
 
 /** The fields with ids that the page sends back. Users choose keys, so two ids must never be shown alike. */
-const idFields = new Set(['id', 'key', 'after', 'agent', 'parent', 'child', 'behind', 'rerunOf', 'rerunAs']);
+const idFields = new Set(['id', 'key', 'after', 'agent', 'run', 'parent', 'child', 'behind', 'rerunOf', 'rerunAs']);
 
 /** A reviver for `JSON.parse`, which turns an id as it is shown into the id itself. */
 export function withTrueIds(field: string, value: unknown): unknown {
@@ -136,7 +142,7 @@ export function follow(
         for await (const parts of ask<Partial<Overview>>('top', {}, signal)) {
           retries = 0;
           onState('open');
-          onParts(parts);
+          onParts(readable(parts) as Partial<Overview>);
         }
       } catch (error) {
         if (signal.aborted) return;

@@ -9,6 +9,7 @@ import { Nodes } from './nodes.tsx';
 import { Now } from './now.tsx';
 import { Agents, Agreement, Held, Protection, RecentEvents, SlowCalls, Unused, Variables } from './parts.tsx';
 import { Mesh } from './pieces.tsx';
+import { Rounds } from './rounds.tsx';
 import { Schedules } from './schedules.tsx';
 import { Results } from './search.tsx';
 import { Sheet, selectionIn } from './sheet.tsx';
@@ -96,6 +97,7 @@ function App() {
               <Homes />
               <Channels />
               <Held />
+              <Rounds />
               <Decisions />
               <Work />
               <Schedules />

@@ -7,6 +7,7 @@ import { Acts } from './acts.tsx';
 import { Text, Unfolding, Values } from './excerpts.tsx';
 import { Ago, count, Dot, linkTo, NodeName, Problem, plural, State, Title } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
+import { RoundList } from './rounds.tsx';
 import { Timeline } from './timeline.tsx';
 
 /** As many as `workflows timeline` returns. */
@@ -27,6 +28,12 @@ export function RunSheet({ id }: { readonly id: string }) {
           <Unfolding title="Input and result">
             <Values operation="workflows unfold" input={{ id }} version={`${run.state} ${run.continued}`} />
           </Unfolding>
+          {run.rounds.length > 0 && (
+            <>
+              <h3>Rounds</h3>
+              <RoundList of={run.rounds} />
+            </>
+          )}
           <header class="steps">
             <h3>{run.lastStep === 0 ? 'No steps yet' : plural(run.lastStep, 'step')}</h3>
             {run.lastStep > stepsPerPage && <Pages run={run} isAtEnd={upTo === undefined} onShow={setUpTo} />}

@@ -4,7 +4,7 @@ import { printable } from '../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { FoundPage, KeyedRow } from '../control/overview/details.ts';
 import type { Overview } from '../control/overview/overview.ts';
-import { kindInWords, type Tone, toneOf, toneOfSchedule } from '../control/overview/words.ts';
+import { kindInWords, type Tone, toneOf, toneOfRound, toneOfSchedule } from '../control/overview/words.ts';
 import { keysPerPage } from './keyed.tsx';
 import { Dot, Few, linkTo, Problem, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
@@ -153,6 +153,13 @@ function everything(mesh: Overview): Found[] {
       about: `${schedule.target.name}, ${schedule.when}`,
       tone: toneOfSchedule(schedule),
       href: linkTo('schedule', schedule.name),
+    })),
+    ...(mesh.rounds ?? []).map((round) => ({
+      sort: 'round',
+      name: round.name,
+      about: round.id,
+      tone: toneOfRound(round),
+      href: linkTo('round', round.id),
     })),
     ...mesh.decisions.rows.map(({ sort, id, subject, standing, tone }) => ({
       sort,

@@ -5,6 +5,7 @@ import { KeyedSheet, KindSheet } from './keyed.tsx';
 import { Ago, Command, Facts, figure, ms, NodeName, plural, State, Title, useMesh } from './pieces.tsx';
 import { type Change, Plot, textOf } from './plot.tsx';
 import { useAnswer } from './polling.ts';
+import { RoundSheet } from './round.tsx';
 import { RunSheet } from './run.tsx';
 import { ScheduleSheet } from './schedules.tsx';
 import { QueueSheet } from './work.tsx';
@@ -17,6 +18,7 @@ const sheets = {
   run: RunSheet,
   queue: QueueSheet,
   schedule: ScheduleSheet,
+  round: RoundSheet,
   vote: VoteSheet,
   auction: AuctionSheet,
 } as const;

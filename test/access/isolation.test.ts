@@ -51,7 +51,7 @@ function essence({ status, body }: Answer): string {
   const text = JSON.stringify(body ?? null, (field, value) =>
     varying.includes(field) || typeof value === 'number' ? 0 : value,
   );
-  return `${status} ${text.replace(/[\da-f-]{32,}/g, '')}`;
+  return `${status} ${text.replace(/[\da-f-]{32,}|(?<=\/round-)\d+/g, '')}`;
 }
 
 /** These would wait for Ada's own task, run or vote, or for those who are invited with her. */

@@ -1,13 +1,15 @@
 /** A mesh in which each user has one of everything, and the requests that name a user's things. */
+import { expect } from 'vitest';
 import * as Y from 'yjs';
 import { ignoring } from '../../src/base/catching.ts';
 import type { Operation } from '../../src/control/operation.ts';
-import { type AccessGrant, createMesh, durable, type Flow, type Mesh } from '../../src/index.ts';
+import { type AccessGrant, type AskRoundOptions, createMesh, durable, type Flow, type Mesh } from '../../src/index.ts';
 
 export async function meshOfUsers(): Promise<Mesh> {
   const mesh = await createMesh({ logLevel: 'silent' });
   const ask = async (flow: Flow, text: string) => (await flow.approve('go', text)).by;
   mesh.workflows.define('shared', ask);
+  mesh.workflows.define('poll', (flow, terms: AskRoundOptions) => flow.ask('poll', terms));
   mesh.agents.define('chat', ({ id }) => ({ ask: durable(ask), who: () => id }), {
     idleMs: 600_000,
     initialState: {},
@@ -30,6 +32,7 @@ export function grantOf(user: string): AccessGrant {
     ...{ streams: [own], maps: [own], counters: [own], documents: [own], locks: [own] },
     // Only the invitations keep her from those of others.
     ...{ votes: [own, { prefix: '' }], auctions: [own, { prefix: '' }], barriers: [own, { prefix: '' }] },
+    rounds: [{ prefix: '' }],
   };
 }
 
@@ -71,12 +74,15 @@ export async function giveThings(mesh: Mesh, user: string, secret: string, ask: 
   mesh.coordination.propose(vote).catch(ignoring('STOPPED'));
   await ask('auction/open', { id: name, resource: secret, bidders: invited, bidMs: held.leaseMs });
   await mesh.coordination.barrier({ id: name, participants: invited });
-  return { user, name, agent, runs, task, lease };
+  const poll = await mesh.workflows.start('poll', { participants: invited, question: secret }, { id: `poll-${user}` });
+  for await (const { delay } of poll.watch()) if (delay?.kind === 'round') break;
+  const [round = expect.unreachable()] = await mesh.rounds.list({ run: poll.id });
+  return { user, name, agent, runs, task, lease, round };
 }
 
 export function stateOf(
-  { coordination, streams, workflows, variables, documents }: Mesh,
-  { user, name, agent, runs, task }: Things,
+  { coordination, streams, workflows, variables, documents, rounds }: Mesh,
+  { user, name, agent, runs, task, round }: Things,
 ) {
   return Promise.all([
     Array.fromAsync(coordination.map(name).entries()),
@@ -87,6 +93,7 @@ export function stateOf(
     ...[name, `${agent}/log`].map((stream) => streams.get(stream).info()),
     ...runs.map((id) => workflows.get(id).history()),
     coordination.openProposals({ agent: `subject:${user}` }),
+    rounds.get(round.id),
     coordination.inspectAuction(name),
     coordination.barrier({ id: name, create: false }).then((barrier) => barrier.status()),
     workflows.list({ agent }),
@@ -147,7 +154,7 @@ const unused = [
 
 /** Returns every combination of the ways to name these things, and of leaving names out. */
 export function inputsFor(route: string, { input }: Operation, things: Things): object[] {
-  const { user, name, agent, runs, task, lease } = things;
+  const { user, name, agent, runs, task, lease, round } = things;
   const isOfStreams = route.startsWith('streams');
   const naming: Record<string, unknown[]> = {
     name: route === 'workflows/approve' ? ['go'] : isOfStreams ? [name, `${agent}/log`] : [name],
@@ -166,6 +173,7 @@ export function inputsFor(route: string, { input }: Operation, things: Things): 
     ...{ workflow: [name, 'shared'], id: runs, ids: [runs, []], as: runs },
     ...(route === 'variables/report' && { name: [`learns/${user}`] }),
     ...(/^(votes|auction|barriers)\//.test(route) && { id: [name], as: [`subject:${user}`, agent] }),
+    ...(route.startsWith('rounds/') && { id: [round.id], run: [round.run], as: [user] }),
     ...{ participants: [[{ subject: user }], [agent]], bidders: [[{ subject: user }], [agent]] },
   };
   let all: object[] = [{}];

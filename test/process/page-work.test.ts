@@ -1,9 +1,12 @@
 /** Runs, questions, queues and schedules on the page of a node, in a real browser. */
+import { readFileSync } from 'node:fs';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { verifyRound } from '../../src/certificates.ts';
 import { type Dashboard, serveDashboard } from '../../src/http.ts';
 import { createMesh, type Mesh, NonRetryableError } from '../../src/index.ts';
 import { defineAccounts } from '../control/operations/accounts.ts';
+import { openJury } from '../control/operations/jury.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
 
 describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () => {
@@ -83,6 +86,47 @@ describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () 
     await coordination.vote('plan', { as: markup, accept: true });
     await deciding;
     await sheet().getByText('accepted: 2 for, 1 against, 0 missing').waitFor();
+  });
+
+  it('leads from a run to its round, takes an answer, and shows the table as text', async () => {
+    const markup = '<img src=x onerror=alert(1)>';
+    const jury = [{ agent: 'judge/sure', weight: 2.5 }, 'judge/busy', 'judge/shy', { subject: `${markup}\u202e` }];
+    const { run } = await openJury(mesh, jury, markup);
+    await open(`run=${run.id}`);
+    await sheet().getByRole('link', { name: 'best draft' }).click();
+    await button('3 sealed').click();
+    expect(await sheet().innerText()).not.toMatch(/blue|429/);
+    await button('1 missing').click();
+    await button('Answer').click();
+    await page.getByPlaceholder('Your answer').fill('7');
+    await button('Answer').click();
+    await sheet().getByText('does not fit').waitFor();
+    await page.getByPlaceholder('Your answer').fill(markup);
+    await button('Answer').click();
+    await sheet()
+      .getByText(await run.result())
+      .waitFor();
+    const answers = await sheet().getByRole('table', { name: 'Answers' }).innerText();
+    expect(answers).toMatch(/2.5\s+answered\s+blue.*failed.*429 for <img.*abstained.*person\s+1\s+answered\s+<img/s);
+    expect(await page.locator('img').count()).toBe(0);
+    expect(await sheet().evaluate((one) => one.scrollWidth - one.clientWidth)).toBe(0);
+    const [download] = await Promise.all([page.waitForEvent('download'), button('Export').click()]);
+    expect(
+      verifyRound(readFileSync(await download.path(), 'utf8'), { mesh: `${mesh.status().meshId}` }).answers,
+    ).toHaveLength(4);
+  });
+
+  it('finds one of a thousand participants, and shows the beginning of a megabyte question', async () => {
+    const people = Array.from({ length: 1_000 }, (_, index) => ({ subject: `voter-${index}` }));
+    await openJury(mesh, people, 'word '.repeat(200_000));
+    await page.getByRole('link', { name: 'best draft' }).click();
+    await button('980 more').waitFor();
+    await page.getByLabel('Find a participant').fill('voter-999');
+    await button('Abstain').click();
+    await button('Yes').click();
+    await sheet().getByRole('row', { name: 'voter-999 person 1 sealed' }).waitFor();
+    await sheet().getByText('Question and schema').click();
+    await sheet().getByText('This is the beginning of 1,000,000 characters').waitFor();
   });
 
   it('does not give a click to a question that has come under the pointer', async () => {

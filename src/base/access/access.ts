@@ -52,6 +52,11 @@ export interface Verbs {
   auctions: 'bid' | 'read' | 'manage';
   /** Like `votes`. */
   barriers: 'arrive' | 'read' | 'manage';
+  /**
+   * By the id of the round, which begins with that of its run. Like `votes`, but nobody sees an answer before the end.
+   * Then a participant can read and export all answers, with the causes of failed ones.
+   */
+  rounds: 'answer' | 'read' | 'manage';
 }
 
 export type Resource = keyof Verbs;
@@ -65,8 +70,8 @@ export type Permission<Of extends Resource = Resource> =
   | string
   | (({ readonly name: string } | { readonly prefix: string }) & {
       /**
-       * Default: `read`, with the resource's `call`, `start`, `add`, `write`, `hold`, `use`, `vote`, `bid` or `arrive`.
-       * `approve` is left out, because a run may ask somebody other than its caller.
+       * Default: `read`, with the resource's `call`, `start`, `add`, `write`, `hold`, `use`, `vote`, `bid`, `arrive`
+       * or `answer`. `approve` is left out, because a run may ask somebody other than its caller.
        */
       readonly can?: readonly Verbs[Of][];
       /** The methods that may be called. Default: the `clients` of `defineAgent`, and all methods of other agents. */

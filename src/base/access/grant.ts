@@ -22,10 +22,11 @@ const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
   votes: ['vote', 'read', 'manage'],
   auctions: ['bid', 'read', 'manage'],
   barriers: ['arrive', 'read', 'manage'],
+  rounds: ['answer', 'read', 'manage'],
 };
 export const resources = Object.keys(verbs) as readonly Resource[];
 /** These live with the agent whose id begins their name. A map or a lock of such a name is the root's. */
-export const ofAgents: readonly Resource[] = ['agents', 'runs', 'streams', 'documents'];
+export const ofAgents: readonly Resource[] = ['agents', 'runs', 'rounds', 'streams', 'documents'];
 const usualVerbs: readonly string[] = [
   'read',
   'call',
@@ -38,6 +39,7 @@ const usualVerbs: readonly string[] = [
   'vote',
   'bid',
   'arrive',
+  'answer',
 ];
 /** `manage` does not include these. */
 const namedVerbs: readonly string[] = ['serve', 'invite'];

@@ -12,11 +12,13 @@ import {
   homeInWords,
   kindInWords,
   notableFirst,
+  roundInWords,
   stateOfHome,
   ticksInWords,
   toneOf,
   toneOfChannel,
   toneOfHome,
+  toneOfRound,
   toneOfSchedule,
 } from '../../control/overview/words.ts';
 import { ago, figure, inUse, milliseconds, paint, plural } from '../../control/text.ts';
@@ -117,6 +119,9 @@ function main(mesh: Overview, width: number, now: number): string[] {
     }),
     ...few('Work', [...queues.map(queueRow), ...notableFirst(runs).map((run) => runRow(run, nameOf, now))], (line) =>
       row(line, width),
+    ),
+    ...few('Rounds', mesh.rounds ?? [], (round) =>
+      row({ tone: toneOfRound(round), name: round.name, about: roundInWords(round, now) }, width),
     ),
     ...schedulesOf(mesh, width, now),
     ...few(

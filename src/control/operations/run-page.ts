@@ -11,6 +11,7 @@ import { act, approvalsOf, cancellingOf } from '../overview/actions.ts';
 import type { Excerpt, RunPage, RunWait, StepRow, Unfolded } from '../overview/details.ts';
 import { errorExcerptOf, errorLines, excerptOf, maxFetchedBytes, unread } from '../overview/excerpts.ts';
 import type { Action } from '../overview/overview.ts';
+import { readRounds } from '../overview/rounds.ts';
 import {
   delayOf,
   failureOf,
@@ -37,7 +38,7 @@ export const runPage: readonly Operation[] = [
     isReading: true,
     summary: 'read the state of a run, and a page of its steps without their values',
     input: { id, before: option('--before <n>', 'only steps with a lower number', wholeFrom(1)) },
-    run: ({ workflows }, { id: wanted, before }, { signal }) => readPage(workflows, wanted, before, { signal }),
+    run: (mesh, { id: wanted, before }, { signal }) => readPage(mesh, wanted, before, { signal }),
   }),
   operation({
     name: 'workflows unfold',
@@ -79,19 +80,20 @@ export const runPage: readonly Operation[] = [
 ];
 
 async function readPage(
-  all: Mesh['workflows'],
+  mesh: Mesh,
   of: string,
   before: number | undefined,
   waitOptions: WaitOptions,
 ): Promise<RunPage> {
-  const run = all.get(of);
+  const run = mesh.workflows.get(of);
   const status = await run.status({ largeValues: false, ...waitOptions });
   const { waitsFor, steps: done, reason: _, delay, ...facts } = status;
-  const [steps, failure] = await Promise.all([
+  const [steps, failure, rounds] = await Promise.all([
     run.steps({ last: maxSteps, before, largeValues: false, ...waitOptions }),
     failureOf(run, status, waitOptions),
+    readRounds(mesh, { run: run.id, ...waitOptions }),
   ]);
-  const halted = await haltedChildren(all, steps, waitOptions);
+  const halted = await haltedChildren(mesh.workflows, steps, waitOptions);
   const reason = delayOf(status);
   return {
     ...facts,
@@ -101,6 +103,7 @@ async function readPage(
     trouble: failure === undefined ? (delay?.needsRepair && reason ? [reason] : []) : errorLines(failure),
     delay: delay?.needsRepair ? undefined : reason,
     waits: waitsFor.map((wait) => waitOf(of, wait)),
+    rounds,
     acts: actsOf(status),
     steps: steps.map((step) => stepRow(step, halted)),
     lastStep: Math.max(done + waitsFor.length, steps.at(-1)?.number ?? 0),

@@ -9,6 +9,7 @@ import { Absence } from './absence.ts';
 import { act } from './actions.ts';
 import { short } from './local-state.ts';
 import type { Agreement, Hold, Overview, QueueRow, TaskRow } from './overview.ts';
+import { readRounds } from './rounds.ts';
 import { readRuns } from './runs.ts';
 import { readSchedules } from './schedules.ts';
 
@@ -40,21 +41,22 @@ export async function readAgreement({ coordination }: Mesh, signal: AbortSignal)
   }
 }
 
-type Held = Pick<Overview, 'holds' | 'queues' | 'runs' | 'schedules' | 'kinds'>;
-export const nothingHeld: Held = { holds: [], queues: [], runs: [], schedules: [], kinds: [] };
+type Held = Required<Pick<Overview, 'holds' | 'queues' | 'runs' | 'rounds' | 'schedules' | 'kinds'>>;
+export const nothingHeld: Held = { holds: [], queues: [], runs: [], rounds: [], schedules: [], kinds: [] };
 
-/** Reads the locks, claims, queues, runs, schedules and kinds. Rejects if the validators do not answer. */
+/** Reads the locks, claims, queues, runs, rounds, schedules and kinds. Rejects if the validators do not answer. */
 export async function readHeld(mesh: Mesh, signal: AbortSignal, absence = new Absence(mesh)): Promise<Held> {
   const acrossHomes = { timeoutMs, signal, onAbsent: absence.onAbsent };
-  const [ofRoot, runs, kinds] = await Promise.all([
+  const [ofRoot, runs, rounds, kinds] = await Promise.all([
     absence.or('', readRoot(mesh, signal), nothingHeld),
     absence.or('', readRuns(mesh, acrossHomes), []),
+    absence.or('', readRounds(mesh, acrossHomes), []),
     absence.or('', mesh.agents.kinds(acrossHomes), []),
   ]);
-  return { ...ofRoot, runs, kinds };
+  return { ...ofRoot, runs, rounds, kinds };
 }
 
-async function readRoot(mesh: Mesh, signal: AbortSignal): Promise<Omit<Held, 'runs' | 'kinds'>> {
+async function readRoot(mesh: Mesh, signal: AbortSignal): Promise<Omit<Held, 'runs' | 'rounds' | 'kinds'>> {
   const { coordination } = mesh;
   const waitOptions = { timeoutMs, signal };
   // A slightly stale state is good enough here, and needs only one validator.

@@ -1,6 +1,6 @@
 /** The replies of the operations that the dashboard's details of a run, a task or an agent use. */
 import type { Value } from '../../base/value.ts';
-import type { Action, RunRow } from './overview.ts';
+import type { Action, RoundRow, RunRow } from './overview.ts';
 
 /** The beginning of a value or an error, as text. */
 export interface Excerpt {
@@ -42,6 +42,7 @@ export interface RunPage extends Pick<RunRow, 'workflow' | 'state' | 'node' | 's
   /** Why it makes no progress, if the reason is harmless and `waits` does not give it. */
   readonly delay?: string | undefined;
   readonly waits: readonly RunWait[];
+  readonly rounds: readonly RoundRow[];
   readonly acts: readonly Action[];
   /** One page of steps, in order. */
   readonly steps: readonly StepRow[];

@@ -34,6 +34,8 @@ export interface Overview {
   /** The first hundred by name, and stalled ones. */
   readonly schedules: readonly ScheduleRow[];
   readonly decisions: Decisions;
+  /** A node of an earlier release has none. */
+  readonly rounds?: readonly RoundRow[];
   readonly variables: readonly VariableRow[];
   readonly breakers: readonly BreakerRow[];
   readonly limits: readonly LimitRow[];
@@ -300,6 +302,18 @@ export interface DecisionRow {
   /** The deadline while it is open, and then when it ended. */
   readonly endsAt: number;
   readonly parties: readonly PartyRow[];
+}
+
+/** As in `RoundSummary`. */
+export interface RoundRow {
+  readonly id: string;
+  readonly name: string;
+  readonly run: string;
+  readonly openedAt: number;
+  readonly deadlineAt: number;
+  readonly end?: 'complete' | 'deadline' | 'settled' | 'withdrawn' | undefined;
+  readonly asked: number;
+  readonly awaited: number;
 }
 
 /** A voter or bidder, also one that is invited and missing. */

@@ -203,6 +203,7 @@ class OverviewPoller {
     this.#set('agreement', { ...agreement, problem: agreement.problem ?? problem });
     this.#set('queues', this.#held.queues);
     this.#set('runs', this.#held.runs);
+    this.#set('rounds', this.#held.rounds);
     this.#set('schedules', this.#held.schedules);
     this.#set('decisions', typeof decisions === 'string' ? (this.#value('decisions') ?? noDecisions) : decisions);
     this.#set('kinds', this.#held.kinds);

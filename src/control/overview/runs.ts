@@ -2,6 +2,7 @@
 import { isMessageId } from '../../base/access/owned-ids.ts';
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { describeThrown, explainThrown, type Thrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { plainValue, preview } from '../json.ts';
@@ -34,11 +35,13 @@ export async function readRuns(mesh: Mesh, waitOptions: Options): Promise<RunRow
   return rowsOf(mesh, [...newest, ...open, ...halted.flat()].filter(isShown), ofOneRun);
 }
 
-const isAnswer = (id: string): boolean => isMessageId(id) && /\/answers\.[^/]*$/.test(id);
+/** Reports whether a run is an agent's vote, bid or answer. */
+export const isTakingPart = ({ id, workflow }: Pick<Status, 'id' | 'workflow'>): boolean =>
+  isMessageId(id) ? /\/answers\.[^/]*$/.test(id) : nameOfWorkflow(workflow) !== workflow;
 
 /** The runs that answer invitations or rounds, or stand in for a run of another home, matter only when they go wrong. */
 const isShown = ({ id, workflow, state, delay }: Status): boolean =>
-  !(isAnswer(id) || /\$(vote|bid)$|^quorate\.standIn$/.test(workflow)) ||
+  !(isTakingPart({ id, workflow }) || workflow === 'quorate.standIn') ||
   state === 'stuck' ||
   state === 'failed' ||
   delay?.needsRepair === true;

@@ -2,7 +2,17 @@
 
 import { type ChannelStatus, isLate } from '../../base/reporting/channel-status.ts';
 import { duration } from '../../base/reporting/duration.ts';
-import type { AgentRow, GroupLimits, Hold, HomeRow, KindRow, Overview, RunRow, ScheduleRow } from './overview.ts';
+import type {
+  AgentRow,
+  GroupLimits,
+  Hold,
+  HomeRow,
+  KindRow,
+  Overview,
+  RoundRow,
+  RunRow,
+  ScheduleRow,
+} from './overview.ts';
 
 /** Formats the limits of a group: `2 at once, 1 in 60 s`. Returns '' if there are none. */
 export function limitsInWords({ concurrency, requestsPerSecond: rate, burst }: GroupLimits = {}): string {
@@ -22,9 +32,10 @@ export const heldBackInWords = {
   rate: 'its rate',
 } as const;
 
+const roughly = (ms: number): string => duration(Math.max(1, Math.round(ms / 1_000)) * 1_000);
+
 /** Says when a schedule ticks next, and how its last tick went. */
 export function ticksInWords({ state, next, last }: ScheduleRow, now: number): string {
-  const roughly = (ms: number): string => duration(Math.max(1, Math.round(ms / 1_000)) * 1_000);
   const coming = state === 'active' && next !== undefined ? `next in ${roughly(next - now)}` : state;
   return last === undefined ? coming : `${coming}; ${roughly(now - last.at)} ago: ${last.state}`;
 }
@@ -34,6 +45,22 @@ export function toneOfSchedule({ state, last }: ScheduleRow): Tone {
   if (state !== 'active') return 'quiet';
   return last?.state === 'missed' || last?.state === 'skipped' ? 'doubtful' : 'good';
 }
+
+const roundEnds = {
+  complete: 'complete',
+  deadline: 'ended at its deadline',
+  settled: 'ended early, with a certain outcome',
+  withdrawn: 'withdrawn',
+} as const;
+
+export function roundInWords({ end, asked, awaited, deadlineAt }: RoundRow, now: number): string {
+  const [all, missing] = [asked, awaited].map((count) => count.toLocaleString('en-US'));
+  if (end !== undefined) return `${roundEnds[end]}; ${all} asked`;
+  return `waits for ${missing} of ${all}; ends in ${roughly(deadlineAt - now)}`;
+}
+
+export const toneOfRound = ({ end }: RoundRow): Tone =>
+  end === undefined ? 'doubtful' : end === 'withdrawn' ? 'quiet' : 'good';
 
 export function toneOfHome({ state, isEdge, findings, validators, present }: HomeRow): Tone {
   if (findings.some(({ level }) => level === 'fail') || (state !== 'up' && !isEdge)) return 'bad';

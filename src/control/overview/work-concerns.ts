@@ -4,6 +4,7 @@ import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { few, plural } from '../text.ts';
 import { act, answerTo, approvalsOf, cancellingOf } from './actions.ts';
 import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
+import { isTakingPart } from './runs.ts';
 import { isLeftFailed } from './words.ts';
 
 export const maxNamed = 4;
@@ -51,13 +52,16 @@ export function* ofFailedRuns(
     (run) => isLeftFailed(run) && now - (run.endedAt ?? now) < failedForMs && !ticks.has(run.id),
   );
   for (const [workflow, all] of [...Map.groupBy(failed, (run) => nameOfWorkflow(run.workflow))].slice(0, maxEach)) {
-    const { id, error, endedAt } = all[0] as RunRow;
+    const latest = all[0] as RunRow;
+    const { id, error, endedAt } = latest;
+    // A failed vote, bid or answer has been counted, so it cannot be repeated.
+    const [who, remedy] = isTakingPart(latest) ? [agentOfRun(id), 'delete'] : [id, 'rerun or delete'];
     const { command } = act('List', 'workflows list', {}, { flags: { state: 'failed', workflow } });
     yield {
       sort: 'doubtful',
       what: `${plural(all.length, 'recent run')} of ${workflow} failed`,
-      why: error === undefined ? id : `${id}: ${error}`,
-      advice: `Fix the cause, then rerun or delete what failed. To list it: ${command}`,
+      why: error === undefined ? who : `${who}: ${error}`,
+      advice: `Fix the cause, then ${remedy} what failed. To list it: ${command}`,
       since: endedAt,
       about: aboutRun(id),
     };

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { operationsByHeading } from '../../../src/control/operations.ts';
 import { createMesh, defineAgent, type Mesh } from '../../../src/index.ts';
 import { servedRoutes } from '../../../src/integrations/http/routes.ts';
+import { openJury } from '../../control/operations/jury.ts';
 import { apiOf, type Json, succeeded } from './api.ts';
 
 let mesh: Mesh;
@@ -211,6 +212,17 @@ it('holds votes, auctions and barriers for people', async () => {
   await api.ok('barriers/open', { id, participants: invited });
   expect(await api.ok('barriers/arrive', { id, as })).toMatchObject({ generation: 1, arrived: 1 });
   expect(await api.ok('barriers/status', { id })).toMatchObject({ generation: 2, missing: [as] });
+});
+
+it('lets people answer a round', async () => {
+  const { id, run } = await openJury(mesh, ['judge/busy', 'judge/odd', { subject: 'ada' }, { subject: 'bob' }]);
+  expect(await api.ok('rounds/list', { as: 'ada' })).toMatchObject([{ id, awaited: 2 }]);
+  await api.ok('rounds/answer', { id, as: 'ada', value: 'red' });
+  expect(await api.ok('rounds/show', { id })).toMatchObject({ missing: [{ subject: 'bob' }] });
+  await api.ok('rounds/abstain', { id, as: 'bob' });
+  const reason = await run.result();
+  expect(await api.ok('rounds/show', { id })).toMatchObject({ end: 'complete', decisions: [{ outcome: { reason } }] });
+  expect((await api.ok('rounds/export', { id })).file).toContain('best draft');
 });
 
 it('forwards a call to the client that serves the agent', async () => {

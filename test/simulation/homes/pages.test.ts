@@ -6,7 +6,7 @@ import { hostOffice, hostShop, type Till } from '../../../src/cli/demo/story/cha
 import type { Services } from '../../../src/cli/demo/story/services.ts';
 import { connect } from '../../../src/client.ts';
 import { httpHandler } from '../../../src/http.ts';
-import { defineAgent, type Mesh } from '../../../src/index.ts';
+import { defineAgent, type Mesh, type MeshFlow } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { reader, serve } from '../../client/served.ts';
 import { Page, until } from '../../integrations/ai-sdk/page.ts';
@@ -102,6 +102,27 @@ it('a person votes in a site through the office', async () => {
   expect(await post('votes/list', {})).toMatchObject([{ id: 'zone/shop/close' }]);
   await post('votes/cast', { id: 'zone/shop/close', accept: true });
   expect(await decision).toMatchObject({ outcome: 'accepted' });
+});
+
+it('a person answers rounds on both sides of a cut link', async () => {
+  await using sim = await chain();
+  const [office, shop] = sim.nodes;
+  const poll = async (flow: MeshFlow) => (await flow.ask('hours', { participants: [{ subject: 'ada' }] })).answers;
+  const boss = defineAgent({ name: 'boss', home: 'zone', state: {}, actions: { poll: ({ flow }) => poll(flow) } });
+  const sides = [
+    { mesh: shop, prefix: 'boss/shop/', run: await shop.agents.host(boss).get('shop/1').poll.start() },
+    { mesh: office, prefix: '', run: await office.workflows.define('poll', poll).start() },
+  ];
+  await sim.advance(5_000);
+  sim.partition([shop]);
+  await sim.advance(60_000);
+  for (const { mesh, prefix, run } of sides) {
+    const post = poster(mesh, await mesh.access.grant({ subject: 'ada', rounds: [{ prefix }] }));
+    const open = await post('rounds/list', {});
+    expect(open).toMatchObject([{ run: run.id }]);
+    await post('rounds/answer', { id: open[0].id, value: 9 });
+    expect(await run.result()).toMatchObject([{ subject: 'ada', value: 9 }]);
+  }
 });
 
 it('a chat at a site that is cut off finishes its answer after a crash, and the office reads it later', async () => {
