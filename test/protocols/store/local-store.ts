@@ -179,6 +179,7 @@ export class SharedOrder {
         this.#topics.add(topic);
         return subscriptions.on(topic, subscriber);
       },
+      trust: () => ({ local: identity.id }),
       certify: async (query) => {
         const statement = this.machine.settled(query);
         if (statement === undefined) throw failure('NOT_SETTLED');
