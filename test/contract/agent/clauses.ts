@@ -5,6 +5,7 @@ import { children } from './clauses/children.ts';
 import { deletion } from './clauses/deletion.ts';
 import { invitations } from './clauses/invitations.ts';
 import { messages } from './clauses/messages.ts';
+import { rounds } from './clauses/rounds.ts';
 import { search } from './clauses/search.ts';
 import { turns } from './clauses/turns.ts';
 import type { Clauses } from './scene.ts';
@@ -18,4 +19,5 @@ export const clauses: Clauses = {
   ...search,
   ...deletion,
   ...messages,
+  ...rounds,
 };

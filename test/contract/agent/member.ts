@@ -1,6 +1,6 @@
 /**
- * The code under contract. Its action, vote, bid and workflows all play a script that they are sent, so a new clause
- * seldom needs new code here. `python/tests/contract_host.py` is the same in Python.
+ * The code under contract. Its action, vote, bid, answer and workflows all play a script that they are sent, so a new
+ * clause seldom needs new code here. `python/tests/contract_host.py` is the same in Python.
  */
 import assert from 'node:assert/strict';
 import {
@@ -10,12 +10,13 @@ import {
   type HostOptions,
   type Mesh,
   type MeshFlow,
+  majorityVote,
 } from '../../../src/index.ts';
 
 /** A script results in the values of those moves that have one. */
 export type Script = readonly Move[];
 
-/** By agent: the script whose last value is its vote or bid. */
+/** By agent: the script whose last value is its vote, bid or answer. */
 export type Answers = Readonly<Record<string, Script>>;
 
 export type Mechanism = 'sealedBidFirstPrice' | 'sealedBidSecondPrice' | 'english';
@@ -23,6 +24,8 @@ export type Mechanism = 'sealedBidFirstPrice' | 'sealedBidSecondPrice' | 'englis
 type Terms = { readonly id?: string; readonly scope?: 'zone' };
 type Delay = { readonly delayMs?: number };
 type Patience = Terms & { readonly timeoutMs?: number };
+/** With `isEarly`, a round ends as soon as its majority is certain. */
+type Asking = { readonly people?: readonly string[]; readonly deadlineMs?: number; readonly isEarly?: boolean };
 
 export type Move =
   | readonly ['say', value: number | boolean]
@@ -46,6 +49,8 @@ export type Move =
   | readonly ['arrive', barrier: string, agents: readonly string[], terms?: Patience]
   | readonly ['propose', rule: 'majority' | 'unanimous', answers: Answers, terms?: Terms]
   | readonly ['auction', mechanism: Mechanism, answers: Answers, terms?: Terms]
+  /** Results in the value of each participant that has answered, and the state of each other. */
+  | readonly ['ask', answers: Answers, terms?: Asking]
   | readonly ['find', team: string, terms?: Terms]
   | readonly ['total']
   | Change;
@@ -146,6 +151,8 @@ async function make(player: Player, move: Move): Promise<unknown> {
       const { winner, price } = await flow.auction('lot', options as Parameters<MeshFlow['auction']>[1]);
       return { winner: winner?.agent, price };
     }
+    case 'ask':
+      return ask(flow, move[1], move[2]);
     case 'find':
       return (await flow.find({ custom: { team: move[1] } }, move[2])).map(({ id }) => id);
     case 'total':
@@ -153,6 +160,17 @@ async function make(player: Player, move: Move): Promise<unknown> {
     default:
       return change(player, move);
   }
+}
+
+async function ask(
+  flow: MeshFlow,
+  question: Answers,
+  { people = [], deadlineMs, isEarly }: Asking = {},
+): Promise<unknown[]> {
+  const participants = [...Object.keys(question), ...people.map((subject) => ({ subject }))];
+  const until = isEarly ? majorityVote() : undefined;
+  const { answers } = await flow.ask('play', { participants, question, deadlineMs, until });
+  return answers.map((one) => (one.state === 'answered' ? one.value : one.state));
 }
 
 async function change(player: Player, move: Change): Promise<unknown> {
@@ -207,6 +225,7 @@ export const member = (name: string, options: Omit<HostOptions, 'replace'> & { r
         alarms: (await alarms.list()).map((alarm) => alarm.name),
       }),
     },
+    answers: { play: (context, answers: Answers) => answer<unknown>(context, answers) },
     vote: (context, answers: Answers) => answer<boolean>(context, answers),
     bid: (context, answers: Answers) => answer<number | undefined>(context, answers),
   });

@@ -105,6 +105,11 @@ class Agent {
     return this.#onlyRun('.act');
   }
 
+  /** Resolves with the run of the agent's only answer, once it has been asked. */
+  answer(): Promise<Run> {
+    return this.#onlyRun('.answers.');
+  }
+
   async #onlyRun(ofMethod: string): Promise<Run> {
     const list = async (): Promise<readonly WorkflowStatus[]> => {
       const runs = await this.#stage.ask((mesh) => mesh.workflows.list({ agent: this.id }));

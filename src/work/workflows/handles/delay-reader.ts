@@ -141,7 +141,8 @@ export class DelayReader {
   async #ofRound(id: string, depth: number): Promise<Delay> {
     const { client } = this.#store;
     const round = await findRound(client, { id }, this.#options);
-    if (round === undefined || round.end !== undefined) return undefined;
+    if (round === undefined) return undefined;
+    if (round.end !== undefined) return delays.afterRound(round.name);
     const first = await firstMissing(client, id, maxFollowed, this.#options).catch(ignoring('NOT_FOUND'));
     if (!first?.length) return undefined;
     const missing = first.map(async ({ agent, subject = '', run }) => ({

@@ -108,6 +108,9 @@ export function inRound(
   return delay('round', `${text} ${why}`, { until, run: held.run, needsRepair });
 }
 
+export const afterRound = (name: string): Delay =>
+  delay('round', `Its round '${name}' has ended. The answers are being fetched, and checked by its schema.`);
+
 export const participantAway = (): Delay => delay('home', 'Its home does not answer. It goes on when that is back.');
 
 /** Any member may have written `until`, and the journals of 0.2.0 have none. */

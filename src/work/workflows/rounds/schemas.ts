@@ -65,10 +65,9 @@ export async function misfitOf(jsonSchema: object, answer: unknown): Promise<str
   );
 }
 
-/** JSON Schema describes the form that a value has in JSON, where a date is text and a set is an array. */
+/** JSON Schema describes the form that a value has in JSON, where a date is text and a map is an object. */
 function jsonFormOf(value: unknown): unknown {
   const replace = (_key: string, part: unknown): unknown => {
-    if (part instanceof Set) return [...part];
     if (part instanceof Map) return Object.fromEntries(part);
     return typeof part === 'bigint' ? Number(part) : part;
   };

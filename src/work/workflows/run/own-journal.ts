@@ -46,6 +46,9 @@ const isNotOwner = (error: unknown): boolean => isQuorateError(error) && notOwne
 const isSmall = (entry: Written): boolean => bytesOfEntry(entry) <= maxValueBytes;
 /** Only a result that the code has received already brings its own date. */
 const isEarly = (entry: Written): boolean => 'at' in entry;
+/** The validators may answer a refusal by assigning the run anew, and the steering of a round with its news. */
+const mayAddOthers = (entry: Written): boolean =>
+  entry.kind === 'refused' || (entry.kind === 'round' && (entry.act === 'awaits' || entry.act === 'settles'));
 const endsWell = (entry: Written): boolean =>
   entry.kind === 'continued' || (entry.kind === 'ended' && entry.name === 'done');
 
@@ -284,10 +287,10 @@ export class OwnJournal {
     );
     clock.hear(at, sentAt);
     // Skip the read only if exactly these entries were stored. The validators drop duplicates, may answer a wait
-    // immediately, and may answer a refusal by assigning the run anew.
+    // immediately, and may add entries of their own.
     if (entries.at(-1)?.kind === 'left') return;
-    const isCertain = entries.every(({ kind }) => kind !== 'refused' && (kind !== 'waits' || entries.length === 1));
     const added = entries.filter(isJournaled);
+    const isCertain = entries.every((entry) => !mayAddOthers(entry) && (entry.kind !== 'waits' || added.length === 1));
     if (isCertain && length === from + added.length) {
       const stored = added.map((entry) => entryOf(entry, at, store.self));
       this.learn(from, stored, true);
