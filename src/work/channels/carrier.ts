@@ -4,6 +4,8 @@ import type { Batch, Lane, Mark } from './commands.ts';
 export interface Carrier {
   /** Resolves with the name of a unit's home, which may be the sender's own. Rejects while that cannot be settled. */
   homeOf(unit: string, signal: AbortSignal): Promise<string>;
+  /** Resolves with true if the root confirms that no node has ever hosted the kind of a unit. */
+  isUnknown?(unit: string, signal: AbortSignal): Promise<boolean>;
   /**
    * Resolves with the group that keeps a home, or with undefined if the home was given up. Rejects while that group
    * cannot take messages. `origin` is that of the group which has answered before.

@@ -82,6 +82,8 @@ export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.route'), unit: name, from: home, to: home }),
   /** Gives up messages that are held back. Answers with their number. */
   v.strictObject({ kind: v.literal('channels.discard'), unit: name, from: home }),
+  /** Gives back the overdue calls to a unit whose kind the mesh does not know (`unknown-kinds.ts`). */
+  v.strictObject({ kind: v.literal('channels.return'), unit: name, from: home }),
   /** Takes a batch that begins at the cursor, and answers with the cursor. */
   v.strictObject({ kind: v.literal('channels.deliver'), source, to: home, ...batch.entries }),
   /** Tells the sender the receiver's cursor. It answers like `channels.get` unless it is stale, as does `abandon`. */
@@ -106,6 +108,8 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.held') }),
   /** A page of the messages that are delayed beyond this date. */
   v.strictObject({ kind: v.literal('channels.delayed'), date: whole(), after: v.optional(whole()) }),
+  /** Whether `channels.return` would find a call at this date. */
+  v.strictObject({ kind: v.literal('channels.overdue'), unit: name, date: whole() }),
   v.strictObject({ kind: v.literal('channels.units'), after: v.optional(name) }),
   v.strictObject({ kind: v.literal('channels.losses'), after: v.optional(v.strictTuple([home, lossKind])) }),
 ]);
@@ -147,7 +151,10 @@ export const loss = v.object({
 });
 export type Loss = v.InferOutput<typeof loss>;
 
-/** Why a message comes back to the journal: a home was `forgotten` or `restored` with a gap, or an operator gave it up. */
-export const bounceReasons = ['forgotten', 'restored', 'discarded'] as const;
+/**
+ * Why a message comes back to the journal: a home was `forgotten` or `restored` with a gap, an operator gave it up, or
+ * the kind of its agent is `unknown`.
+ */
+export const bounceReasons = ['forgotten', 'restored', 'discarded', 'unknown'] as const;
 export const bounceSchema = v.strictObject({ reason: v.picklist(bounceReasons), from: home, to: v.optional(home) });
 export type Bounce = v.InferOutput<typeof bounceSchema>;

@@ -5,6 +5,7 @@ import {
   endOfDelay,
   type RowCommandContext,
   type RowContext,
+  type RowReader,
   type Rows,
   shareOf,
   timeOfDate,
@@ -75,9 +76,11 @@ function countHeld(rows: Rows, more: number): void {
   else rows.put(heldCount, [], count, ofGroup);
 }
 
-/** Removes a batch of a unit's oldest parcels from those that are held back, and returns their ids. */
-function takeHeld(rows: Rows, unit: string): number[] {
-  const taken = rows.range(held, [unit]).take(batchSize).toArray();
+/** Returns the rows of a batch of the oldest parcels that are held back for a unit. */
+export const oldestHeld = (rows: RowReader, unit: string) => rows.range(held, [unit]).take(batchSize).toArray();
+
+/** Removes parcels from those that are held back, and returns their ids. */
+export function takeHeld(rows: Rows, unit: string, taken = oldestHeld(rows, unit)): number[] {
   for (const [[, turn]] of taken) {
     rows.delete(held, [unit, turn]);
     rows.delete(heldByAge, [turn]);

@@ -16,6 +16,7 @@ import {
 import { epochOf } from './history.ts';
 import { cursors, heads, held, heldByAge, heldCount, losses, noParcel, parcels, sent } from './rows.ts';
 import { lastPlace } from './sending.ts';
+import { overdueCalls } from './unknown-kinds.ts';
 
 const maxScanned = 1_000;
 
@@ -35,6 +36,8 @@ export function answerTo(query: ChannelQuery, rows: RowReader): Value {
     }
     case 'channels.delayed':
       return pageOfDelayed(rows, query);
+    case 'channels.overdue':
+      return overdueCalls(rows, query.unit, query.date).length > 0;
     case 'channels.units':
       return unitsAfter(rows, query.after).take(pageSize).toArray();
     case 'channels.losses':

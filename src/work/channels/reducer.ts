@@ -36,6 +36,7 @@ import { checkDelay, discard, handOver, post, route } from './posting.ts';
 import { answerTo, stateOf } from './queries.ts';
 import { cursors, heads, losses, mustBeHeld, ofGroup } from './rows.ts';
 import { abandon, acknowledge, beginEpochs, type Kept, open, skip, trim } from './sending.ts';
+import { returnOverdue } from './unknown-kinds.ts';
 
 export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery> {
   readonly name = 'channels';
@@ -65,6 +66,7 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
         // These commands state what another group has said, which the reducer cannot check.
         if (!context.validators.includes(context.client))
           return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
+        if (command.kind === 'channels.return') return done(returnOverdue(context, command));
         return command.kind === 'channels.route' ? route(context, command) : advance(command, context);
     }
   }

@@ -66,10 +66,19 @@ export class Router {
     } catch (error) {
       if (this.oldest?.unit === unit) this.oldest.why = messageOf(error);
       this.#report(error);
+      if (isQuorateError(error, 'NOT_FOUND')) await this.#returnIfUnknown(unit).catch((other) => this.#report(other));
       return false;
     } finally {
       this.#searches -= 1;
     }
+  }
+
+  async #returnIfUnknown(unit: string): Promise<void> {
+    const { store, carrier, signal } = this.#parts;
+    const query = { kind: 'channels.overdue', unit, date: Math.floor(store.clock.wallNow()) };
+    if (accepted(await store.client.query(query, { signal, consistency: 'local' })) !== true) return;
+    if (!(await carrier.isUnknown?.(unit, signal))) return;
+    accepted(await store.client.submit({ kind: 'channels.return', unit, from: store.home }, { signal }));
   }
 
   #report(error: unknown): void {

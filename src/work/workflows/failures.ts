@@ -31,7 +31,7 @@ const deadlockSchema = v.strictObject({ deadlock: v.array(v.string()) });
 const lostLockSchema = v.object({ lostLock: v.string() });
 const lostCalleeSchema = v.object({
   callee: v.string(),
-  state: v.picklist(['cancelled', 'deleted', 'unknown', ...bounceReasons]),
+  state: v.picklist(['cancelled', 'deleted', ...bounceReasons]),
 });
 
 function lostCallee({ callee: id, state }: v.InferOutput<typeof lostCalleeSchema>): QuorateError {

@@ -164,6 +164,10 @@ describe.each(Object.entries(placements))('with %s', (name, placement) => {
     await team.sim.advance(settleMs);
     expect(await team.found()).toEqual([]);
     expect(await team.mesh.agents.kinds()).toEqual([{ kind: 'member', agents: 2 * asking.length, awake: 0 }]);
+    const runsOfGuest = () => team.mesh.workflows.list({ agent: scene(team, 'vote', 'never stored').cy });
+    expect(await runsOfGuest()).toHaveLength(1);
+    await team.mesh.agents.deleteAll('member');
+    expect(await runsOfGuest()).toEqual([]);
   });
 });
 
@@ -181,6 +185,21 @@ describe('a participant of an unknown kind', () => {
     const barrier = await team.mesh.coordination.barrier({ id: barrierOf(idsOf('break')), create: false });
     await barrier.arrive({ as: 'typo/cy' });
     expect(await meeting.result()).toBe('with cy');
+  });
+
+  it('is gone in the round of a home too, unlike one whose hosts are down', async () => {
+    await using team = await office({ ...placements['homes by key'], hosts: [{ home: 'east' }, {}] });
+    const { sim, get } = team;
+    const rare = defineAgent({ name: 'rare', answers: { rate: () => 1 } });
+    sim.nodes[2]?.agents.host(rare);
+    await sim.advance(settleMs);
+    const host = await sim.restart(sim.nodes[2] as Mesh);
+    const ask = (asker: string, other: string) => get(asker).begin.start(['round', [asker, other]]);
+    const patient = await ask('member/east/ada', 'rare/cy');
+    expect(await (await ask('member/east/bo', 'typo/cy')).result({ timeoutMs: 90_000 })).toBe('without cy');
+    await sim.advance(settleMs);
+    host.agents.host(rare);
+    expect(await patient.result()).toBe('with cy');
   });
 
   it('answers a round if its first host starts a little later', async () => {

@@ -210,6 +210,7 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   'channels.dismiss': open,
   // The reducer takes these only from validators.
   'channels.route': open,
+  'channels.return': open,
   'channels.acknowledge': open,
   'channels.abandon': open,
 

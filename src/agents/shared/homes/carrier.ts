@@ -2,12 +2,13 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
-import { parseReply } from '../../../protocols/store/store.ts';
+import { parseReply, unwrap } from '../../../protocols/store/store.ts';
 import type { Carrier, Receiver } from '../../../work/channels/carrier.ts';
 import { accepted, type Lane, mark } from '../../../work/channels/commands.ts';
 import type { Home } from '../../../work/homes/homes.ts';
 import { rootName, zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
+import { backlogSchema } from '../states/commands.ts';
 import { originOf } from './enrolment.ts';
 import type { KnownHomes } from './known-homes.ts';
 
@@ -35,6 +36,15 @@ export class MeshCarrier implements Carrier {
     // The channel to a forgotten home gives its messages back.
     if (homes.ruleOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
     return (await homes.settle(unit, { signal })).name;
+  }
+
+  async isUnknown(unit: string, signal: AbortSignal): Promise<boolean> {
+    const homes = this.#homes;
+    const kind = kindAbove(unit);
+    const stored = unwrap(await homes.root.store.client.query({ kind: 'states.backlog', of: kind }, { signal }));
+    if (parseReply(backlogSchema, stored).description !== undefined) return false;
+    await homes.directory.loadHomes({ signal });
+    return !homes.isDeclared(kind) && !homes.directory.hosts.has(kind);
   }
 
   async reach(name: string, former: string | undefined, signal: AbortSignal): Promise<Receiver | undefined> {

@@ -58,6 +58,7 @@ import {
   pageOfOrphans,
   putHold,
   recordLeaseMs,
+  runsOfAgent,
   validHoldOf,
   withdraw,
   withdrawnFrom,
@@ -457,7 +458,20 @@ function clear({ of, prefix, after }: CommandOf<'clear'>, context: RowCommandCon
   const { found, next } = pageOfSaves(context.rows, prefix, after, pageIds);
   const meant = [...found].filter(([, kept]) => kept.some((save) => exists(save) && save.kind === of));
   for (const [id, kept] of meant) erase(id, kept, context);
-  return done({ deleted: meant.length, next });
+  const mayHaveGuests = context.features.gone && prefix.startsWith(`${of}/`);
+  const stoppedAt = mayHaveGuests ? eraseGuests(prefix, after, next, context) : undefined;
+  return done({ deleted: meant.length, next: stoppedAt ?? next });
+}
+
+/** A sleeping guest has runs, but no record. Returns the id after which to go on, if that comes before `last`. */
+function eraseGuests(prefix: string, after: string | undefined, last: string | undefined, context: RowCommandContext) {
+  let id = after;
+  for (let count = 0; count < pageIds; count++) {
+    id = context.rows.first(runsOfAgent, [], { from: [prefix], after: id === undefined ? undefined : [id] })?.[0][0];
+    if (!id?.startsWith(prefix) || (last !== undefined && id > last)) return undefined;
+    if (!savesOf(context.rows, id).some(exists)) erase(id, [], context);
+  }
+  return id;
 }
 
 /** Describes an agent that exists. Its size is that of its conflicting saves together. */

@@ -88,7 +88,7 @@ export const message = v.variant('kind', [
     caller: name,
     call: runCall,
     /** `deleted` and `unknown` are said of the agent. The rest say why the channels have given up the call or its result. */
-    state: v.picklist(['done', 'failed', 'cancelled', 'deleted', 'unknown', ...bounceReasons]),
+    state: v.picklist(['done', 'failed', 'cancelled', 'deleted', ...bounceReasons]),
     value: v.optional(storedValue),
     subject: v.optional(name),
   }),
