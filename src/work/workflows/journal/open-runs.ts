@@ -27,8 +27,7 @@ export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'j
     const isWanted = only === 'parked' ? parkedUntil !== undefined : only === undefined || !isPaused;
     if (isWanted && run.undoing === undefined && !isDropped(rows, run)) {
       const round = run.sender?.round;
-      // An answer has no place in a queue. It gives up its version when it steps aside.
-      const hasBegun = round === undefined ? token > 0 && !isOutOfQueue(run) : version > 0;
+      const hasBegun = token > 0 && !isOutOfQueue(run);
       runs.push({
         id,
         workflow,

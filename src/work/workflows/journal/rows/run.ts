@@ -302,8 +302,12 @@ export const hasSentInput = ({ sender, continued }: Run): boolean => sender !== 
 /** The question of a round is a message too, but it waits for no other. */
 export const hasInbox = ({ sender, isBeside }: Run): boolean => sender !== undefined && !isBeside;
 
-/** Returns whether an open message waits behind an earlier one of its sender, or has stepped aside. */
-export const isOutOfQueue = (run: Run): boolean => hasInbox(run) && run.place === undefined;
+/**
+ * Returns whether an open message waits behind an earlier one of its sender, or has stepped aside. A question has no
+ * place in a queue, and counts as outside until a host has begun it and so has fixed its version.
+ */
+export const isOutOfQueue = ({ sender, isBeside, version, place }: Run): boolean =>
+  sender !== undefined && (isBeside ? version === 0 : place === undefined);
 
 /** Returns the key of a message's inbox. */
 export const inboxOf = ({ agent, sender }: Run): [agent: string, sender: string] => [
