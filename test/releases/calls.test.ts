@@ -141,3 +141,18 @@ it('a released host leaves a message to an upgraded one, and goes on with plain 
   present.agents.host(counter);
   expect(await run.result()).toBe(12);
 });
+
+it('a released host leaves the question of a round to an upgraded one', async () => {
+  const { host: present, caller: released } = await mixed('present', {
+    coordination: { validators: ['self'], durable: false },
+  });
+  const common = { name: 'judge', actions: { rank: () => 'action' } };
+  const old = released.agents.host(versions.released.defineAgent(common)).get('a');
+  await old.rank();
+  present.workflows.define('asking', async (flow) => (await flow.ask('rank', { participants: ['judge/a'] })).answers);
+  const run = await present.workflows.start('asking', undefined);
+  await expect.poll(() => present.workflows.list({ state: 'stuck' }), { timeout: 30_000 }).toHaveLength(1);
+  expect(await old.rank()).toBe('action');
+  present.agents.host(today.defineAgent({ ...common, answers: { rank: () => 'answer' } }));
+  expect(await run.result()).toMatchObject([{ value: 'answer' }]);
+});
