@@ -1,16 +1,23 @@
 /**
- * Searches among sleeping agents, and votes of sleeping agents, with three validators and two hosts in processes of
- * their own. `npm run bench -- teams [--sleeping 100000] [--finds 200] [--votes 40] [--json]`
- * A quick run: `--sleeping 2000 --finds 50 --votes 5`.
+ * Searches among sleeping agents, and their votes, rounds and allocations, with three validators and two hosts in
+ * processes of their own.
+ * `npm run bench -- teams [--sleeping 100000] [--finds 200] [--votes 40] [--rounds 5] [--json]`
+ * A quick run: `--sleeping 2000 --finds 50 --votes 5 --rounds 1`.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { Hosts, untilAllSleep } from './agents/hosts.ts';
 import { benchArguments, labelOf, perSecond, quantile, report, timed } from './harness.ts';
 import { Group } from './storage/group.ts';
+import { decisionFigures } from './teams/decisions.ts';
 
-const { json, sleeping, finds, votes } = benchArguments({ sleeping: 100_000, finds: 200, votes: 40 });
-if (![sleeping / 100, finds, votes].every((size) => Number.isInteger(size) && size > 0)) {
+const { json, sleeping, finds, votes, rounds } = benchArguments({
+  sleeping: 100_000,
+  finds: 200,
+  votes: 40,
+  rounds: 5,
+});
+if (![sleeping / 100, finds, votes, rounds].every((size) => Number.isInteger(size) && size > 0)) {
   console.error('Each size must be a positive integer, and --sleeping a multiple of 100.');
   process.exit(2);
 }
@@ -47,28 +54,10 @@ async function findMs(filled: number, size: number): Promise<number | null> {
   return quantile(times.slice(finds), 0.5);
 }
 
-async function voteFigures() {
-  const participants = ['ada', 'bob', 'cy', 'dee', 'eve'].map((key) => `voter/${key}`);
-  await Promise.all(participants.map((id) => mesh.call(id, 100, { method: 'allow', ...patience })));
-  const vote = async (): Promise<void> => {
-    const { accepted } = await mesh.coordination.propose({ participants, proposal: 50, rule: 'unanimous' });
-    assert.ok(accepted, 'A voter has not read its state.');
-  };
-  // In turns, so that both meet the same machine.
-  const [voteMs, commitMs]: [number[], number[]] = [[], []];
-  for (let round = 0; round < votes; round++) {
-    await untilAllSleep(mesh, 'voter');
-    for (let commit = 0; commit < 5; commit++)
-      commitMs.push(await timed(() => mesh.coordination.counter('commits').add(1)));
-    voteMs.push(await timed(vote));
-  }
-  return { voteOf5Ms: quantile(voteMs, 0.5), commitP50Ms: quantile(commitMs, 0.5) };
-}
-
 const figures: Record<string, number | null> = { findMsAt10k: null, findMsAt100k: null };
 figures[`findMsAt${labelOf(sleeping / 10)}`] = await findMs(0, sleeping / 10);
 figures[`findMsAt${labelOf(sleeping)}`] = await findMs(sleeping / 10, sleeping);
-Object.assign(figures, await voteFigures());
+Object.assign(figures, await decisionFigures(mesh, votes, rounds));
 await hosts.stop();
 await group[Symbol.asyncDispose]();
 report('teams', figures, json);

@@ -23,7 +23,26 @@ const voter = defineAgent({
     },
   },
   vote: ({ state }, amount: number) => amount <= state.most,
+  answers: { spend: ({ state }, amount: number) => amount <= state.most },
 });
 mesh.agents.host(voter);
+
+/** Scattered between 1 and 101, and the same in each run. */
+const costOf = (worker: number, job: number): number => 1 + (((worker + 3) * (job + 7) * 7_919) % 10_007) / 100;
+
+const worker = defineAgent({
+  name: 'worker',
+  idleMs: 200,
+  state: { earned: 0 },
+  answers: {
+    jobs: ({ key }, jobs: number[]) => ({ prices: jobs.map((job) => costOf(Number(key), job)), capacity: 10 }),
+  },
+  actions: {
+    award({ state }, { price }: Quorate.Award<number>) {
+      state.earned += price;
+    },
+  },
+});
+mesh.agents.host(worker);
 
 process.send?.(mesh.id);
