@@ -33,7 +33,7 @@ import { defineGroup, encodeDefinition } from '../protocols/store/group/definiti
 import { rootName } from '../work/homes/names.ts';
 import { loadCron } from '../work/schedules/calendar.ts';
 import { loadSolver } from '../work/workflows/allocation/solver/solver.ts';
-import { loadJsonSchema } from '../work/workflows/rounds/schemas.ts';
+import { loadJsonValidator } from '../work/workflows/rounds/json-validator.ts';
 import { auditWith } from './audit.ts';
 import {
   maxNodes,
@@ -139,7 +139,7 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
 
 /** Starts a simulation whose options are already checked. @internal */
 export async function startSimulation(options: ResolvedSimulation, extend?: ExtendHost): Promise<SimulatedMesh> {
-  await Promise.all([loadCron(), loadProvider(), loadMigrations(), loadJsonSchema(), loadSolver()]);
+  await Promise.all([loadCron(), loadProvider(), loadMigrations(), loadJsonValidator(), loadSolver()]);
   const simulation = new Simulation(options, extend);
   try {
     await simulation.start();

@@ -76,6 +76,8 @@ export interface MeshFlow extends Flow {
    * @remarks
    * - The round ends when all have responded, at its deadline, or when `until` is certain of its winner. A participant
    *   that fails, is gone or is late does not fail it.
+   * - All answers together may have 64 MiB. Beyond that, it rejects with `PAYLOAD_TOO_LARGE`.
+   * - An action that asks keeps its agent busy, so an answer that calls that agent's actions is late.
    * - It is withdrawn after an abort or a lost `flow.race`, and when this run ends first.
    * - A replay compares only the name. An open round keeps its participants, question and deadline, and one that was
    *   opened without `schema` or `until` may end without them.

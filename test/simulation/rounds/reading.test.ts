@@ -40,6 +40,17 @@ it('a person finds their question, corrects a misfit, and answers or abstains on
   expect([await rounds.get(id), await rounds.get('other'), await rounds.list()]).toEqual([undefined, undefined, []]);
 });
 
+it('a pattern that only the asker can apply does not keep a person from answering', async () => {
+  await using scene = await court();
+  const schema = z.string().regex(/^[\w-.]+$/);
+  const run = await scene.start((flow) => flow.ask('name', { participants: people('ada', 'bo'), schema }));
+  await scene.sim.advance(500);
+  const { id } = await scene.latest();
+  await scene.mesh.rounds.answer(id, 'a-b', { subject: 'ada' });
+  await scene.mesh.rounds.answer(id, '?', { subject: 'bo' });
+  expect(inShort(await run.result())).toEqual(['a-b', 'failed']);
+});
+
 it('nobody is shown an answer before the end, although the rule has seen it', async () => {
   await using scene = await court();
   const { sim, mesh, start, latest } = scene;

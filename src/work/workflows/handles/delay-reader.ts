@@ -41,6 +41,8 @@ type Found = { readonly head: Head; readonly outcome?: Uint8Array | undefined };
 const maxDepth = 4;
 /** A delay names and follows this many of the participants that a round waits for. */
 const maxFollowed = 5;
+/** Each round multiplies the reads, so the participants of a deeper one are only named. */
+const maxRoundDepth = 1;
 
 export class DelayReader {
   readonly #store: ReaderStore;
@@ -148,15 +150,14 @@ export class DelayReader {
     const missing = first.map(async ({ agent, subject = '', run }) => ({
       name: agent ?? subject,
       run,
-      its: run === undefined ? undefined : await this.#ofAnswer(run, depth),
+      its: run === undefined || depth > maxRoundDepth ? undefined : await this.#ofAnswer(run, depth),
     }));
     return delays.inRound(round, await Promise.all(missing));
   }
 
-  /** Each round multiplies the reads, so one that an answer has opened is not followed further. */
   async #ofAnswer(run: string, depth: number): Promise<Delay> {
     try {
-      return await (await this.#readerOf(run)).#ofOther(run, Math.max(depth, maxDepth - 1));
+      return await (await this.#readerOf(run)).#ofOther(run, depth);
     } catch (error) {
       if (!isQuorateError(error)) throw error;
       return delays.participantAway();

@@ -6,7 +6,8 @@
 import * as v from 'valibot';
 import { invalid } from '../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../base/encoding/codec.ts';
-import { isQuorateError, messageOf } from '../../../base/errors.ts';
+import { maxLargeValueBytes, valueBytes } from '../../../base/encoding/value-reference.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../../base/errors.ts';
 import { HostLost } from '../../../base/forwarding.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
@@ -39,6 +40,14 @@ function thresholdOf(rule: AnyRule, answers: readonly RoundAnswer[]): number | u
   if (typeof needed !== 'number' || !(needed >= 0))
     throw invalid(`The rule '${rule.name}' cannot end a round`, { needs: 'must return a number of at least 0' });
   return needed === 0 ? undefined : Math.min(responded + needed, Number.MAX_VALUE);
+}
+
+/** The answers become one value of the journal. This refuses them before they have filled the memory. */
+function checkSize(name: string, seats: readonly SeatView[]): void {
+  const bytes = seats.reduce((sum, { value }) => sum + (value === undefined ? 0 : valueBytes(value)), 0);
+  if (bytes <= maxLargeValueBytes) return;
+  const text = `The answers in the round '${name}' have ${bytes} bytes, and ${maxLargeValueBytes} is the limit. Ask fewer participants at once, or let them answer with a key to their data.`;
+  throw new QuorateError('PAYLOAD_TOO_LARGE', text, { bytes, limit: maxLargeValueBytes });
 }
 
 export class OpenRound implements Attendant {
@@ -155,6 +164,7 @@ export class OpenRound implements Attendant {
     const schema = isChecked && this.#terms.schema;
     const { token, run } = this.#execution;
     const stored = seats ?? (await this.#persist((within) => readSeats(run.store.client, { id, token }, within)));
+    checkSize(this.#terms.name, stored);
     return Promise.all(
       stored.map((seat, index) => {
         if (seat.value === undefined) return { seat, correction: undefined };

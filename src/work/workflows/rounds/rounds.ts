@@ -63,7 +63,8 @@ export interface Rounds {
    * Stores a person's answer. `undefined` abstains. Repeating the same answer is harmless.
    *
    * Rejects with `NOT_FOUND` if no such round asks this person, with `INVALID_ARGUMENT` if the answer does not fit the
-   * round's JSON Schema, and with `CONFLICT` if they have given another answer or the round has ended.
+   * round's JSON Schema, and with `CONFLICT` if they have given another answer or the round has ended. A node in a
+   * browser does not check the JSON Schema, so there a misfit is stored, and counts as `failed`.
    *
    * @example
    * const [round] = await mesh.rounds.list({ subject: 'ada' });

@@ -8,6 +8,7 @@ import { HostLost } from '../../../base/forwarding.ts';
 import { libraryOptions } from '../../../protocols/registry/method-metadata.ts';
 import { decoded } from '../failures.ts';
 import type { Correction } from './answers.ts';
+import { issuesIn } from './json-validator.ts';
 
 const maxIssues = 8;
 const maxIssueLength = 200;
@@ -45,24 +46,10 @@ export function encodeJsonSchema(schema: StandardSchemaV1): Uint8Array | undefin
   return converted && encodeLarge('The schema of a round', jsonFormOf(converted));
 }
 
-let library: Promise<typeof import('@cfworker/json-schema')> | undefined;
-
-/** Few nodes take the answers of people, so the validator is loaded on demand. */
-export const loadJsonSchema = (): NonNullable<typeof library> => (library ??= import('@cfworker/json-schema'));
-
 /** Resolves with the reason why an answer does not fit a JSON Schema, or with undefined if it does. */
 export async function misfitOf(jsonSchema: object, answer: unknown): Promise<string | undefined> {
-  const { Validator } = await loadJsonSchema();
-  const { valid, errors } = new Validator(jsonSchema, '2020-12').validate(jsonFormOf(answer));
-  if (valid) return undefined;
-  // An error that is followed by those of its subschemas only says that these have failed.
-  const causes = errors.filter((one, at) => !errors[at + 1]?.keywordLocation.startsWith(`${one.keywordLocation}/`));
-  return describeIssues(
-    causes.map(({ error, instanceLocation }) => ({
-      message: error.replace(/\.$/, ''),
-      path: decodeURI(instanceLocation).split('/').slice(1),
-    })),
-  );
+  const issues = await issuesIn(jsonFormOf(answer), jsonSchema);
+  return issues.length === 0 ? undefined : describeIssues(issues);
 }
 
 /** JSON Schema describes the form that a value has in JSON, where a date is text and a map is an object. */
