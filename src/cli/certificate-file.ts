@@ -24,17 +24,21 @@ export async function writeCertificate(file: string, certificate: Value): Promis
 }
 
 /**
- * Reads a certificate. Throws `INVALID_ARGUMENT` if the file cannot be read, and `CERTIFICATE_INVALID` if it does not
- * contain a certificate.
+ * Reads a certificate, or the text of an exported round. Throws `INVALID_ARGUMENT` if the file cannot be read, and
+ * `CERTIFICATE_INVALID` if it contains neither.
  */
-export async function readCertificate(file: string, shell: Shell): Promise<Certificate> {
+export async function readCertificate(file: string, shell: Shell): Promise<Certificate | { readonly round: string }> {
   const { certificateFromJson, decodeCertificate } = await import('../certificates.ts');
   const bytes = await readBytes(file, shell);
   // In every encoding of JSON, only a byte order mark, white space and zero bytes come before the brace.
   if (!/^[\s\0\xef\xbb\xbf\xfe\xff]*\{/.test(bytes.toString('latin1', 0, 64))) return decodeCertificate(bytes);
   const text = decodeText(bytes, sourceOf(file));
   const fault = jsonFault(text);
-  if (fault === undefined) return certificateFromJson(JSON.parse(text));
+  if (fault === undefined) {
+    const json: { readonly format?: unknown } = JSON.parse(text);
+    const isRound = typeof json.format === 'string' && json.format.startsWith('quorate/round/');
+    return isRound ? { round: text } : certificateFromJson(json);
+  }
   const message = `The certificate in ${sourceOf(file)} is not valid JSON at line ${fault.line}, column ${fault.column}: ${fault.cause}.`;
   throw new QuorateError('CERTIFICATE_INVALID', message, { reason: 'malformed' });
 }

@@ -1,14 +1,15 @@
-/** `quorate verify`: verifies a certificate file offline, against the validators that the user trusts. */
+/** `quorate verify`: verifies an exported round or a certificate offline, against the mesh that the user trusts. */
 
 import { attempt } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { endOfId, isNodeId } from '../../base/identity/node-id.ts';
-import type { Certificate, CertificateTrust } from '../../certificates.ts';
+import type { Certificate, CertificateTrust, Certified } from '../../certificates.ts';
 import { argument, names, option, text, wholeFrom } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
 import { describeResult } from '../../control/operations/auctions.ts';
 import { describeDecision } from '../../control/operations/proposals.ts';
+import { describeRound } from '../../control/operations/round-text.ts';
 import { readable } from '../../control/shell/readable.ts';
 import { paint, plural } from '../../control/text.ts';
 import type { NodeId } from '../../index.ts';
@@ -17,26 +18,60 @@ import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 
 const input = {
-  file: argument('<file>', "a certificate, from --certificate or encodeCertificate; '-' reads standard input", text),
+  file: argument('<file>', "an exported round, or a certificate; '-' reads standard input", text),
   validators: option('--validators <ids>', 'the node ids that founded the group: id,id,…', names),
   f: option('--f <n>', 'how many of them may be malicious (default: the most that they can tolerate)', wholeFrom(0)),
-  mesh: option('--mesh <name>', 'name of the mesh (default: default)', text, () => 'default'),
+  mesh: option(
+    '--mesh <mesh>',
+    "for a round: the mesh's id; with --validators: its name (default: default)",
+    text,
+    () => 'default',
+  ),
   local: option('--local <id>', 'the node id of a single-process mesh, instead of --validators', text),
 };
 
 export const verify = command({
   name: 'verify',
-  summary: 'check the certificate of a vote or auction, offline',
+  summary: 'check a round, vote or auction, offline',
   input,
   isOffline: true,
   async run({ file, ...trusted }, { terminal, interrupted, json }) {
-    const trust = trustOf(trusted);
-    terminal.out(await prove(await readCertificate(file, { terminal, interrupted }), trust, json));
+    const read = await readCertificate(file, { terminal, interrupted });
+    terminal.out(await ('round' in read ? proveRound(read.round, trusted, json) : prove(read, trustOf(trusted), json)));
     return exitCodes.ok;
   },
 });
 
-function trustOf({ validators = [], f, mesh, local }: Omit<Input<typeof input>, 'file'>): CertificateTrust {
+type Trusted = Omit<Input<typeof input>, 'file'>;
+
+async function proveRound(file: string, { mesh, validators = [], f, local }: Trusted, json: boolean): Promise<string> {
+  if (mesh === 'default' || validators.length > 0 || f !== undefined || local !== undefined) {
+    throw new QuorateError(
+      'INVALID_ARGUMENT',
+      "A round is verified with --mesh ID alone. Get the id from the operators, not from the file: 'quorate status' shows it.",
+    );
+  }
+  const { verifyRound } = await import('../../certificates.ts');
+  const verified = verifyRound(file, { mesh });
+  if (json) return `${toJson(verified)}\n`;
+  const round = readable(verified);
+  const { home, decisions, answers } = round;
+  const place = home === undefined ? '' : `, in the ${home.wasRestored ? 'restored ' : ''}home ${home.name}`;
+  const checks = decisions.map(({ rule, isRecomputed }) =>
+    isRecomputed
+      ? `${paint.green('recomputed')}: ${rule}`
+      : `${paint.yellow('not recomputed')}: ${rule} is not built in, so repeat it with verifyRound`,
+  );
+  const details = describeRound({ ...round, participants: answers, missing: [] }, 'add --json');
+  return [`${genuine(round)}${place}`, ...checks, '', details].join('\n');
+}
+
+function genuine({ signers, epoch }: Pick<Certified, 'signers' | 'epoch'>): string {
+  const names = signers.map(endOfId).join(', ');
+  return `${paint.green('genuine')}, signed by ${plural(signers.length, 'validator')} of epoch ${epoch}: ${names}`;
+}
+
+function trustOf({ validators = [], f, mesh, local }: Trusted): CertificateTrust {
   if ((validators.length === 0) === (local === undefined)) {
     throw new QuorateError(
       'INVALID_ARGUMENT',
@@ -58,9 +93,8 @@ function nodeId(typed: string): NodeId {
 async function prove(certificate: Certificate, trust: CertificateTrust, json: boolean): Promise<string> {
   const { verifyAuction, verifyCertificate, verifyDecision } = await import('../../certificates.ts');
   const { query, statement, signers, epoch } = verifyCertificate(certificate, trust);
-  const signed = `signed by ${plural(signers.length, 'validator')} of epoch ${epoch}: ${signers.map(endOfId).join(', ')}`;
   const say = (facts: object, text: string): string =>
-    json ? `${toJson({ ...facts, signers, epoch })}\n` : `${paint.green('genuine')}, ${signed}\n${text}`;
+    json ? `${toJson({ ...facts, signers, epoch })}\n` : `${genuine({ signers, epoch })}\n${text}`;
   const shown = <T>(value: T): T => (json ? value : readable(value));
   const decision = ifSo(() => shown(verifyDecision(certificate, trust)));
   if (decision !== undefined) {

@@ -17,8 +17,8 @@ import type { Round, RoundDecision, RoundStatus } from './round.ts';
 import { builtInRule } from './rules/built-in.ts';
 
 export interface VerifyRoundOptions {
-  /** The id of the mesh, as `quorate status` shows it. Get it from the operators, never from the file. */
-  readonly mesh: string;
+  /** The `meshId` of `mesh.status()`. Get it from the operators, never from the file. Undefined is refused. */
+  readonly mesh: string | undefined;
 }
 
 export interface VerifiedDecision extends RoundDecision {
