@@ -26,11 +26,13 @@ export async function readRuns(mesh: Mesh, waitOptions: Options): Promise<RunRow
   const list = (options: Options): Promise<readonly Status[]> =>
     mesh.workflows.list({ limit: maxRuns, ...waitOptions, ...options });
   const first = await list({});
-  // One vote may start a run for each of a hundred agents.
+  // One vote may start a run for each of a hundred agents, and one round for thousands.
   const isCrowded = first.length === maxRuns && !first.every(isShown);
-  const newest = isCrowded ? (await list({ limit: maxRead })).filter(isShown).slice(0, maxRuns) : first;
-  const open = first.length < maxRuns ? [] : await list({ open: true });
-  const halted = open.length < maxRuns ? [] : await Promise.all([list({ state: 'stuck' }), list({ state: 'waiting' })]);
+  const more = isCrowded ? await list({ limit: maxRead, skipsAnswers: true }) : first;
+  const newest = more.filter(isShown).slice(0, maxRuns);
+  const open = first.length < maxRuns ? [] : await list({ open: true, skipsAnswers: true });
+  const halted =
+    first.length < maxRuns ? [] : await Promise.all([list({ state: 'stuck' }), list({ state: 'waiting' })]);
   const { onAbsent: _, ...ofOneRun } = waitOptions;
   return rowsOf(mesh, [...newest, ...open, ...halted.flat()].filter(isShown), ofOneRun);
 }

@@ -49,6 +49,7 @@ export const listArguments = v.object({
   agent: v.optional(givenName),
   subject: v.optional(givenName),
   seenBy: v.optional(givenName),
+  skipsAnswers: v.optional(v.boolean('must be true or false')),
   open: v.optional(v.boolean('must be true or false')),
   state: v.optional(v.picklist(states, `must be one of ${states.join(', ')}`)),
   limit: v.optional(wholeFrom(1, 100_000), 100),

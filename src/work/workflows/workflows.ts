@@ -181,6 +181,8 @@ export interface ListRunsOptions extends WaitLimits, AcrossHomes {
   readonly agent?: string | undefined;
   /** Leaves out the runs of all other subjects. @internal */
   readonly seenBy?: string | undefined;
+  /** Leaves out the runs that answer rounds, unless they have failed, and searches only the newest runs. @internal */
+  readonly skipsAnswers?: boolean | undefined;
   /** Lists only the workflows of the root that were started with this `subject`, without their children. */
   readonly subject?: string | undefined;
   /** `true` lists only runs that have not ended, `false` only runs that have. */

@@ -71,6 +71,19 @@ it('shows the awards of an allocation by their lots', async () => {
   expect(out).toMatch(/Not awarded:\n.*\npaint +\w/);
 });
 
+it('keeps a waiting question and a failed answer in the overview, behind a crowd of open answers', async () => {
+  await openJury(mesh, ['judge/busy']);
+  await mesh.workflows.define('release', (flow) => flow.approve('publish')).start(undefined, { id: 'release' });
+  const slow = defineAgent({ name: 'slow', state: {}, answers: { poll: ({ flow }) => flow.sleep(1e6) }, actions: {} });
+  mesh.agents.host(slow);
+  const participants = Array.from({ length: 120 }, (_, key) => `slow/${key}`);
+  await mesh.workflows.define('crowd', (flow) => flow.ask('poll', { participants })).start();
+  await expect.poll(() => mesh.workflows.list({ workflow: 'slow.answers.poll', limit: 200 })).toHaveLength(120);
+  const notable = ['crowd', 'release', 'judge.answers.best draft', 'review'].map((workflow) => ({ workflow }));
+  expect(await mesh.workflows.list({ limit: 4, skipsAnswers: true })).toMatchObject(notable);
+  expect((await readHeld(mesh, new AbortController().signal)).runs).toMatchObject(notable);
+});
+
 it('keeps an old open round in the overview, and the runs of its answers out of it', async () => {
   const { id, run } = await openJury(mesh, ['judge/sure', { subject: 'ada' }]);
   const polls = mesh.workflows.define('polls', async (flow) => {

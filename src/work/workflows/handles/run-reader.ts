@@ -33,6 +33,9 @@ export const isQueued = ({ head, outcome }: Found): boolean =>
 /** The same warning is not repeated until this many others were logged. */
 const maxWarnings = 100;
 
+/** A page passes over up to 500 runs, so these reach beyond the answers of the largest round. */
+const maxSkippingPages = 25;
+
 export class RunReader {
   readonly #store: ReaderStore;
   readonly #warn: (message: string) => void;
@@ -62,23 +65,26 @@ export class RunReader {
   }
 
   async list(wanted: ListRunsOptions & ReadOptions & { limit: number }): Promise<WorkflowStatus[]> {
-    const { workflow, agent, subject, seenBy, open, state, limit, ...options } = wanted;
+    const { workflow, agent, subject, seenBy, skipsAnswers, open, state, limit, ...options } = wanted;
     const query = {
       kind: 'journal.list',
       ...(workflow !== undefined && { workflow }),
       ...(agent !== undefined && { agent }),
       ...(subject !== undefined && { subject }),
       ...(seenBy !== undefined && { seenBy }),
+      ...(skipsAnswers && (await this.#store.client.supports('rounds', options)) && { skipsAnswers }),
       ...(open !== undefined && { open }),
       ...(await this.#details(options)),
       state,
     };
     const found: WorkflowStatus[] = [];
+    let pagesLeft = skipsAnswers ? maxSkippingPages : Number.POSITIVE_INFINITY;
     for await (const { runs } of this.#store.client.pages(query, listSchema, ({ next }) => next, options)) {
       const heads = runs.slice(0, limit - found.length);
       const delays = new DelayReader(this.#store, heads, options);
       found.push(...(await Promise.all(heads.map(async (head) => statusOf(head, await delays.of(head))))));
-      if (found.length === limit) break;
+      pagesLeft -= 1;
+      if (found.length === limit || pagesLeft === 0) break;
     }
     return found;
   }

@@ -406,6 +406,8 @@ export const journalQueries = v.variant('kind', [
     subject: since(7, v.optional(name)),
     /** Leaves out the runs of all other subjects. */
     seenBy: since(8, v.optional(name)),
+    /** Leaves out the runs that answer rounds, unless they have failed. */
+    skipsAnswers: since(9, flag),
     open: v.optional(v.boolean()),
     state: v.optional(v.picklist(states)),
     after: v.optional(whole()),

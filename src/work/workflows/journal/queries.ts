@@ -179,11 +179,12 @@ function pageOfRuns(rows: RowReader, query: Listing): Value {
 
 const matches = (
   run: Run,
-  { open: isOpen, state, workflow = run.workflow, agent = run.agent, subject, seenBy }: Listing,
+  { open: isOpen, state, workflow = run.workflow, agent = run.agent, subject, seenBy, skipsAnswers }: Listing,
 ): boolean =>
   agent === run.agent &&
   (subject === undefined || subject === subjectOf(run)) &&
   (seenBy === undefined || (run.subject ?? seenBy) === seenBy) &&
+  !(skipsAnswers && isAnswer(run) && run.ended !== 'failed') &&
   !run.isForgotten &&
   workflow === run.workflow &&
   isOpen !== (run.ended !== undefined) &&
