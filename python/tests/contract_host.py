@@ -26,6 +26,13 @@ async def call(callee, script):
     return await mesh.agents.get(callee).act(script, idempotency_key=quorate.current().key)
 
 
+async def ask(flow, answers, terms):
+    participants = [*answers, *map(quorate.Subject, terms.get("people", []))]
+    until = quorate.majority_vote() if terms.get("isEarly") else None
+    round = await flow.ask("play", answers, participants=participants, deadline=terms.get("deadline"), until=until)
+    return [one.value if one.state == "answered" else one.state for one in round.answers]
+
+
 async def make(flow, agent, move):
     match move:
         case ["say", value]:
@@ -64,6 +71,8 @@ async def make(flow, agent, move):
                 return permit.token
         case ["arrive", barrier, agents, *terms]:
             return (await flow.arrive(barrier, participants=agents, **in_python(dict(*terms)))).arrived
+        case ["ask", answers, *terms]:
+            return await ask(flow, answers, in_python(dict(*terms)))
         case ["propose", rule, answers, *terms]:
             return (await flow.propose("plan", answers, participants=[*answers], rule=rule, **dict(*terms))).outcome
         case ["auction", mechanism, answers, *terms]:
@@ -117,6 +126,10 @@ class Member(quorate.Agent[State]):
     async def read(self):
         added = await self.lists.get("added").slice()
         return {"total": self.state.total, "added": added, "alarms": [*await self.alarms.list()]}
+
+    @quorate.answers
+    async def play(self, answers: dict):
+        return await self.answer(self.flow, answers)
 
     @quorate.voter
     async def vote(self, flow, answers: dict):

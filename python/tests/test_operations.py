@@ -314,3 +314,26 @@ async def test_taking_part(mesh, name):
     assert await auction.status() == await first(auction.watch())
     assert await auction.bid(12, as_=me) == (await auction.result()).price == 9
     assert (await (await mesh.barrier(name, participants=[me])).arrive(as_=me)).generation == 1
+
+
+@uses("rounds/list rounds/show rounds/answer rounds/abstain rounds/export")
+async def test_rounds(mesh, name):
+    ada, bo = quorate.Subject(f"{name}-ada"), quorate.Subject(f"{name}-bo")
+
+    @mesh.workflow(name)
+    async def poll(flow):
+        await (await flow.ask("lunch", participants=[ada, bo])).decide(quorate.plurality())
+
+    async with mesh.serving():
+        polling = await mesh.workflows.start(name)
+        while not (waiting := await mesh.rounds.list(as_=ada)):
+            await asyncio.sleep(0.02)
+        [round] = waiting
+        assert (round.name, round.run, round.awaited, round.end) == ("lunch", polling.id, 2, None)
+        await mesh.rounds.answer(round.id, "soup", as_=ada)
+        await mesh.rounds.abstain(round.id, as_=bo)
+        await polling.result()
+    status = await mesh.rounds.get(round.id)
+    assert [one.state for one in status.answers] == ["answered", "abstained"]
+    assert [(one.rule, one.outcome["winner"]) for one in status.decisions] == [("plurality", "soup")]
+    assert "soup" in await mesh.rounds.export(round.id)

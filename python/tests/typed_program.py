@@ -77,6 +77,17 @@ async def mistaken_messages(flow: quorate.Flow, texts: list[str]) -> None:
     quorate.send(Account, "ada").top_up(20)  # wrong
 
 
+async def mistaken_rounds(flow: quorate.Flow, texts: list[str]) -> None:
+    round = await flow.ask("price", participants=texts, returns=Credits, until=quorate.plurality(field="left"))
+    assert_type([one.value for one in round.answers if one.state == "answered"], list[Credits])
+    assert_type(await round.decide(quorate.schulze(quorum="50%")), quorate.RuleOutcome)
+    sale = await flow.allocate("jobs", texts, bidders=texts, goal="lowestCost", returns=Credits)
+    assert_type((sale.awards[0].lot, sale.awards[0].result), tuple[str, Credits])
+    print(round.answers[0].value)  # wrong
+    quorate.majority_vote(tie_break="none")  # wrong
+    await flow.allocate("jobs", texts, bidders=texts, goal="cheapest")  # wrong
+
+
 async def mistakes(mesh: quorate.Mesh, texts: list[str]) -> None:
     ada = mesh.agents.get(Account, "ada")
     await ada.top_off(20)  # wrong

@@ -15,6 +15,7 @@ from .breakers import Breaker, BreakerTerms
 from .homes import Homes
 from .locks import Lock
 from .maps import Map
+from .rounds import Rounds
 from .runs import Workflows
 from .schedules import Schedules
 from .settings import RateLimit, Variable, Variables
@@ -38,6 +39,7 @@ class Primitives:
         self._requests = requests
         self.agents = Agents(requests)
         self.workflows = Workflows(requests)
+        self.rounds = Rounds(requests)
         self.streams = Streams(requests)
         self.schedules = Schedules(requests)
         self.homes = Homes(requests)

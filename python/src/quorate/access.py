@@ -41,6 +41,7 @@ class Permissions(TypedDict, total=False):
     documents: Permitted[DataVerb]
     locks: Permitted[Literal["hold", "read", "manage"]]
     rate_limits: Permitted[Literal["use", "read", "manage"]]
+    rounds: Permitted[Literal["answer", "read", "manage"]]
     votes: Permitted[Literal["vote", "read", "manage"]]
     auctions: Permitted[Literal["bid", "read", "manage"]]
     barriers: Permitted[Literal["arrive", "read", "manage"]]

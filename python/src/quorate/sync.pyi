@@ -19,6 +19,7 @@ from .breakers import BreakerStatus, BreakerTerms
 from .handles import P, R
 from .homes import Home
 from .maps import Change, Entry
+from .rounds import RoundStatus, RoundSummary
 from .runs import Input, RunState, RunStatus, Wait
 from .schedules import ScheduleStatus, ScheduleTerms
 from .settings import Choice, ChoiceTerms, Explanation, NumberTerms, VariableInfo, VariableTerms
@@ -185,6 +186,7 @@ class Mesh:
     def subscribe(self, route: str, /, **fields: Any) -> Generator[Any]: ...
     agents: Agents
     workflows: Workflows
+    rounds: Rounds
     streams: Streams
     schedules: Schedules
     homes: Homes
@@ -279,6 +281,20 @@ class Queue(Generic[T]):
 class RateLimit:
     def acquire(self, tokens: int = 1, *, key: str | None = None, timeout: Duration = 60) -> None: ...
     def pause(self, duration: Duration) -> None: ...
+
+class Rounds:
+    def get(self, id: str, of: type[T] | None = None) -> RoundStatus[T]: ...
+    def answer(self, id: str, value: object, *, as_: Subject | None = None) -> None: ...
+    def abstain(self, id: str, *, as_: Subject | None = None) -> None: ...
+    def export(self, id: str) -> str: ...
+    def list(
+        self,
+        *,
+        run: str | None = None,
+        state: Literal["open", "ended"] | None = None,
+        limit: int | None = None,
+        as_: Subject | None = None,
+    ) -> Sequence[RoundSummary]: ...
 
 class Run(Generic[T]):
     id: str

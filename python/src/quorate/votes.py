@@ -93,12 +93,18 @@ def ids_of(participants: Iterable[Participant]) -> list[str]:
     return [id_of(one) for one in participants]
 
 
+def weights_by_id(participants: Iterable[Participant], weights: Mapping[Any, float]) -> dict[str, float]:
+    by_id = {id_of(one): weight for one, weight in weights.items()}
+    if strangers := by_id.keys() - ids_of(participants):
+        raise InvalidArgumentError(f"'{min(strangers)}' has a weight, but is no participant. Add it, or leave it out.")
+    return by_id
+
+
 def vote_fields(proposal: object, terms: VoteTerms) -> dict[str, Any]:
     refuse_unknown("propose", terms, VoteTerms)
-    named, weights = terms["participants"], {id_of(one): weight for one, weight in terms.get("weights", {}).items()}
+    named = terms["participants"]
     ids = ids_of(named)
-    if strangers := weights.keys() - ids:
-        raise InvalidArgumentError(f"'{min(strangers)}' has a weight, but is no participant. Add it, or leave it out.")
+    weights = weights_by_id(ids, terms.get("weights", {}))
     participants = [
         given(agent=id, weight=weights.get(id), zone=one.zone if isinstance(one, FoundAgent) else None)
         for id, one in zip(ids, named, strict=True)

@@ -36,6 +36,7 @@ const fieldsIn =
 export function defineKind(mesh: Mesh, offer: Offer<'kind'>, workers: Workers): Undefine {
   const {
     type: _,
+    answers: _answers,
     votes: _votes,
     bids: _bids,
     name,
@@ -83,6 +84,7 @@ class Instance {
     this.#context = context;
     this.#isDurable =
       offer.access !== undefined ||
+      offer.answers !== undefined ||
       offer.votes ||
       offer.bids ||
       Object.values(offer.methods).some(({ durable }) => durable);
@@ -90,7 +92,7 @@ class Instance {
   }
 
   handler(invitedMethods: InvitedMethods<Flow>) {
-    const { votes, bids } = this.#offer;
+    const { answers: rounds, votes, bids } = this.#offer;
     const invited = (method: string) => (flow: Flow, input: unknown, invitation: object) =>
       this.#run(flow, { method, input, invitation });
     const methods = Object.fromEntries(
@@ -100,9 +102,19 @@ class Instance {
         return [method, durable ? Object.assign(proxy, { [durableCode]: code }) : proxy];
       }),
     );
-    // A language without undefined passes with null.
+    // A language without undefined passes or abstains with null.
     const bid = async (...given: [Flow, unknown, object]) => (await invited('$bid')(...given)) ?? undefined;
-    return { ...methods, ...invitedMethods({ ...(votes && { vote: invited('$vote') }), ...(bids && { bid }) }) };
+    const answer = (name: string) => async (flow: Flow, input: unknown, round: object) =>
+      (await this.#run(flow, { method: `$answers.${name}`, input, round })) ?? undefined;
+    const answers = rounds && Object.fromEntries(rounds.map((name) => [name, answer(name)]));
+    return {
+      ...methods,
+      ...invitedMethods({
+        ...(answers && { answers }),
+        ...(votes && { vote: invited('$vote') }),
+        ...(bids && { bid }),
+      }),
+    };
   }
 
   get #mustMove(): boolean {

@@ -10,7 +10,7 @@ import type { MeshCall } from './messages.ts';
 export type Flow = Parameters<Parameters<Mesh['workflows']['define']>[1]>[0];
 type RunLock = Awaited<ReturnType<Flow['lock']>>;
 /** Resolves with undefined if the client withdraws the wait. */
-type Withdrawable = <T>(call: number, wait: Promise<T>) => Promise<T | undefined>;
+export type Withdrawable = <T>(call: number, wait: Promise<T>) => Promise<T | undefined>;
 
 /** A vote or auction without an id gets one that belongs to its run, and so needs no grant. */
 function needsOf(made: MeshCall, run: string): readonly Need[] {

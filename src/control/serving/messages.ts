@@ -57,9 +57,39 @@ const meshCall = v.variant('type', [
 ]);
 export type MeshCall = v.InferOutput<typeof meshCall>;
 
+export const namedRule = v.object({ name: v.pipe(v.string(), v.maxLength(100)), options: value });
+export type NamedRule = v.InferOutput<typeof namedRule>;
+
+const seat = v.union([
+  v.strictObject({ agent: v.string(), ...unchecked('weight') }),
+  v.strictObject({ subject: v.string(), ...unchecked('weight') }),
+]);
+
 const marks = v.exactOptional(v.pipe(v.string(), v.maxLength(1_024)));
 const flowCall = v.variant('type', [
   ...meshCall.options,
+  v.object({
+    type: v.literal('round'),
+    call,
+    name: v.string(),
+    options: v.strictObject({
+      participants: v.array(seat),
+      schema: v.exactOptional(v.record(v.string(), v.unknown())),
+      until: v.exactOptional(namedRule),
+      ...unchecked('question', 'deadlineMs'),
+    }),
+  }),
+  v.object({
+    type: v.literal('allocate'),
+    call,
+    name: v.string(),
+    options: v.strictObject({
+      bidders: v.array(v.string()),
+      goal: v.any(),
+      award: v.optional(v.string(), 'award'),
+      ...unchecked('lots', 'units', 'reserve', 'deadlineMs', 'awardMs', 'solveMs'),
+    }),
+  }),
   v.object({
     type: v.literal('step'),
     call,

@@ -54,6 +54,8 @@ export const offerSchema = v.variant('type', [
     /** With this, the kind has the rules of `defineAgent`, whose options these are. */
     access: v.exactOptional(v.strictObject(v.entriesFromList(['clients', 'serverOnly', 'sharedCalls'], v.array(name)))),
     retryQueries: v.exactOptional(v.array(name)),
+    /** The names of the rounds that its agents answer. */
+    answers: v.exactOptional(v.array(name)),
     votes: flag,
     bids: flag,
   }),

@@ -9,10 +9,11 @@ import { describeThrown } from '../../base/thrown.ts';
 import { demand } from '../access/guard.ts';
 import { refuseInternal } from '../internal-names.ts';
 import { EagerStep } from './eager-step.ts';
-import { type Flow, MeshCalls } from './mesh-calls.ts';
+import { type Flow, MeshCalls, type Withdrawable } from './mesh-calls.ts';
 import type { FlowCall } from './messages.ts';
 import { needOf } from './offers.ts';
 import { openStep } from './open-steps.ts';
+import { RoundCalls } from './round-calls.ts';
 import { changeSubscription, sendMessage } from './sending.ts';
 import { errorIn, type Scope, type Worker } from './worker.ts';
 
@@ -44,6 +45,7 @@ class RunProxy {
   readonly #worker: Worker;
   readonly #target: Target;
   readonly #meshCalls: MeshCalls;
+  readonly #roundCalls: RoundCalls;
   readonly #id: number;
   readonly #over = Promise.withResolvers<void>();
   /** The resolvers of the turns that the client has yet to send, oldest first. Turns arrive in that order. */
@@ -62,7 +64,9 @@ class RunProxy {
     this.#control = control;
     this.#worker = worker;
     this.#target = target;
-    this.#meshCalls = new MeshCalls(flow, (call, wait) => this.#withdrawable(call, wait));
+    const withdrawable: Withdrawable = (call, wait) => this.#withdrawable(call, wait);
+    this.#meshCalls = new MeshCalls(flow, withdrawable);
+    this.#roundCalls = new RoundCalls(flow, withdrawable, (call, answer) => this.#check(call, answer));
     const { id: run, subject, version, now, token } = flow;
     const { patches, callsAhead: ahead } = control.client;
     const start = {
@@ -78,9 +82,12 @@ class RunProxy {
       ahead,
       inStep: true,
       takesMessages: true,
+      takesRounds: true,
     };
+    const scope = target.scope?.();
     this.#id = worker.begin(target.of, start, {
-      ...target.scope?.(),
+      ...scope,
+      services: { ...scope?.services, ...this.#roundCalls.services },
       onTurn: (calls) => this.#pendingTurns.shift()?.(calls),
       onEnd: (outcome) => this.#end(outcome),
       onLost: () => void control.abandon(),
@@ -224,6 +231,10 @@ class RunProxy {
       }
       case 'message':
         return sendMessage(flow, this.#worker.client, made, (wait) => this.#withdrawable(call, wait));
+      case 'round':
+        return this.#roundCalls.ask(made, this.#worker.client);
+      case 'allocate':
+        return this.#roundCalls.allocate(made, this.#worker.client);
       case 'subscribe':
       case 'unsubscribe':
         return changeSubscription(flow, this.#worker.client, made);
@@ -246,11 +257,24 @@ class RunProxy {
   async #attempt(message: object, { key, token, attempt, signal }: StepContext, eager?: EagerStep): Promise<unknown> {
     const { of, scope } = this.#target;
     using _open = openStep(this.#worker, this.#flow.id, key);
+    return await this.#unlessLost(
+      eager?.adopt(signal) ??
+        this.#worker.invoke(of, { ...message, parent: this.#id, key, token, attempt }, signal, scope?.()),
+    );
+  }
+
+  async #check(call: number, input: unknown): Promise<unknown> {
+    // The client has forgotten a run that is over.
+    if (this.#control.over.aborted) throw new HostLost(false);
+    const message = { type: 'check', parent: this.#id, call, input };
+    return this.#unlessLost(this.#worker.invoke(this.#target.of, message, new AbortController().signal));
+  }
+
+  /** The loss of the client must not be recorded as a failure of its code. So that error waits until the run has left. */
+  async #unlessLost(invocation: Promise<unknown>): Promise<unknown> {
     try {
-      return await (eager?.adopt(signal) ??
-        this.#worker.invoke(of, { ...message, parent: this.#id, key, token, attempt }, signal, scope?.()));
+      return await invocation;
     } catch (error) {
-      // A lost client is no failure of the step. The error waits until the run has left, so that it is not recorded.
       if (error instanceof HostLost) await this.#over.promise;
       throw error;
     }

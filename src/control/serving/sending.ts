@@ -21,23 +21,25 @@ export async function sendMessage(
 ): Promise<unknown> {
   const agent = `${kind}/${key}`;
   refuseInternal({ agent });
-  // A client that may serve a kind can already see and change all of its agents.
-  const isStranger = client !== undefined && !client.may(needOf('kind', kind));
-  if (isStranger) demandAction(client, agent, method);
+  demandMessage(client, agent, method);
   const send: Messaging = Reflect.get(flow, messaging);
   const outcome = send(way, { kind, key, method, message, options });
   if (outcome === undefined || way !== 'flow.call') return outcome;
   try {
     return await withdrawable(outcome);
   } catch (error) {
-    throw isStranger && isQuorateError(error, 'HANDLER_FAILED') ? redacted(error) : error;
+    throw isStranger(client, agent) && isQuorateError(error, 'HANDLER_FAILED') ? redacted(error) : error;
   }
 }
 
+/** A client that may serve a kind can already see and change all of its agents. */
+const isStranger = (client: Principal | undefined, agent: string): boolean =>
+  client?.may(needOf('kind', agent.split('/', 1)[0])) === false;
+
 /** A message may be sent while no host can say what its kind opens to clients, so the grant must name the action. */
-function demandAction(client: Principal, agent: string, method: string): void {
+export function demandMessage(client: Principal | undefined, agent: string, method: string): void {
   const need = { verb: 'call', resource: 'agents', name: agent, part: method, mustBeNamed: true } as const;
-  if (client.may(need)) return;
+  if (!isStranger(client, agent) || client?.may(need)) return;
   const text = `This token allows no message to '${method}' of agent '${agent}'. Ask for a grant with 'serve' on its kind, or with 'call' on the agent and that action in 'methods'. The latter opens no action of 'serverOnly'.`;
   throw notGranted(text, need);
 }

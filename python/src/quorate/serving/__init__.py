@@ -1,26 +1,36 @@
 """Agents, workflows and task workers in Python (docs/guide/python.md). The node keeps all that must last."""
 
-from ._agents import Agent, action, bidder, durable, query, voter
+from ._agents import Agent, action, answers, bidder, durable, query, voter
+from ._allocation import AcceptedAward, Allocation, Award, Bid, UnawardedLot
 from ._defining import agent, worker, workflow
 from ._flow import Approval, Flow
 from ._handles import FlowVariable, RunLock
 from ._link import NonRetryableError
 from ._messages import Recipient, send, subscribe, unsubscribe
+from ._rounds import AskedRound, Round
 from ._serving import Serving
 from ._work import Work, current
 
 __all__ = [
+    "AcceptedAward",
     "Agent",
+    "Allocation",
     "Approval",
+    "AskedRound",
+    "Award",
+    "Bid",
     "Flow",
     "FlowVariable",
     "NonRetryableError",
     "Recipient",
+    "Round",
     "RunLock",
     "Serving",
+    "UnawardedLot",
     "Work",
     "action",
     "agent",
+    "answers",
     "bidder",
     "current",
     "durable",

@@ -4,6 +4,7 @@ import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any, Concatenate, Generic, TypeVar, cast, get_args, get_origin, overload
 
+from .._definition import Code
 from .._fields import T
 from ..errors import NotPermittedError
 from ..handles import Action, P, Query, R, StreamingQuery, TypedMethod
@@ -14,7 +15,8 @@ from ._work import current
 
 Coroutines = TypeVar("Coroutines", bound=Callable[..., Awaitable[Any]])
 
-INVITED = ("$vote", "$bid")
+ANSWERS = "$answers."
+_TWO_ROLES = "A method with @quorate.answers cannot also be an action or a query. Write two methods."
 
 
 class _RunningFlow:
@@ -101,13 +103,41 @@ def action(method: Callable[..., Any]) -> TypedMethod:
     Calls are stored, run one at a time, and go on elsewhere after a crash. So side effects belong in `self.flow.step`,
     and the method itself must not block, even as a plain `def`.
     """
+    _mark_as_action(method)
+    return Action(method)
+
+
+def _mark_as_action(method: Callable[..., Any]) -> None:
     inner = inspect.unwrap(method)
     if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
         raise TypeError(f"{method} cannot yield, because its result is stored. Make it a query, or use self.streams.")
     if list(inspect.signature(method).parameters)[1:2] == ["flow"]:
         raise TypeError(f"{method} gets no flow as a parameter. Use self.flow.")
     vars(method)["_is_action"] = True
-    return Action(method)
+
+
+@overload
+def answers(name: str, /) -> Callable[[Code], Code]: ...
+@overload
+def answers(method: Code, /) -> Code: ...
+def answers(method_or_name: Any, /) -> Any:
+    """Mark a method that answers the rounds of its name, or of another, as in `@quorate.answers("best draft")`.
+
+    It gets the question, and returns its answer, or None to abstain. In an allocation it gets the lots, and returns a
+    `Bid`. If it raises, or the question does not fit its annotations, the round records that it has failed.
+
+    It has `self.flow`, and survives its process as an action does. But it only reads the state, and runs beside the
+    agent's actions. It is cancelled if the round ends without it. Callers cannot reach it.
+    """
+
+    def mark(method: Code) -> Code:
+        if isinstance(method, TypedMethod) or is_durable(method):
+            raise TypeError(_TWO_ROLES)
+        _mark_as_action(method)
+        vars(method)["_answers"] = ANSWERS + (method_or_name if isinstance(method_or_name, str) else method.__name__)
+        return method
+
+    return mark if isinstance(method_or_name, str) else mark(method_or_name)
 
 
 @overload
@@ -147,6 +177,10 @@ def bidder(method: Coroutines) -> Coroutines:
     return method
 
 
+def is_invited(name: str) -> bool:
+    return name.startswith("$")
+
+
 def is_action(method: object) -> bool:
     return hasattr(method, "_is_action")
 
@@ -156,19 +190,22 @@ def is_durable(method: object) -> bool:
 
 
 def methods_of(kind: type, *, only_marked: bool) -> dict[str, Signature]:
-    """A voter has the name `$vote`, and a bidder `$bid`."""
+    """A voter has the name `$vote`, a bidder `$bid`, and a method that answers a round `$answers.NAME`."""
     methods: dict[str, Signature] = {}
     for own_name, member in inspect.getmembers_static(kind):
         if isinstance(member, TypedMethod):
             if own_name.startswith("_") or own_name in vars(Agent):
                 raise TypeError(f"{kind.__name__}.{own_name} has a private or reserved name. Choose another.")
+            if getattr(member._function, "_answers", "").startswith(ANSWERS):
+                raise TypeError(_TWO_ROLES)
             methods[own_name] = Signature(member._function, 1)
         elif inspect.isfunction(member):
             name = getattr(member, "_answers", own_name)
             if name in methods:
-                raise TypeError(f"{kind.__name__} has two methods that {name[1:]}. Keep one.")
-            if name in INVITED or not (only_marked or name.startswith("_") or member is Agent.save):
-                methods[name] = Signature(member, 1 + is_durable(member))
+                job = name.replace(ANSWERS, "answer ").removeprefix("$")
+                raise TypeError(f"{kind.__name__} has two methods that {job}. Keep one.")
+            if is_invited(name) or not (only_marked or name.startswith("_") or member is Agent.save):
+                methods[name] = Signature(member, 1 if is_action(member) else 1 + is_durable(member))
             elif only_marked and is_durable(member):
                 raise TypeError(f"{kind.__name__}.{name} cannot be called. Write @quorate.action, and use self.flow.")
     if only_marked and not methods:

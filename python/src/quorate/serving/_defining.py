@@ -9,7 +9,7 @@ from .._fields import Duration, given, milliseconds, refuse_unknown
 from .._storing import check_storable
 from .._types import convert
 from .._values import ordered
-from ._agents import INVITED, Agent, Coroutines, is_durable, methods_of, require_async, state_type
+from ._agents import ANSWERS, Agent, Coroutines, is_durable, is_invited, methods_of, require_async, state_type
 from ._signature import Signature
 
 
@@ -191,7 +191,7 @@ def define_agent(
         methods={
             key: one.describe() | {"durable": is_durable(one.function)}
             for key, one in methods.items()
-            if key not in INVITED
+            if not is_invited(key)
         },
     )
     has_durable = any(is_durable(one.function) for one in methods.values())
@@ -205,8 +205,9 @@ def define_agent(
     of_kinds = [value for key, value in {**options, **(access or {})}.items() if key not in _OF_ANY_AGENT]
     if has_durable or any(value not in (None, (), []) for value in of_kinds):
         raise TypeError(
-            f"Actions, durable methods, voters, bidders and all options but {', '.join(sorted(_OF_ANY_AGENT))} "
-            f"need an agent for each key. Make '{name}' a subclass of quorate.Agent."
+            "Actions, durable methods, answers, voters, bidders and all options but "
+            f"{', '.join(sorted(_OF_ANY_AGENT))} need an agent for each key. "
+            f"Make '{name}' a subclass of quorate.Agent."
         )
     return Definition(offer, methods, plain_class=kind)
 
@@ -243,6 +244,7 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
         stateVersion=options.get("state_version"),
         publish=_fields_of(first, publish),
         metadata=_fields_of(first, metadata),
+        answers=sorted(name.removeprefix(ANSWERS) for name in definition.methods if name.startswith(ANSWERS)) or None,
         votes="$vote" in definition.methods or None,
         bids="$bid" in definition.methods or None,
     )

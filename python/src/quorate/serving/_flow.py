@@ -2,7 +2,7 @@
 
 import dataclasses
 import warnings
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from contextvars import Context, copy_context
 from datetime import UTC, datetime, timedelta
@@ -11,20 +11,25 @@ from typing import Any, Literal, NoReturn, TypedDict, Unpack, overload
 
 from .._definition import name_of
 from .._fields import Duration, T, given, milliseconds, typed
+from .._records import record
 from .._storing import check_storable
-from .._types import convert
+from .._types import convert, schema_of
 from .._values import Exact, ordered, without_hints
 from ..agents import FoundAgent, found_of
 from ..auctions import AuctionResult, AuctionState, AuctionTerms, auction_fields, result_of, state_of
 from ..barriers import BarrierTerms, Passage, barrier_fields, passage_of
 from ..errors import InvalidArgumentError
 from ..handles import R
-from ..votes import Decision, Proposal, VoteTerms, decision_of, proposal_of, vote_fields
+from ..rounds import seats_of
+from ..rules import RoundRule
+from ..votes import Decision, Participant, Proposal, VoteTerms, decision_of, proposal_of, vote_fields
+from ._allocation import Allocation, AllocationTerms, Lot, allocation_fields, allocation_of
 from ._failures import with_own_classes
 from ._handles import FlowVariable, RunLock, holding
 from ._link import NonRetryableError, log
 from ._marks import marks_of
 from ._messages import CallOptions, Recipient, SendOptions
+from ._rounds import AskedRound, Round, round_of
 from ._run import Run
 from ._signature import result_type
 from ._work import Work, invoke
@@ -81,6 +86,11 @@ class Flow:
         if invitation is None:
             return None
         return proposal_of(invitation, None) if self._run.start["method"] == "$vote" else state_of(invitation, None)
+
+    @property
+    def round(self) -> AskedRound | None:
+        """The round that a method with `answers` is answering."""
+        return record(AskedRound, self._run.start.get("round"))
 
     @property
     def now(self) -> datetime:
@@ -245,6 +255,60 @@ class Flow:
         where = given(capabilities=capability, **criteria)
         options = given(first=first, partial=partial or None, scope=scope)
         return [found_of(one) for one in await self._run.call("find", criteria=where, options=options)[1]]
+
+    async def ask(
+        self,
+        name: str,
+        question: object = None,
+        *,
+        participants: Sequence[Participant],
+        returns: type[T] | None = None,
+        weights: Mapping[Any, float] | None = None,
+        deadline: Duration | None = None,
+        until: RoundRule | None = None,
+    ) -> Round[T]:
+        """Ask agents and people one question, and return all their answers. The grant needs `invite` on each agent.
+
+        Args:
+            name: Picks each agent's method with `answers`.
+            returns: The type of an answer. A participant whose answer does not fit it has "failed".
+            weights: By an agent's id or a `Subject`. Default 1.
+            deadline: Participants that have not answered after this time are "late". Default: a day.
+            until: Ends the round as soon as the missing answers cannot change this built-in rule's winner.
+        """
+        self._run.require_of_node("takesRounds", "flow.ask")
+        if not isinstance(until, RoundRule | None):
+            raise TypeError(f"until takes a built-in rule, such as quorate.majority_vote(), and not {until!r}.")
+        options = given(
+            participants=seats_of(participants, weights or {}),
+            question=question,
+            schema=None if returns is None else schema_of(returns),
+            deadlineMs=milliseconds(deadline),
+            until=until,
+        )
+        number, outcome = self._run.begin_wait("round", name=name, options=options)
+        self._run.answer_types[number] = returns
+        return round_of(await outcome, returns)
+
+    async def allocate(
+        self,
+        name: str,
+        lots: Sequence[Lot] | None = None,
+        *,
+        returns: type[T] | None = None,
+        **terms: Unpack[AllocationTerms],
+    ) -> Allocation[Lot, T]:
+        """Collect a `Bid` from each bidder in the round `name`, and offer each lot to its winner as an `Award`.
+
+        A lot that is declined goes to another bidder. With `units`, the default is one lot: the name. `returns` is the
+        type of the winners' results. The grant needs `invite` on each bidder, and what `call` needs for its action.
+        """
+        self._run.require_of_node("takesRounds", "flow.allocate")
+        if isinstance(lots, str) or not isinstance(lots, Sequence | None):
+            raise TypeError(f"The lots must be a list, and not a {type(lots).__name__}.")
+        listed = None if lots is None else list(lots)
+        outcome = await self._run.wait("allocate", name=name, options=allocation_fields(terms) | given(lots=listed))
+        return allocation_of(outcome, [name] if listed is None else listed, returns)
 
     async def propose(
         self,

@@ -9,7 +9,7 @@ from typing import Any
 
 from .._definition import Definition
 from ..votes import Ballot, ballot_fields
-from ._agents import is_action, save_changes
+from ._agents import is_action, is_invited, save_changes
 from ._flow import Flow
 from ._link import Message
 from ._resources import misplaced_change
@@ -70,7 +70,8 @@ class Instances:
             # With durable methods, each call has a copy of its own.
             if durable or instance.state is None:
                 stored = message.get("state", instance.stored)
-                instance.state = State(message["agent"], stored, definition, is_read_only="invitation" in message)
+                is_read_only = is_invited(message["method"])
+                instance.state = State(message["agent"], stored, definition, is_read_only=is_read_only)
             current()._state = instance.state
             current()._is_query = "access" in definition.offer and not flow
             if instance.agent is None:
@@ -80,7 +81,7 @@ class Instances:
         try:
             return method.bind(message.get("input"), *receiver, *(() if is_action(method.function) else flow))
         except Exception:  # A model's own validator may raise anything.
-            if flow:
+            if flow and "round" not in message:
                 flow[0]._run.refuses_input = True
             raise
 

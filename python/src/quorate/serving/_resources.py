@@ -26,8 +26,8 @@ def own_state() -> State:
 def misplaced_change(state: State, *, in_step: bool) -> NotPermittedError:
     if state.is_read_only:
         return NotPermittedError(
-            f"A voter or bidder of agent '{state.agent}' only reads its state. "
-            "Make the change in a durable method, which the proposer can call with the outcome."
+            f"While it answers, votes or bids, agent '{state.agent}' only reads its state. "
+            "Make the change in an action, which the asker can call with the outcome."
         )
     if in_step:
         return NotPermittedError(

@@ -28,6 +28,7 @@ class Run:
         self.loop.now = start["now"] / 1000
         self.steps: dict[int, tuple[str, Callable[..., Awaitable[Any]]]] = {}
         self.undos: dict[int, tuple[str, Callable[..., Awaitable[Any]]]] = {}
+        self.answer_types: dict[int, object] = {}
         self.marks: dict[int, Marks] = {}
         self._swaps = SwapDetector(self.loop.tasks, start.get("input"))
         self._eager = EagerSteps(link.loop, start["run"])
@@ -96,12 +97,15 @@ class Run:
         self._calls_ahead += 1  # The journal has no such call, so it must not count as retraced.
         await self.call(kind, **fields)[1]
 
-    def messaging(self, label: str, code: Callable[[], Coroutine[Any, Any, Any]]) -> Coroutine[Any, Any, Any]:
-        """Return the coroutine that makes a message or subscription, and remember it for `check_awaited`."""
+    def require_of_node(self, ability: str, label: str) -> None:
         self._require_own_code(label)
-        if not self.start.get("takesMessages"):
+        if not self.start.get(ability):
             text = f"The node is too old for {label}, so nothing was sent. Upgrade it to the version of this package."
             raise from_code("WRONG_VERSION", text)
+
+    def messaging(self, label: str, code: Callable[[], Coroutine[Any, Any, Any]]) -> Coroutine[Any, Any, Any]:
+        """Return the coroutine that makes a message or subscription, and remember it for `check_awaited`."""
+        self.require_of_node("takesMessages", label)
         coroutine = code()
         self._messages.append((label, coroutine))
         return coroutine

@@ -13,6 +13,7 @@ from ._flow import Flow
 from ._instances import Instances
 from ._jobs import Jobs, Owner
 from ._link import Link, Message, described, log
+from ._rounds import check_answer
 from ._run import Run
 from ._work import Contained, Work, context_of
 
@@ -69,6 +70,9 @@ class Session:
                 )
             case "step" | "undo":
                 self._step(message, self._runs[message["parent"]])
+            case "check":
+                kind = self._runs[message["parent"]].answer_types[message["call"]]
+                self._begin(message, "The check of an answer", partial(check_answer, kind))
             case "run":
                 run = self._runs[message["id"]] = Run(self._link, message)
                 run.begin(partial(self._instances.run, message, Flow(run)))

@@ -1,0 +1,133 @@
+"""The bids, awards and outcome of `flow.allocate`."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Generic, Literal, Required, TypedDict, TypeVar
+
+from .._fields import Duration, T, given, milliseconds, refuse_unknown, typed
+from ..agents import FoundAgent
+from ..votes import ids_of
+from ._rounds import Round, round_of
+
+if TYPE_CHECKING:
+    import typing_extensions
+
+    Lot = typing_extensions.TypeVar("Lot", default=Any)
+else:
+    Lot = TypeVar("Lot")  # Defaults need Python 3.13.
+
+
+class AllocationTerms(TypedDict, total=False):
+    """Who bids, and what wins.
+
+    Attributes:
+        goal: "lowestCost" awards as many lots as possible, at the lowest total. "highestBid" seeks the highest total.
+        units: How many equal units there are of each lot. Default 1.
+        reserve: The highest cost or the lowest bid that can win: one number for all lots, or one for each.
+        award: The winners' action, which gets an `Award`. It declines by returning False or raising. Default "award".
+        deadline: How long to wait for bids. Default: a day.
+        award_time: How long to wait for a winner's action. After that, its lot is "unknown". Default: no limit.
+        solve_time: How long the solver may work on one plan. Default: a second.
+    """
+
+    bidders: Required[Sequence[str | FoundAgent]]
+    goal: Required[Literal["lowestCost", "highestBid"]]
+    units: int
+    reserve: float | Sequence[float]
+    award: str
+    deadline: Duration
+    award_time: Duration
+    solve_time: Duration
+
+
+@dataclass(frozen=True)
+class Bid:
+    """A bidder's answer: either `prices` in the order of the lots, where None passes, or one `price` for every lot.
+
+    The bidder gets at most `capacity` awards, whose prices add up to at most `budget`.
+    """
+
+    prices: Sequence[float | None] | None = None
+    price: float | None = None
+    capacity: int | None = None
+    budget: float | None = None
+
+
+@dataclass(frozen=True)
+class Award(Generic[Lot]):
+    """One unit of a lot, at the price that its winner has bid. `index` is the lot's position, and `round` an id."""
+
+    lot: Lot
+    index: int
+    unit: int
+    agent: str
+    price: float
+    round: str
+
+
+@dataclass(frozen=True)
+class AcceptedAward(Award[Lot], Generic[Lot, T]):
+    """An award with what the winner's action has returned."""
+
+    result: T
+
+
+@dataclass(frozen=True)
+class UnawardedLot(Generic[Lot]):
+    """A unit that nobody has taken. If `why` is "unknown", `agent` may have, so it was offered to nobody else."""
+
+    lot: Lot
+    index: int
+    unit: int
+    why: Literal["noBid", "reserve", "noRoom", "declined", "unknown"]
+    reason: str
+    agent: str | None
+
+
+@dataclass(frozen=True)
+class Allocation(Generic[Lot, T]):
+    """Each unit is in `awards` or in `unawarded`. `total` is the sum of the prices, and `round` has the bids."""
+
+    awards: list[AcceptedAward[Lot, T]]
+    unawarded: list[UnawardedLot[Lot]]
+    total: float
+    declined: int
+    optimal: bool
+    reason: str
+    round: Round[Bid]
+
+
+def allocation_fields(terms: AllocationTerms) -> dict[str, Any]:
+    refuse_unknown("allocate", terms, AllocationTerms)
+    return given(
+        bidders=ids_of(terms["bidders"]),
+        goal=terms["goal"],
+        units=terms.get("units"),
+        reserve=terms.get("reserve"),
+        award=terms.get("award"),
+        deadlineMs=milliseconds(terms.get("deadline")),
+        awardMs=milliseconds(terms.get("award_time")),
+        solveMs=milliseconds(terms.get("solve_time")),
+    )
+
+
+def allocation_of(outcome: Mapping[str, Any], lots: Sequence[Any], of: type[T] | None) -> Allocation[Any, T]:
+    """The lots are the caller's own objects, so they keep their classes."""
+
+    def unit(one: Mapping[str, Any]) -> tuple[Any, int, int]:
+        return lots[one["index"]], one["index"], one["unit"]
+
+    return Allocation(
+        awards=[
+            AcceptedAward(*unit(one), one["agent"], one["price"], one["round"], typed(one.get("result"), of))
+            for one in outcome["awards"]
+        ],
+        unawarded=[
+            UnawardedLot(*unit(one), one["why"], one["reason"], one.get("agent")) for one in outcome["unawarded"]
+        ],
+        total=outcome["total"],
+        declined=outcome["declined"],
+        optimal=outcome["optimal"],
+        reason=outcome["reason"],
+        round=round_of(outcome["round"], Bid),
+    )
