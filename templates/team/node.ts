@@ -6,22 +6,22 @@ import { joinMesh, shutdownSignal } from '../shared/mesh.ts';
 import { chooseModel } from './model.ts';
 import { hostTeam } from './team.ts';
 
-// The team reads the beginning of each file. A proposal holds that text, and has at most 32 KiB.
-const files = process.argv.slice(2).map((path) => ({ path, text: readFileSync(path, 'utf8').slice(0, 4_000) }));
+const paths = process.argv.slice(2);
+const documents = paths.map((path) => readFileSync(path, 'utf8'));
 
 const mesh = await joinMesh();
 console.log(`Dashboard: ${(await serveDashboard(mesh)).url}`);
-const review = await hostTeam(mesh, chooseModel());
+const { review } = await hostTeam(mesh, chooseModel());
 
-for (const { path, text } of files) {
-  const { author, price, temperature, summary, votes, accepted } = await (await review.start(text)).result();
-  console.log(`\n${path}\n  ${author} won the job for ${price}, and wrote at temperature ${temperature.toFixed(2)}:`);
-  console.log(`  ${summary}`);
-  for (const { agent, reason } of votes) console.log(`  ${agent}: ${reason}`);
-  console.log(`  The summary is ${accepted ? 'accepted' : 'rejected'}.`);
-}
-
-if (files.length === 0) {
+if (documents.length > 0) {
+  const { reviews, skipped } = await (await review.start(documents)).result();
+  for (const { index, author, temperature, summary, accepted, reason } of reviews) {
+    console.log(`\n${paths[index]}\n  ${author} won the job, and wrote at temperature ${temperature.toFixed(2)}:`);
+    console.log(`  ${summary}`);
+    console.log(accepted === undefined ? `  ${reason}` : `  The summary is ${accepted ? 'accepted' : 'rejected'}.`);
+  }
+  for (const { index, reason } of skipped) console.log(`\n${paths[index]}\n  ${reason}`);
+} else {
   const shutdown = shutdownSignal(mesh);
   console.log(`Process ${process.pid} hosts the team. Give it documents from another terminal in this folder:
   npm start -- README.md node_modules/quorate/docs/guide/concepts.md`);

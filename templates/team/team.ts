@@ -1,9 +1,11 @@
-// The application. Reviewers bid for the job of summarizing a document, and then vote on the summary.
+// The application. Reviewers bid for documents, each winner writes a summary, and all of them judge it.
 import { generateText, type LanguageModel, wrapLanguageModel } from 'ai';
-import { defineAgent, type FoundAgent, type Mesh, type MeshFlow } from 'quorate';
+import { type Award, defineAgent, type Mesh, type MeshFlow, majorityVote } from 'quorate';
 import { durable, shared } from 'quorate/ai-sdk';
+import { z } from 'zod';
 
 export type Model = Exclude<LanguageModel, string>;
+type Draft = { summary: string; temperature: number };
 
 /** Each reviewer judges a summary by one question. */
 const questions = {
@@ -11,64 +13,74 @@ const questions = {
   bo: 'Does the summary say what the document is about?',
   cy: 'Is the summary easy to understand?',
 };
+const verdict = z.object({ accept: z.boolean(), reason: z.string() });
 
-const reviewerWith = (model: Model) =>
-  defineAgent({
+export const creditsPerHour = 20;
+const creditsOf = ({ spent }: { spent: number }) => creditsPerHour - spent;
+const costOf = (document: string) => Math.ceil(document.length / 50_000);
+
+function reviewerWith(model: Model) {
+  const reviewer = defineAgent({
     name: 'reviewer',
     capabilities: ['review'],
     // List each name that you give to flow.patched. A rollback to this release is then safe.
     patches: [],
     retryQueries: true, // If a process dies, another one answers its queries.
-    state: { question: '', credits: 100 },
-    // The winner pays, so the work goes round. Several wins at once can leave it in debt.
-    bid: ({ state }) => Math.max(0, Math.floor(state.credits / 2)),
-    async vote({ state, flow }, { document, summary }: { document: string; summary: string }) {
-      const prompt = `Document:\n${document}\n\nSummary:\n${summary}\n\n${state.question} Answer yes or no.`;
-      const { text } = await generateText(durable(flow, { model, prompt, temperature: 0, maxOutputTokens: 20 }));
-      return { accept: /^\W*yes/i.test(text), reason: text };
+    state: { question: '', spent: 0 },
+    queries: { credits: ({ state }) => creditsOf(state) },
+    // These only read the state, so a reviewer answers even while it writes.
+    answers: {
+      summaries: ({ state }, documents: string[]) => ({ prices: documents.map(costOf), budget: creditsOf(state) }),
+      async verdict({ state, flow }, { document, summary }: { document: string; summary: string }) {
+        const prompt = `Document:\n${document}\n\nSummary:\n${summary}\n\n${state.question} Answer yes or no.`;
+        const { text } = await generateText(durable(flow, { model, prompt, temperature: 0, maxOutputTokens: 20 }));
+        return { accept: /^\W*yes/i.test(text), reason: text };
+      },
     },
     actions: {
       hire({ state }, question: string) {
         state.question = question;
       },
-      async summarize({ state, flow }, job: { document: string; team: readonly FoundAgent[]; price: number }) {
-        const { document, team, price } = job;
-        const variable = flow.variable<number>('temperature');
-        const temperature = await variable.suggest();
+      // If this returns false or throws, the document goes to another reviewer.
+      async award({ state, flow, send, key }, { lot: document, price }: Award): Promise<Draft | false> {
+        if (price > creditsOf(state)) return false; // Other runs have spent them since the bid.
+        const temperature = await flow.variable<number>('temperature').suggest();
         const prompt = `Document:\n${document}\n\nSummarize the document in one sentence.`;
-        const { text: summary } = await generateText(
-          durable(flow, { model, prompt, temperature, maxOutputTokens: 100 }),
-        );
-        const proposal = { document, summary };
-        const { accepted, votes } = await flow.propose('summary', { participants: team, proposal, rule: 'majority' });
-        await variable.report(votes.filter(({ accept }) => accept).length / votes.length, { value: temperature });
-        state.credits -= price;
-        return { summary, temperature, accepted, votes };
+        const { text } = await generateText(durable(flow, { model, prompt, temperature, maxOutputTokens: 100 }));
+        state.spent += price;
+        send(reviewer, key).refill(price, { delayMs: 3_600_000 });
+        return { summary: text, temperature };
       },
-      // Nobody takes other work until all have been paid.
-      async settle({ state, flow }, team: readonly FoundAgent[]) {
-        state.credits += 15;
-        await flow.arrive('settled', { participants: team });
+      refill({ state }, credits: number) {
+        state.spent -= credits;
       },
     },
   });
+  return reviewer;
+}
+
+async function review(flow: MeshFlow, documents: string[]) {
+  const team = await flow.find({ capabilities: 'review' });
+  const { awards, unawarded } = await flow.allocate<string, Draft>('summaries', {
+    bidders: team,
+    lots: documents,
+    goal: 'lowestCost',
+  });
+  const reviews = await flow.map(awards, async ({ lot: document, index, agent, result: { summary, temperature } }) => {
+    const round = await flow.ask('verdict', { participants: team, question: { document, summary }, schema: verdict });
+    // A judge whose model fails counts for neither side, so there may be no winner.
+    const { winner: accepted, reason } = round.decide(majorityVote<boolean>({ field: 'accept', quorum: 2 }));
+    if (accepted !== undefined) await flow.variable('temperature').report(accepted ? 1 : 0, { value: temperature });
+    return { index, author: agent, summary, temperature, accepted, reason };
+  });
+  return { reviews, skipped: unawarded.map(({ index, reason }) => ({ index, reason })) };
+}
 
 export async function hostTeam(mesh: Mesh, provider: Model) {
   // All processes together ask the model at most this often.
   const model = wrapLanguageModel({ model: provider, middleware: shared(mesh, 'model', { perMinute: 120 }) });
   mesh.variables.float('temperature', { min: 0, max: 2, default: 0.7, learn: true });
-  const reviewer = reviewerWith(model);
-  const reviewers = mesh.agents.host(reviewer);
+  const reviewers = mesh.agents.host(reviewerWith(model));
   await Promise.all(Object.entries(questions).map(([key, question]) => reviewers.get(key).hire.start(question)));
-
-  async function review(flow: MeshFlow, document: string) {
-    const team = await flow.find({ capabilities: 'review' });
-    const terms = { bidders: team, resource: 'a summary', mechanism: 'sealedBidSecondPrice', bidMs: 60_000 } as const;
-    const { winner, price = 0 } = await flow.auction('job', terms);
-    if (winner === undefined) throw new Error('No reviewer has bid.');
-    const verdict = await flow.call(reviewer, winner).summarize({ document, team, price });
-    await flow.map(team, (member) => flow.call(reviewer, member).settle(team));
-    return { author: winner.agent, price, ...verdict };
-  }
-  return mesh.workflows.define('review', review, { patches: [] });
+  return { reviewers, review: mesh.workflows.define('review', review, { patches: [] }) };
 }
