@@ -22,7 +22,6 @@ import { kindAbove } from '../../host-rules.ts';
 import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from '../calls.ts';
 import { decoded, notApproved, onlyActionsSend, onlyActionsSubscribe, replaysForever } from '../failures.ts';
 import type { MeshFlow } from '../mesh-flow.ts';
-import { ask } from '../rounds/ask.ts';
 import { builtInRule } from '../rounds/rules/built-in.ts';
 import type { Execution } from '../run/execution.ts';
 import { type Call, hasHome, type Undo } from '../run/tenure.ts';
@@ -30,6 +29,7 @@ import { address, type Naming, recipientOf } from './addressing.ts';
 import { checkAllocate } from './allocate-arguments.ts';
 import { Coordinator } from './coordinating.ts';
 import { flowAllocate } from './flow-allocate.ts';
+import { flowAsk } from './flow-ask.ts';
 import { flowFind } from './flow-find.ts';
 import { flowVariable } from './flow-variable.ts';
 import { Messenger } from './messenger.ts';
@@ -185,7 +185,7 @@ export function flowOver(
     }, true),
     propose: handedOut((name, options) => coordinator().propose(name, options), true),
     auction: handedOut((name, options) => coordinator().auction(name, options), true),
-    ask: handedOut((name, options) => ask(execution, waits(), name, options), true),
+    ask: handedOut((name, options) => flowAsk(execution, waits(), name, options), true),
     [ruleByName]: builtInRule,
     [coordinating]: coordinator,
     call: (...naming: Naming) => recipientOf<never>(flow, 'flow.call', naming),

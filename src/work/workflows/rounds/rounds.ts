@@ -2,11 +2,11 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { AcrossHomes } from '../../homes/listing-options.ts';
-import type { RoundOutcome, RoundParticipant, RoundRule, RoundStatus } from './round.ts';
+import type { RoundAnswer, RoundOutcome, RoundParticipant, RoundRule, RoundStatus } from './round.ts';
 
 export interface AskRoundOptions<Answer = unknown> {
-  /** Each may be listed once. With an empty list, the round ends at once and has no answers. */
-  readonly participants: readonly RoundParticipant[];
+  /** Each may be listed once, also by its answer in an earlier round. With an empty list, the round ends at once. */
+  readonly participants: readonly (RoundParticipant | RoundAnswer)[];
   /** The second argument of each agent's function in `answers`. It is stored once. */
   readonly question?: unknown;
   /**

@@ -14,19 +14,19 @@ import type { Value } from '../../../base/value.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { kindAbove } from '../../host-rules.ts';
 import { encodeFailure } from '../failures.ts';
-import { resendForever } from '../flow/claims.ts';
-import type { Attendant } from '../flow/waits.ts';
 import { isLargeValue, type Written } from '../journal/commands.ts';
 import type { Participant } from '../journal/rounds/commands.ts';
 import { entriesToOpen } from '../journal/rounds/opening.ts';
 import { type RoundNews, roundNewsSchema, type SeatView } from '../journal/rounds/replies.ts';
+import { type AnyRule, answerOf, type Correction, type EndedRound, seatOf } from '../rounds/answers.ts';
+import { loadSeat, readSeats } from '../rounds/reading.ts';
+import type { RoundAnswer } from '../rounds/round.ts';
+import { correctionOf, encodeJsonSchema } from '../rounds/schemas.ts';
 import type { Execution } from '../run/execution.ts';
 import { markSending } from '../run/spans.ts';
-import { type AnyRule, answerOf, type Correction, type EndedRound, seatOf } from './answers.ts';
-import { loadSeat, readSeats } from './reading.ts';
-import type { RoundAnswer } from './round.ts';
-import { correctionOf, encodeJsonSchema } from './schemas.ts';
-import type { RoundTerms } from './terms.ts';
+import type { RoundTerms } from './ask-arguments.ts';
+import { resendForever } from './claims.ts';
+import type { Attendant } from './waits.ts';
 
 interface CheckedSeat {
   readonly seat: SeatView;

@@ -3,17 +3,17 @@ import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
-import type { Waits } from '../flow/waits.ts';
 import { maxDecisions } from '../journal/rounds/commands.ts';
 import { digestOfValue } from '../journal/rounds/statement.ts';
+import { endedRoundSchema, roundOf } from '../rounds/answers.ts';
+import type { Round, RoundDecision } from '../rounds/round.ts';
+import type { AskRoundOptions } from '../rounds/rounds.ts';
 import type { Execution } from '../run/execution.ts';
-import { endedRoundSchema, roundOf } from './answers.ts';
+import { checkTerms } from './ask-arguments.ts';
 import { OpenRound } from './open-round.ts';
-import type { Round, RoundDecision } from './round.ts';
-import type { AskRoundOptions } from './rounds.ts';
-import { checkTerms } from './terms.ts';
+import type { Waits } from './waits.ts';
 
-export async function ask<Answer>(
+export async function flowAsk<Answer>(
   execution: Execution,
   waits: Waits,
   name: string,

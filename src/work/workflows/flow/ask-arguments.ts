@@ -6,11 +6,11 @@ import { checkCall, custom, invalid } from '../../../base/checks/arguments.ts';
 import { didYouMean } from '../../../base/checks/known-names.ts';
 import { agentIdProblem } from '../../../crdt/registry/record.ts';
 import { encodeInput, givenName, signalArguments } from '../../../protocols/store/store.ts';
-import { timeFrom } from '../flow/waits.ts';
 import { maxParticipants, type Participant } from '../journal/rounds/commands.ts';
 import { agent as agentSchema, maxMethodLength } from '../journal/rows/message.ts';
-import { type AnyRule, ruleSchema } from './answers.ts';
-import type { AskRoundOptions } from './rounds.ts';
+import { type AnyRule, ruleSchema } from '../rounds/answers.ts';
+import type { AskRoundOptions } from '../rounds/rounds.ts';
+import { timeFrom } from './waits.ts';
 
 export interface RoundTerms {
   readonly name: string;
