@@ -93,7 +93,6 @@ export class Group implements AsyncDisposable {
     const flags = ['--expose-gc', ...(semiSpaceMB > 0 ? [`--max-semi-space-size=${semiSpaceMB}`] : [])];
     if (heapGrowthPercent > 0) flags.push(`--heap-growing-percent=${heapGrowthPercent}`);
     const founders: Validator[] = [];
-    for (const name of ['a', 'b', 'c']) founders.push(await Validator.prepare(join(folder, name), flags));
     const newcomer = await Validator.prepare(join(folder, 'd'), flags);
     // Gigabytes must not stay behind after an error or Ctrl-C either.
     process.on('exit', () => {
@@ -104,6 +103,8 @@ export class Group implements AsyncDisposable {
     // The validators run what users install. The sources would cost seconds at each start, and memory.
     await buildPackageIn(folder);
     buildSync({ entryPoints: [join(import.meta.dirname, 'validator.ts')], outdir: folder });
+    // A free port stays free only until some connection takes it, so the ports are chosen after the build.
+    for (const name of ['a', 'b', 'c']) founders.push(await Validator.prepare(join(folder, name), flags));
     await Promise.all(founders.map((one) => one.start(founders)));
     await founders[0]?.ask('commit');
     const mesh = await createMesh({
