@@ -11,7 +11,7 @@ import type { CommandClient, Following } from '../../../protocols/store/store.ts
 import { orphanTopic } from '../../../work/holds.ts';
 import type { AgentRecords } from '../../shared/states/agent-records.ts';
 import type { SleepingKinds } from './kinds.ts';
-import type { MeshWaker, Supervised } from './waker.ts';
+import type { MeshWaker, Supervised, WakeOptions } from './waker.ts';
 
 export interface OrphansParts {
   readonly self: NodeId;
@@ -68,7 +68,8 @@ export class Orphans {
     const isOwn = ownerOf(id, kinds.hosts.staying(this.#kind, home)) === self;
     const isFull = this.#waking.size >= maxWaking;
     if (isOwn && !isFull && !this.#waking.has(id) && !supervised.runs(id)) {
-      void this.#wake(id);
+      // No sender waits for the agent's registry entry, so that may share an envelope with others.
+      void this.#wake(id, { isOrphan: true, takesEntry: true });
       return;
     }
     this.#hasMore ||= isFull;
@@ -95,13 +96,13 @@ export class Orphans {
     if (isEarly && !this.#hasStopped) this.#again.setBy(clock.now() + turnMs);
   }
 
-  async #wake(id: AgentId): Promise<void> {
+  async #wake(id: AgentId, options: WakeOptions = { isOrphan: true }): Promise<void> {
     const { clock, waker } = this.#parts;
     const lastAt = clock.now() + tryMs;
     this.#waking.add(id);
     try {
       const isWanted = (): boolean => !this.#hasStopped && clock.now() < lastAt;
-      await waker.find(id, { refused: undefined, why: undefined, isWanted }, { isOrphan: true });
+      await waker.find(id, { refused: undefined, why: undefined, isWanted }, options);
     } catch (error) {
       // Health reports a missing archive and a conflict of homes, and neither ends soon.
       if (isQuorateError(error, 'ARCHIVE_UNAVAILABLE') || isQuorateError(error, 'CONFLICT'))

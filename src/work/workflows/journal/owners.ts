@@ -221,6 +221,15 @@ export function enqueue(change: Change, run: Run, agent: string, isClaimed = tru
   } else if (isClaimed) advance(change, agent, run);
 }
 
+/** Like `enqueue`, for the question of a round. One command brings many, so the first of an agent needs no `advance`. */
+export function enqueueQuestion(change: Change, run: Run, agent: string): void {
+  if (change.rows.first(ready, [agent]) !== undefined) change.agents.add(agent);
+  else {
+    setDue(agent, payerWith(run), change.context);
+    giveToHolder(change, run, agent, false);
+  }
+}
+
 function giveToHolder({ rows, context, date }: Change, run: Run, agent: string, isClaimed: boolean): void {
   const hold = validHoldOf(rows, agent);
   if (hold === undefined) return;

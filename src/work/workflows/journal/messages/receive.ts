@@ -6,7 +6,7 @@ import type { RowReader } from '../../../../protocols/store/declare.ts';
 import { isOfEndedWork } from '../../../ended-work.ts';
 import { isDeleted } from '../../../gone.ts';
 import { hostsOfKind, kindAbove } from '../../../host-rules.ts';
-import { end, enqueue } from '../owners.ts';
+import { end, enqueue, enqueueQuestion } from '../owners.ts';
 import { forget } from '../retention.ts';
 import { answersPrefix } from '../rows/asked.ts';
 import type { Change } from '../rows/change.ts';
@@ -57,7 +57,7 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
     const value = encodeValue({ notAHostOf: kindAbove(agent) });
     add(rows, run, { kind: 'ended', at: date, node, name: 'failed', value });
     end(change, run);
-  } else if (isQuestion) change.agents.add(agent);
+  } else if (isQuestion) enqueueQuestion(change, run, agent);
   else if (firstInInbox(rows, run) === undefined) {
     joinQueue(change, run);
     enqueue(change, run, agent, false);
