@@ -1,6 +1,7 @@
 /** What a round stores in the homes of its asker and its participants: large values, restores, quotas and subjects. */
 import { createHash } from 'node:crypto';
 import { expect, it, vi } from 'vitest';
+import { z } from 'zod';
 import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { ValuesReducer } from '../../../src/protocols/store/machine/values-reducer.ts';
 import { simulateMesh } from '../../../src/testing.ts';
@@ -28,6 +29,11 @@ const chair = defineAgent({
   name: 'chair',
   home: 'byKey',
   actions: {
+    async quote({ flow }, subjects: string[]) {
+      const participants = subjects.map((subject) => ({ subject }));
+      const round = await flow.ask('quote', { participants, schema: z.string().transform((text) => `${text}!`) });
+      round.decide({ name: 'quotes', decide: (answers) => ({ reason: JSON.stringify(answers) }) });
+    },
     async ask({ flow }, { name, participants, bytes = 1 }: Asked) {
       const { answers } = await flow.ask(name, { participants, question: noise(bytes) });
       return answers.map((one) => (one.state === 'answered' ? one.value : one.state));
@@ -129,4 +135,22 @@ it('erases a round with the subject for which it was asked, and exports no seale
   await root.access.erase('ada');
   expect(await root.rounds.list()).toEqual([]);
   expect(await Array.fromAsync(root.access.export('bob'))).toEqual([]);
+});
+
+it('erases people from the verdict and the decisions of a round', async () => {
+  await using scene = await townAndCourt();
+  const { sim, town } = scene;
+  const subjects = ['ada@x', 'eve@x', 'bob@x'];
+  const run = await town.agents.get(chair, 'town/1').quote.start(subjects);
+  await sim.advance(1_000);
+  const id = (await town.rounds.list())[0]?.id as string;
+  for (const subject of subjects) await town.rounds.answer(id, `from ${subject}`, { subject });
+  await run.result();
+  /** Returns the file, and what its Base64 holds. */
+  const exported = async () =>
+    (await town.rounds.export(id)).replace(/[\w+/-]{12,}/g, (text) => text + Buffer.from(text, 'base64'));
+  expect(await exported()).toContain('from ada@x!');
+  await Promise.all(['ada@x', 'eve@x'].map((subject) => town.access.erase(subject)));
+  expect(await exported()).not.toMatch(/ada@x|eve@x/);
+  expect(await exported()).toContain('from bob@x!');
 });

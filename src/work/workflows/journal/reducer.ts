@@ -46,11 +46,11 @@ import {
   type Written,
 } from './commands.ts';
 import { cancel, cancelChildren, doDeferredWork } from './deferred-work.ts';
+import { deliverLetters, receive } from './delivery.ts';
 import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { invitations } from './invitations.ts';
 import { bounce } from './messages/bounce.ts';
-import { deliverLetters, receive } from './messages/delivery.ts';
 import { releasePrefix } from './messages/post.ts';
 import { releaseSome, sendAtEnd, sendNow, stage } from './messages/send.ts';
 import { askAgain, askAgainPrefix, leaveSome, onAskAgain, unsubscribePrefix } from './messages/subscriptions.ts';

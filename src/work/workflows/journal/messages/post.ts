@@ -1,6 +1,6 @@
 /**
  * Posting a message, and the messages that the end of a run or a wait causes. A change only collects its letters, and
- * delivers them last (`delivery.ts`). So a long chain of cancellations needs no recursion, and is done in portions.
+ * delivers them last (`journal/delivery.ts`). So a long chain of cancellations needs no recursion, and is done in portions.
  *
  * Invariants:
  * - A called run posts one result, however it ends.

@@ -114,7 +114,8 @@ function addSeats({ rows }: Change, draft: RoundHead, { seats }: Pick<Opening, '
 /** Every replay repeats its decisions. A rerun under another id adds none to the rounds of its original. */
 function noteDecision({ rows }: Change, run: Run, { id, value }: Act<'decides'>): void {
   const round = findRound(rows, id);
-  if (round?.ended === undefined || round.asker.roundKey !== run.roundKey || round.decisions === maxDecisions) return;
+  if (round?.ended === undefined || round.asker.roundKey !== run.roundKey) return;
+  if (round.isRedacted || round.decisions === maxDecisions) return;
   const digest = Buffer.from(digestOfStored(value)).toString('base64');
   if (rows.has(decisionDigests, [round.number, 'digest', digest])) return;
   rows.put(decisionDigests, [round.number, 'digest', digest], true, payerOfRound(round));

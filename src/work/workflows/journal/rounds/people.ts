@@ -6,7 +6,20 @@ import { refused } from '../refusals.ts';
 import type { Change } from '../rows/change.ts';
 import type { PersonCommand } from './commands.ts';
 import { respond, responseWith } from './progress.ts';
-import { findRound, saveSeat, seatAt, seatOfPerson, stopAsking } from './rows.ts';
+import {
+  awaitsVerdict,
+  decisionDigests,
+  decisions,
+  findRound,
+  type OpenedRound,
+  payerOfRound,
+  roundValues,
+  saveSeat,
+  seatAt,
+  seatOfPerson,
+  stopAsking,
+} from './rows.ts';
+import { digestOfValue } from './statement.ts';
 import { sweep } from './sweep.ts';
 
 /** Stands for the subject of an erased person. */
@@ -30,18 +43,34 @@ export function answerRound(change: Change, command: PersonCommand & { kind: 'jo
 }
 
 /** Leaves only the weight of a person's seat. An open round stops waiting for them. */
-export function vacateSeat(change: Change, { id, subject }: PersonCommand): Answer {
+export function vacateSeat(
+  change: Change,
+  { id, subject, verdict }: PersonCommand & { kind: 'journal.vacate' },
+): Answer {
   const { rows } = change;
   const round = findRound(rows, id);
   const index = round && rows.get(seatOfPerson, [round.number, 'person', subject]);
-  if (round === undefined || index === undefined) return done();
+  if (round === undefined || index === undefined) return done(true);
   const seat = seatAt(rows, round, index);
+  if (round.ended !== undefined && seat.state === 'answered') {
+    if (awaitsVerdict(rows, round)) return done(false);
+    const stored = rows.get(roundValues, [round.number, 'verdict']);
+    if (verdict?.replaces !== (stored && digestOfValue(stored))) return refused('CONFLICT', { id });
+    if (verdict !== undefined) rows.put(roundValues, [round.number, 'verdict'], verdict.value, payerOfRound(round));
+  }
   const erased = { state: 'gone', why: 'erased' } as const;
   stopAsking(rows, round, seat);
   rows.delete(seatOfPerson, [round.number, 'person', subject]);
   saveSeat(rows, round, index, { subject: nobody, weight: seat.weight, ...erased });
-  // The old chain would let anybody test a guess of the answer.
-  if (round.ended !== undefined) sweep(change, { ...round, cursor: 0, chain: '' });
+  if (round.ended !== undefined) redact(change, round);
   else if (seat.state === 'missing') respond(change, round, index, erased);
-  return done();
+  return done(true);
+}
+
+/** Deletes the decisions, and begins a new chain. The old one would let anybody test a guess of the answer. */
+function redact(change: Change, round: OpenedRound): void {
+  const { rows } = change;
+  for (const [key] of rows.range(decisions, [round.number, 'decision'])) rows.delete(decisions, key);
+  for (const [key] of rows.range(decisionDigests, [round.number, 'digest'])) rows.delete(decisionDigests, key);
+  sweep(change, { ...round, isRedacted: true, decisions: 0, cursor: 0, chain: '' });
 }

@@ -16,6 +16,7 @@ import { type RoundQuery, roundQueries } from './commands.ts';
 import type { RoundSummaryView, RoundView, SeatView } from './replies.ts';
 import {
   askedPeople,
+  awaitsVerdict,
   decisions,
   finalSeat,
   findRound,
@@ -26,7 +27,6 @@ import {
   openRounds,
   participantOf,
   roundHeads,
-  roundOfCall,
   roundValues,
   type Seat,
   seatOfPerson,
@@ -101,17 +101,16 @@ const valuesOf = (rows: RowReader, { number }: OpenedRound): Pick<RoundView, 'qu
   verdict: rows.get(roundValues, [number, 'verdict']),
 });
 
-const isFinal = (rows: RowReader, { asker, terms, ended, cursor, participants }: OpenedRound): boolean =>
-  ended !== undefined &&
-  cursor === participants &&
-  !(terms.isChecked && rows.has(roundOfCall, [asker.number, asker.call]));
+const isFinal = (rows: RowReader, round: OpenedRound): boolean =>
+  round.ended !== undefined && round.cursor === round.participants && !awaitsVerdict(rows, round);
 
 function viewOf(rows: RowReader, round: OpenedRound, { id, subject }: Query<'get'>): Answer {
-  if (subject !== undefined && !rows.has(seatOfPerson, [round.number, 'person', subject]))
-    return refused('NOT_FOUND', { id });
+  const seat = subject === undefined ? undefined : rows.get(seatOfPerson, [round.number, 'person', subject]);
+  if (subject !== undefined && seat === undefined) return refused('NOT_FOUND', { id });
   return done({
     ...summaryOf(round),
     ...valuesOf(rows, round),
+    seat,
     isChecked: round.terms.isChecked,
     isFinal: isFinal(rows, round),
   } satisfies RoundView);

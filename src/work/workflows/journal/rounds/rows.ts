@@ -30,6 +30,8 @@ export interface RoundHead {
   bytes: number;
   decisions: number;
   ended?: { readonly end: NonNullable<RoundNews['end']>; readonly at: number };
+  /** A person was erased after the end. A decision could name or quote them, so the round keeps none. */
+  isRedacted?: true;
   /** The next seat to ask, or after the end, to close (`sweep.ts`). */
   cursor: number;
   /** The hash chain over the closed seats. */
@@ -90,6 +92,9 @@ export function roundAt(rows: RowReader, run: number, call: number): RoundHead |
   const number = rows.get(roundOfCall, [run, call]);
   return number === undefined ? undefined : rows.get(roundHeads, [number]);
 }
+
+export const awaitsVerdict = (rows: RowReader, { asker, terms }: OpenedRound): boolean =>
+  terms.isChecked === true && rows.has(roundOfCall, [asker.number, asker.call]);
 
 /** The asker's run pays for a round. The rows that name a person are that person's share, so that erasure finds them. */
 export const payerOfRound = (round: RoundHead, person?: string): Payer => ({

@@ -1,21 +1,21 @@
 /** Delivers the letters of a change: to a run of this group at once, or else to a channel. */
 
-import { encodeValue } from '../../../../base/encoding/codec.ts';
-import { isSameStored } from '../../../../base/encoding/same-value.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { mustBeHeld, stopAwaiting } from '../../../channels/rows.ts';
-import { runTopic } from '../commands.ts';
-import { cancel, doDeferredWork, newBudget } from '../deferred-work.ts';
-import { isDropped, tellEntry } from '../owners.ts';
-import { receiveAnswer } from '../rounds/progress.ts';
-import type { Change } from '../rows/change.ts';
-import { add, entryAt, watchTimeouts } from '../rows/entries.ts';
-import type { Message, MessageOf } from '../rows/message.ts';
-import { calls, type Letter, part } from '../rows/tables.ts';
-import { receiveInquiry, waive } from './dependents.ts';
-import { forgetCallee } from './post.ts';
-import { type Arrival, receiveCall } from './receive.ts';
-import { deliverOfTopic, needsNoChannel, receiveOfTopic } from './subscribing.ts';
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { isSameStored } from '../../../base/encoding/same-value.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { mustBeHeld, stopAwaiting } from '../../channels/rows.ts';
+import { runTopic } from './commands.ts';
+import { cancel, doDeferredWork, newBudget } from './deferred-work.ts';
+import { receiveInquiry, waive } from './messages/dependents.ts';
+import { forgetCallee } from './messages/post.ts';
+import { type Arrival, receiveCall } from './messages/receive.ts';
+import { deliverOfTopic, needsNoChannel, receiveOfTopic } from './messages/subscribing.ts';
+import { isDropped, tellEntry } from './owners.ts';
+import { receiveAnswer } from './rounds/progress.ts';
+import type { Change } from './rows/change.ts';
+import { add, entryAt, watchTimeouts } from './rows/entries.ts';
+import type { Message, MessageOf } from './rows/message.ts';
+import { calls, type Letter, part } from './rows/tables.ts';
 
 /** A letter may cause further ones. All share one budget, and deadlines do what exceeds it. */
 export function deliverLetters(change: Change): void {
