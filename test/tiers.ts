@@ -52,6 +52,7 @@ export const pinned = {
     'test/contract/agent/contract.test.ts',
     'test/simulation/{agents/{brief,first}-calls,round-trips/actions}.test.ts',
     'test/simulation/{messages/*,round-trips/messages,operations/payments}.test.ts',
+    'test/simulation/{rounds/*,round-trips/rounds,operations/allocations,agents/{allocation,gone}}.test.ts',
     'test/simulation/{seats,operations/year,agents/hand-over}.test.ts',
   ],
 };
@@ -74,7 +75,7 @@ export interface Budget {
 const budgets = {
   quick: { seconds: 60, assumed: Infinity },
   unit: { seconds: 425, assumed: 2 },
-  simulation: { seconds: 510, assumed: 7 },
+  simulation: { seconds: 420, assumed: 7 },
   system: { seconds: 250, assumed: 4 },
 } satisfies Record<string, Budget>;
 
