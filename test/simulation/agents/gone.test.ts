@@ -1,6 +1,6 @@
 /** A participant that is deleted, cancelled or unknown, in each primitive and each placement. */
 import { describe, expect, it } from 'vitest';
-import { defineAgent, type HostOptions, type Mesh, type MeshFlow } from '../../../src/index.ts';
+import { createMesh, defineAgent, type HostOptions, type Mesh, type MeshFlow } from '../../../src/index.ts';
 import { type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
 
 const day = 86_400_000;
@@ -57,20 +57,16 @@ const placements = {
   'four validators': { hosts: [{}, {}, {}], validators: 4 },
 } satisfies Record<string, Placement>;
 
-async function office({ hosts, options, validators = 1 }: Placement) {
-  const logged: string[] = [];
-  const log = (text: string) => void logged.push(text);
-  const logger = { debug() {}, info() {}, warn: log, error: log };
-  const sim = await simulateMesh({ nodes: [{}, ...hosts].map((node) => ({ ...node, logger })), validators });
-  const mesh = sim.nodes[0] as Mesh;
-  /** A `cy` that was hired thinks until it is told to go on. */
-  const think = async ({ flow, id, state }: { flow: MeshFlow; id: string; state: { readonly isHired: boolean } }) => {
-    if (isCy(id) && state.isHired) await flow.event('go');
-    return isCy(id) ? 3 : 1;
-  };
-  const member = defineAgent({
+/** A `cy` that was hired thinks until it is told to go on. */
+const think = async ({ flow, id, state }: { flow: MeshFlow; id: string; state: { readonly isHired: boolean } }) => {
+  if (isCy(id) && state.isHired) await flow.event('go');
+  return isCy(id) ? 3 : 1;
+};
+
+const memberWith = (options?: HostOptions) =>
+  defineAgent({
     name: 'member',
-    ...options?.(sim.nodes.map(({ id }) => id)),
+    ...options,
     idleMs: 2_000,
     state: { isHired: false },
     actions: {
@@ -83,6 +79,14 @@ async function office({ hosts, options, validators = 1 }: Placement) {
     bid: think,
     answers: { rate: think },
   });
+
+async function office({ hosts, options, validators = 1 }: Placement) {
+  const logged: string[] = [];
+  const log = (text: string) => void logged.push(text);
+  const logger = { debug() {}, info() {}, warn: log, error: log };
+  const sim = await simulateMesh({ nodes: [{}, ...hosts].map((node) => ({ ...node, logger })), validators });
+  const mesh = sim.nodes[0] as Mesh;
+  const member = memberWith(options?.(sim.nodes.map(({ id }) => id)));
   for (const host of sim.nodes.slice(1)) host.agents.host(member);
   await sim.advance(8_000);
   const get = (id: string) => mesh.agents.get(member, { id });
@@ -169,6 +173,15 @@ describe.each(Object.entries(placements))('with %s', (name, placement) => {
     await team.mesh.agents.deleteAll('member');
     expect(await runsOfGuest()).toEqual([]);
   });
+});
+
+it('in one process, no primitive waits for a deleted agent', async () => {
+  await using mesh = await createMesh();
+  const members = mesh.agents.host(memberWith());
+  await members.get('cy').hire();
+  await mesh.agents.delete('member/cy');
+  const ends = all.map((primitive) => members.get(primitive).begin([primitive, [`member/${primitive}`, 'member/cy']]));
+  expect(await Promise.all(ends)).toEqual(all.map(() => 'without cy'));
 });
 
 describe('a participant of an unknown kind', () => {
