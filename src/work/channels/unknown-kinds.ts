@@ -1,4 +1,5 @@
 /** A message to a kind without a host is held back. A call with `unlessGone` waits only for a while (`work/gone.ts`). */
+import { fieldOf } from '../../base/thrown-fields.ts';
 import type { RowContext, RowReader } from '../../protocols/store/declare.ts';
 import { unknownGraceMs } from '../gone.ts';
 import type { CommandOf } from './commands.ts';
@@ -11,7 +12,7 @@ export const overdueCalls = (rows: RowReader, unit: string, date: number) =>
   oldestHeld(rows, unit).filter(([[, turn], id]) => {
     const [, since = date] = rows.get(heldByAge, [turn]) ?? [];
     const parcel = rows.get(parcels, [id]);
-    return date - since >= unknownGraceMs && (parcel === undefined || Object(parcel.message).unlessGone === true);
+    return date - since >= unknownGraceMs && (parcel === undefined || fieldOf(parcel.message, 'unlessGone') === true);
   });
 
 /** Returns the number of rows that it has removed. */

@@ -72,6 +72,7 @@ const memberWith = (options?: HostOptions) =>
     actions: {
       hire: ({ state }) => void Object.assign(state, { isHired: true }),
       greet: () => 'hello',
+      meet: ({ flow }, options: Parameters<MeshFlow['arrive']>[1]) => flow.arrive('all', options),
       begin: ({ flow }, [primitive, ids]: [Primitive, string[]]): Promise<unknown> => primitives[primitive](flow, ids),
     },
     queries: { isHired: ({ state }) => state.isHired },
@@ -224,6 +225,18 @@ describe('a participant of an unknown kind', () => {
     );
     expect(await run.result()).toBe('with cy');
   });
+});
+
+it.each(['cluster', 'home'] as const)('a run at a barrier of the %s says who is missing, and why', async (scope) => {
+  await using team = await office(placements['homes by key']);
+  await team.get('member/east/cy').hire();
+  await team.mesh.agents.delete('member/east/cy');
+  const participants = ['member/east/ada', 'member/east/bo', 'member/east/cy', 'typo/di'];
+  const run = await team.get('member/east/ada').meet.start({ participants, scope });
+  await team.sim.advance(settleMs);
+  expect((await run.status()).delay?.message).toBe(
+    "It waits for the barrier 'all'. Missing: member/east/bo, member/east/cy (deleted), typo/di (no known agent has this id).",
+  );
 });
 
 it('a vote that is still open counts the ballot that is cast by hand for a cancelled voter', async () => {

@@ -6,6 +6,7 @@ import { isQuorateError } from '../../../base/errors.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import type { ReadOptions } from '../../../protocols/store/options.ts';
 import { parseReply, type Store } from '../../../protocols/store/store.ts';
+import type { Homes } from '../../homes/homes.ts';
 import type { Deadlocks } from '../deadlocks/deadlocks.ts';
 import { askMs, stored, type WaitGraph } from '../deadlocks/graph.ts';
 import { decoded, failureIn, stuckError } from '../failures.ts';
@@ -15,6 +16,7 @@ import { accepted } from '../journal/refusals.ts';
 import { definedSchema, foundSchema, type Head, versionsSchema } from '../journal/replies.ts';
 import { isApproval } from '../journal/rows/questions.ts';
 import { findRound, firstMissing } from '../rounds/reading.ts';
+import { AbsenteeReader } from './absentees.ts';
 import * as delays from './delays.ts';
 import { loadIfKept } from './journal-pages.ts';
 
@@ -31,6 +33,7 @@ export interface AgentFacts {
 export interface ReaderStore extends Store {
   readonly agents?: AgentFacts;
   readonly deadlocks?: Deadlocks;
+  readonly services?: { readonly homes: Homes };
   readonly storeOfRun?: (id: string, options: ReadOptions) => Promise<ReaderStore>;
 }
 
@@ -50,6 +53,7 @@ export class DelayReader {
   readonly #heads: ReadonlyMap<string, Head>;
   readonly #running: readonly string[];
   readonly #answers = new Map<string, Promise<unknown>>();
+  #absentees: AbsenteeReader | undefined;
   #sharedGraph: WaitGraph | undefined;
 
   /** `heads` are those that the caller has read. */
@@ -137,7 +141,15 @@ export class DelayReader {
   #ofWait(id: string, label: string, awaited: Uint8Array | undefined, depth: number): Promise<Delay> | undefined {
     if (label.startsWith('call ')) return this.#ofCall(id, `${decoded(awaited)}`, depth);
     if (label.startsWith('round ') && awaited !== undefined) return this.#ofRound(`${decoded(awaited)}`, depth);
+    if (label.startsWith('barrier ')) return this.#ofBarrier(id, label);
     return label.startsWith('lock ') ? this.#ofLock(id, label) : undefined;
+  }
+
+  async #ofBarrier(id: string, label: string): Promise<Delay> {
+    const homes = this.#store.services?.homes;
+    this.#absentees ??= homes && new AbsenteeReader(homes, this.#store, { ...this.#options, timeoutMs: askMs });
+    const absentees = await this.#absentees?.of(id, label.slice('barrier '.length));
+    return absentees && delays.atBarrier(label, absentees);
   }
 
   async #ofRound(id: string, depth: number): Promise<Delay> {

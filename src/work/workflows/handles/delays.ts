@@ -8,6 +8,7 @@ import { rootName } from '../../homes/names.ts';
 import { type Deadlock, nameOfRun, type Stored } from '../deadlocks/graph.ts';
 import type { RoundSummaryView } from '../journal/rounds/replies.ts';
 import type { RunDelay } from '../workflows.ts';
+import type { Absentees } from './absentees.ts';
 
 export type Delay = RunDelay & { readonly message: string };
 
@@ -36,6 +37,14 @@ const waitKinds = ['approval', 'lock', 'vote', 'auction', 'barrier', 'round'] as
 export function asking(label: string): Delay {
   const kind = waitKinds.find((one) => label.startsWith(`${one} `)) ?? 'event';
   return delay(kind, `It waits for the ${kind} '${label.slice(kind.length + 1)}'.`);
+}
+
+const whyAbsent = { deleted: 'deleted', unknown: 'no known agent has this id' };
+
+export function atBarrier(label: string, { first, count }: Absentees): Delay {
+  const names = first.map(({ id, why }) => (why === undefined ? id : `${id} (${whyAbsent[why]})`));
+  if (count > first.length) names.push(`${count - first.length} more`);
+  return delay('barrier', `${asking(label).message} Missing: ${names.join(', ')}.`);
 }
 
 const maxNamed = 3;
