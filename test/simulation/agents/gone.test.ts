@@ -279,5 +279,6 @@ it.each([
     expect(await meet(mesh, 'b')).toBe(1);
     sim.crash(host);
     expect([await meet(mesh, 'b'), await run.result()]).toEqual([2, [1, 2]]);
+    expect(team.logged.some((text) => text.includes("'strategy' does not apply"))).toBe(strategy === 'hierarchical');
   },
 );

@@ -137,6 +137,10 @@ export class OrderedBarriers implements Barriers {
     this.#waiting.add(key);
     try {
       const step = stepOfArrival(barrier.id, options.as);
+      if (step !== undefined && barrier.config.strategy === 'hierarchical')
+        this.#store.warn?.(
+          "An arrival within a step goes straight to the validators, so 'strategy' does not apply to it.",
+        );
       const waiter = new BarrierWaiter({
         store: this.#store,
         group: this.#group,
