@@ -5,7 +5,8 @@ import { ValueLoader } from '../../../src/protocols/store/client/value-loader.ts
 import { checkDeploy, simulateMesh } from '../../../src/testing.ts';
 
 type State = { credits: number; notes: string };
-type Answers = Record<string, (context: AnswerContext<State>, question: never) => unknown>;
+// biome-ignore lint/suspicious/noExplicitAny: each test gives its question a type, as a definition does.
+type Answers = Record<string, (context: AnswerContext<State>, question: any) => unknown>;
 
 const judgeWith = (answers: Answers, options: object = {}) =>
   defineAgent({
