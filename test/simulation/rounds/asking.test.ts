@@ -214,6 +214,16 @@ it('each decision is recorded once, also a large one and that of a run which the
   expect(scene.warnings).toContainEqual(expect.stringContaining("rule 'odd' is not recorded"));
 });
 
+it('a step exports the decision that its run has just made', async () => {
+  await using scene = await court({ nodes: 3 });
+  const file = await scene.run(async (flow) => {
+    const round = await flow.ask('verdict', playing({ a: { says: 'b' } }));
+    round.decide(plurality());
+    return flow.step('export', () => scene.mesh.rounds.export(round.id));
+  });
+  expect(JSON.parse(file).decisions).toHaveLength(1);
+});
+
 it('a decision takes no commit, a schema takes one, and neither takes a read', async () => {
   await using scene = await court({ nodes: 3, latency: 1 });
   const costOf = async (schema: z.ZodString | undefined, decides: boolean) => {

@@ -14,7 +14,7 @@ import { decoded } from '../failures.ts';
 import { refusalError } from '../journal/refusals.ts';
 import { parseRoundId } from '../journal/rounds/commands.ts';
 import { type RoundSummaryView, type RoundView, roundsSchema } from '../journal/rounds/replies.ts';
-import { untilStored } from '../run/tenure.ts';
+import { inRun, untilStored } from '../run/tenure.ts';
 import { answersOf, seatOf } from './answers.ts';
 import { exportRound } from './exporting.ts';
 import { findRound, loadSeat, readDecisions, readSeats } from './reading.ts';
@@ -109,9 +109,17 @@ export class HomeRounds implements Rounds {
   async #clientOf(id: string, within: OrderingOptions): Promise<CommandClient | undefined> {
     const run = parseRoundId(id)?.run;
     if (run === undefined) return undefined;
+    await storeOwnDecisions();
     const { client } = (await this.#homes.find(run, within)).store;
     return (await client.supports('rounds', within)) ? client : undefined;
   }
+}
+
+/** Lets a step read what its run has just decided. Any write takes those decisions along, and a repeat is harmless. */
+function storeOwnDecisions(): Promise<void> | undefined {
+  const place = inRun.getStore();
+  const pending = place?.step && place.tenure.state.piggybacked?.next[0];
+  return pending && place?.tenure.write(pending);
 }
 
 function notAsked(id: string, subject: string): QuorateError {
