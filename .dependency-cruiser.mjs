@@ -63,6 +63,7 @@ const orders = {
     ['worker', 'proxies'],
     ['flow'],
     ['handles'],
+    ['round-records'],
     ['run', 'deadlocks'],
     ['failures.ts', 'flow-services.ts'],
     ['journal', 'workflows.ts'],

@@ -24,4 +24,4 @@ export {
   type VerifiedRound,
   type VerifyRoundOptions,
   verifyRound,
-} from './work/workflows/rounds/verifying.ts';
+} from './work/workflows/round-records/verifying.ts';

@@ -52,7 +52,7 @@ import { HoldUps } from '../work/workflows/hold-ups.ts';
 import { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import { defineStandIn } from '../work/workflows/proxies/stand-in.ts';
 import { StandInReconciler } from '../work/workflows/proxies/stand-in-reconciler.ts';
-import { HomeRounds } from '../work/workflows/rounds/home-rounds.ts';
+import { HomeRounds } from '../work/workflows/round-records/home-rounds.ts';
 import type { RunStore } from '../work/workflows/run/tenure.ts';
 import { ShardWork } from '../work/workflows/shard-work.ts';
 import type { MemberParts } from './access/members.ts';

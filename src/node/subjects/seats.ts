@@ -5,7 +5,7 @@ import { encodeLarge } from '../../base/encoding/codec.ts';
 import { unwrap } from '../../protocols/store/store.ts';
 import { roundSchema } from '../../work/workflows/journal/rounds/replies.ts';
 import { digestOfValue } from '../../work/workflows/journal/rounds/statement.ts';
-import type { Correction } from '../../work/workflows/rounds/answers.ts';
+import type { Correction } from '../../work/workflows/round-records/answers.ts';
 import type { Inventory } from './inventory.ts';
 
 /** Returns false while the asker has yet to check the person's answer. */

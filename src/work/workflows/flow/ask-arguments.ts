@@ -8,7 +8,7 @@ import { agentIdProblem } from '../../../crdt/registry/record.ts';
 import { encodeInput, givenName, signalArguments } from '../../../protocols/store/store.ts';
 import { maxParticipants, type Participant } from '../journal/rounds/commands.ts';
 import { agent as agentSchema, maxMethodLength } from '../journal/rows/message.ts';
-import { type AnyRule, ruleSchema } from '../rounds/answers.ts';
+import { type AnyRule, ruleSchema } from '../round-records/answers.ts';
 import type { AskRoundOptions } from '../rounds/rounds.ts';
 import { timeFrom } from './waits.ts';
 

@@ -5,7 +5,7 @@ import { reviveThrown } from '../../../base/thrown.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
 import { maxDecisions } from '../journal/rounds/commands.ts';
 import { digestOfValue } from '../journal/rounds/statement.ts';
-import { endedRoundSchema, roundOf } from '../rounds/answers.ts';
+import { endedRoundSchema, roundOf } from '../round-records/answers.ts';
 import type { Round, RoundDecision } from '../rounds/round.ts';
 import type { AskRoundOptions } from '../rounds/rounds.ts';
 import type { Execution } from '../run/execution.ts';

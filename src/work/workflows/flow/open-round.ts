@@ -10,7 +10,6 @@ import { maxLargeValueBytes, valueBytes } from '../../../base/encoding/value-ref
 import { isQuorateError, messageOf, QuorateError } from '../../../base/errors.ts';
 import { HostLost } from '../../../base/forwarding.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
-import type { Value } from '../../../base/value.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { kindAbove } from '../../host-rules.ts';
 import { encodeFailure } from '../failures.ts';
@@ -18,10 +17,10 @@ import { isLargeValue, type Written } from '../journal/commands.ts';
 import type { Participant } from '../journal/rounds/commands.ts';
 import { entriesToOpen } from '../journal/rounds/opening.ts';
 import { type RoundNews, roundNewsSchema, type SeatView } from '../journal/rounds/replies.ts';
-import { type AnyRule, answerOf, type Correction, type EndedRound, seatOf } from '../rounds/answers.ts';
-import { loadSeat, readSeats } from '../rounds/reading.ts';
+import { type AnyRule, answerOf, type Correction, type EndedRound, seatOf } from '../round-records/answers.ts';
+import { loadSeat, readSeats } from '../round-records/reading.ts';
+import { correctionOf, encodeJsonSchema } from '../round-records/schemas.ts';
 import type { RoundAnswer } from '../rounds/round.ts';
-import { correctionOf, encodeJsonSchema } from '../rounds/schemas.ts';
 import type { Execution } from '../run/execution.ts';
 import { markSending } from '../run/spans.ts';
 import type { RoundTerms } from './ask-arguments.ts';
@@ -78,7 +77,7 @@ export class OpenRound implements Attendant {
     else void resumed.then(write);
   }
 
-  onNote(call: number, note: Value): void {
+  onNote(call: number, note: unknown): void {
     // The owner writes notes too, for patches and for the marks of a client.
     if (!v.is(roundNewsSchema, note)) return;
     const execution = this.#execution;

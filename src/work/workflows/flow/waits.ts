@@ -46,7 +46,7 @@ interface Signal {
 /** Stores a wait that needs its owner while it is open, as that of a round does. */
 export interface Attendant {
   open(call: number): void;
-  onNote(call: number, note: Value): void;
+  onNote(call: number, note: unknown): void;
 }
 
 export interface WaitSpec extends Pick<Call, 'errorOf'> {

@@ -15,7 +15,7 @@ import { maxActivities } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { definedSchema, foundSchema, type Head, versionsSchema } from '../journal/replies.ts';
 import { isApproval } from '../journal/rows/questions.ts';
-import { findRound, firstMissing } from '../rounds/reading.ts';
+import { findRound, firstMissing } from '../round-records/reading.ts';
 import { AbsenteeReader } from './absentees.ts';
 import * as delays from './delays.ts';
 import { loadIfKept } from './journal-pages.ts';

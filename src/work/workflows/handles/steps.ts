@@ -7,7 +7,7 @@ import type { CommandClient } from '../../../protocols/store/store.ts';
 import { orderingOptions } from '../../../protocols/store/store.ts';
 import { decoded, failureOf } from '../failures.ts';
 import { type Entry, isLargeValue } from '../journal/commands.ts';
-import { answersOf, endedRoundSchema } from '../rounds/answers.ts';
+import { answersOf, endedRoundSchema } from '../round-records/answers.ts';
 import type { Shown } from '../run/jobs.ts';
 import type { WorkflowStep } from '../step.ts';
 import { loadIfKept, maxListedBytes, type Page, type ReadPage } from './journal-pages.ts';

@@ -8,7 +8,7 @@ import { verifyRound } from '../../../../src/certificates.ts';
 import { createMesh, defineAgent, type Mesh, plurality, type Round, schulze } from '../../../../src/index.ts';
 import { cut } from '../../../../src/protocols/store/store.ts';
 import { simulateMesh } from '../../../../src/testing.ts';
-import { fileValueOf } from '../../../../src/work/workflows/rounds/file-format.ts';
+import { fileValueOf } from '../../../../src/work/workflows/round-records/file-format.ts';
 
 const refusal = (reason: unknown = expect.any(String)) =>
   expect.objectContaining({ code: 'CERTIFICATE_INVALID', data: { reason } });

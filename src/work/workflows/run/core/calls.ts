@@ -7,7 +7,6 @@
  */
 
 import { hash } from 'node:crypto';
-import type { Value } from '../../../../base/value.ts';
 import type { Entry } from '../../journal/commands.ts';
 import type { Head } from '../../journal/replies.ts';
 
@@ -25,7 +24,7 @@ export interface CallTerms {
   /** The call waits for the action of an agent. */
   readonly hasCallee?: boolean | undefined;
   /** The call acts on the notes that the validators add to its wait. */
-  readonly onNote?: ((number: number, note: Value) => void) | undefined;
+  readonly onNote?: ((number: number, note: unknown) => void) | undefined;
   /** The encoded question of an approval. */
   readonly question?: Uint8Array | undefined;
 }

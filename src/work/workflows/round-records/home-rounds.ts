@@ -14,12 +14,12 @@ import { decoded } from '../failures.ts';
 import { refusalError } from '../journal/refusals.ts';
 import { parseRoundId } from '../journal/rounds/commands.ts';
 import { type RoundSummaryView, type RoundView, roundsSchema } from '../journal/rounds/replies.ts';
+import type { RoundDecision, RoundStatus } from '../rounds/round.ts';
+import type { AnswerRoundOptions, GetRoundOptions, ListRoundsOptions, RoundSummary, Rounds } from '../rounds/rounds.ts';
 import { inRun, untilStored } from '../run/tenure.ts';
 import { answersOf, seatOf } from './answers.ts';
 import { exportRound } from './exporting.ts';
 import { findRound, loadSeat, readDecisions, readSeats } from './reading.ts';
-import type { RoundDecision, RoundStatus } from './round.ts';
-import type { AnswerRoundOptions, GetRoundOptions, ListRoundsOptions, RoundSummary, Rounds } from './rounds.ts';
 import { misfitOf } from './schemas.ts';
 
 const byId = { id: v.string('must be the id of a round'), ...orderingOptions };

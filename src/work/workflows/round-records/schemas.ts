@@ -7,8 +7,8 @@ import { messageOf } from '../../../base/errors.ts';
 import { HostLost } from '../../../base/forwarding.ts';
 import { libraryOptions } from '../../../protocols/registry/method-metadata.ts';
 import { decoded } from '../failures.ts';
+import { issuesIn } from '../rounds/json-validator.ts';
 import type { Correction } from './answers.ts';
-import { issuesIn } from './json-validator.ts';
 
 const maxIssues = 8;
 const maxIssueLength = 200;

@@ -11,10 +11,10 @@ import { unproved, verifyProof } from '../../homes/proof.ts';
 import { decoded } from '../failures.ts';
 import { parseRoundId } from '../journal/rounds/commands.ts';
 import { chainSeat, digestOfValue, roundStatementSchema } from '../journal/rounds/statement.ts';
+import type { Round, RoundDecision, RoundStatus } from '../rounds/round.ts';
+import { builtInRule } from '../rounds/rules/built-in.ts';
 import { roundOf } from './answers.ts';
 import { type FileValue, fileFormat, fileSchema, fileValueOf, plainJson, type RoundFile } from './file-format.ts';
-import type { Round, RoundDecision, RoundStatus } from './round.ts';
-import { builtInRule } from './rules/built-in.ts';
 
 export interface VerifyRoundOptions {
   /** The `meshId` of `mesh.status()`. Get it from the operators, never from the file. Undefined is refused. */

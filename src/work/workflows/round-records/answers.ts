@@ -7,7 +7,7 @@ import { bytes } from '../../../protocols/store/declare.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
 import { decoded, failureOf } from '../failures.ts';
 import { roundNewsSchema, type SeatView } from '../journal/rounds/replies.ts';
-import type { Round, RoundAnswer, RoundDecision, RoundOutcome, RoundRule, RoundSeat } from './round.ts';
+import type { Round, RoundAnswer, RoundDecision, RoundOutcome, RoundRule, RoundSeat } from '../rounds/round.ts';
 
 /** What the asker's schema has made of one answer: it has refused it for a `cause`, or changed it to `value`. */
 const correctionSchema = v.object({ seat: v.number(), cause: v.optional(v.string()), value: v.optional(bytes()) });
