@@ -67,6 +67,8 @@ export interface Addressed {
   readonly tag?: string | undefined;
   /** The call fails instead of creating a deleted agent again. */
   readonly unlessGone?: true;
+  /** The caller acts on a failure too, so nobody may run the called action again. */
+  readonly isFinal?: true;
 }
 
 /** Each `Flow` has its `Address` under this key. */
@@ -80,6 +82,9 @@ export function labelOf(way: 'flow.call' | 'flow.send', { kind, key, method, tag
   const label = `${way === 'flow.call' ? 'call' : 'send'} ${agentInIds(`${kind}/${key}`)}.${method}`;
   return tag === undefined ? label : `${label} (${tag})`;
 }
+
+/** The tag of the calls with which `flow.allocate` offers its lots. */
+export const awardTag = 'lot';
 
 export const tagIn = (label = ''): string | undefined => /^(?:call|send) .+ \((.+)\)$/s.exec(label)?.[1];
 

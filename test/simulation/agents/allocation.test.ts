@@ -149,6 +149,24 @@ test('sends no further awards after it has lost a race', async () => {
   expect((await run.steps()).filter(({ kind }) => kind === 'call')).toMatchObject([{ result: false }]);
 });
 
+test('no rerun awards a lot twice by default', async () => {
+  const bidders = await team({ bid: { price: 1 }, dislikes: [0] }, { bid: { price: 2 } });
+  let isBroken = true;
+  const selling = mesh.workflows.define('selling', async (flow, isUndone: boolean) => {
+    await flow.step('prepare', () => true, isUndone ? { undo: () => true } : {});
+    await flow.allocate('jobs', { bidders, units: 1, goal: 'lowestCost' });
+    await flow.step('report', () => (isBroken ? Promise.reject(new Error('broken')) : true));
+  });
+  const [run, undone] = await Promise.all([selling.start(false), selling.start(true)]);
+  for (const one of [run, undone]) await expect(one.result()).rejects.toThrow('broken');
+  isBroken = false;
+  await (await run.rerun()).result();
+  await expect(undone.rerun()).rejects.toThrow('would send awards again');
+  expect(await agent(bidders[1]!).spent()).toBe(4);
+  const declined = (await run.steps()).find(({ kind }) => kind === 'call')!;
+  await expect(mesh.workflows.get(declined.child!).rerun()).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
+});
+
 test('goes on after a crash, and does not revive a bidder that was deleted after its bid', async () => {
   const slow = { bid: { price: 1 }, takesMs: 60_000, credits: 0 };
   const bidders = await team(slow, { bid: { price: 2 } }, { bid: { price: 3 } });

@@ -4,7 +4,7 @@
  */
 import { hash } from 'node:crypto';
 import { isQuorateError, messageOf, rootCause } from '../../../base/errors.ts';
-import { type Messaging, messaging } from '../../../base/forwarding.ts';
+import { awardTag, type Messaging, messaging } from '../../../base/forwarding.ts';
 import { type Clock, seededRng } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindAbove } from '../../host-rules.ts';
@@ -81,9 +81,9 @@ async function offerInBatches(
 async function callWinner(flow: Flow, { award, awardMs }: Tender<unknown>, message: Award<unknown>): Promise<Reply> {
   const kind = kindAbove(message.agent);
   const key = message.agent.slice(kind.length + 1);
-  const options = { timeoutMs: awardMs };
+  const terms = { options: { timeoutMs: awardMs }, tag: awardTag, unlessGone: true, isFinal: true } as const;
   try {
-    const result = await flow[messaging]('flow.call', { kind, key, method: award, message, options, unlessGone: true });
+    const result = await flow[messaging]('flow.call', { kind, key, method: award, message, ...terms });
     return result === false ? { kind: 'declined' } : { kind: 'accepted', result };
   } catch (error) {
     return { kind: meaningOf(error), cause: messageOf(rootCause(error)) };

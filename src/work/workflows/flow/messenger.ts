@@ -161,7 +161,7 @@ export class Messenger {
     }
   }
 
-  #outgoing(way: Way, { kind, key, method, message, unlessGone }: Addressed, delayMs = 0): Outgoing {
+  #outgoing(way: Way, { kind, key, method, message, unlessGone, isFinal }: Addressed, delayMs = 0): Outgoing {
     const { run } = this.#execution;
     this.#assertMaySend(way);
     const { id: agent } = agentNamed(way, kind, key);
@@ -172,7 +172,7 @@ export class Messenger {
     // A kind of which this node has not heard may have a home.
     const to = homes?.isDeclared(kind) ? homes.known(agent)?.name : undefined;
     const route = { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) };
-    return { agent, method, input, route, ...(unlessGone && { unlessGone }) };
+    return { agent, method, input, route, ...(unlessGone && { unlessGone }), ...(isFinal && { isFinal }) };
   }
 
   /** A delay does not help a call, because the action cannot return before the result. */

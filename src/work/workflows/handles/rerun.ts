@@ -1,6 +1,7 @@
 /** Decides from which step a run is repeated. */
 import { didYouMean } from '../../../base/checks/known-names.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { awardTag, tagIn } from '../../../base/forwarding.ts';
 import { thrownIn } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { abortCode, type StuckReason } from '../failures.ts';
@@ -35,6 +36,8 @@ export class RerunPlan {
   readonly #lastWaits = new Map<string | undefined, number>();
   /** The waits that have taken something which a later step frees. */
   readonly #holdings = new Set<number>();
+  /** The awards of allocations, and whether each has an outcome. One that failed was declined, and is not a fault. */
+  readonly #awards = new Map<number, boolean>();
   #calls = 0;
 
   constructor(head: Head, outcome: Value) {
@@ -52,7 +55,9 @@ export class RerunPlan {
     if (call === undefined || name === undefined) return;
     if (kind === 'done' && tries === undefined && /^(lock|vote|auction) /.test(name)) this.#holdings.add(call);
     this.#name(call, name);
-    if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && !isWait(name, tries)))
+    if (tagIn(name) === awardTag)
+      this.#awards.set(call, this.#awards.get(call) || kind === 'done' || kind === 'failed');
+    else if (kind === 'undone' || kind === 'notUndone' || (kind === 'failed' && !isWait(name, tries)))
       this.#faults.add(call);
     else if (kind === 'failed') for (const code of failuresOfWait(name)) this.#lastWaits.set(code, call);
     else if (kind === 'done' && isApproval(name)) this.#lastWaits.set('NOT_PERMITTED', call);
@@ -65,7 +70,7 @@ export class RerunPlan {
 
   /** Returns how many calls come before the step `from`. */
   reusedBefore(from: string | number | undefined): number {
-    if (from === undefined) return this.#beforeHoldings(this.#byDefault());
+    if (from === undefined) return this.#unlessAwardsRepeat(this.#beforeHoldings(this.#byDefault()));
     if (typeof from === 'number' && from > this.#calls + 1) throw this.#noSuchStep(from, '');
     const reused = typeof from === 'string' ? this.#byName(from) : from - 1;
     const step = this.#beforeHoldings(reused) + 1;
@@ -73,6 +78,14 @@ export class RerunPlan {
     const { id } = this.#head;
     const text = `Run '${id}' cannot go on from there: it had '${this.nameOf(step)}' then, which a rerun must take anew. Run it again with from: ${step}.`;
     throw new QuorateError('NOT_PERMITTED', text, { id, step, reason: 'spoiled' });
+  }
+
+  /** Accepted awards stand, so only an explicit `from` may send one again. */
+  #unlessAwardsRepeat(reused: number): number {
+    if (this.#awards.entries().every(([call, hasOutcome]) => hasOutcome && call < reused)) return reused;
+    const { id } = this.#head;
+    const text = `A rerun of '${id}' would send awards again that their winners may have accepted. Check its steps. If that is what you want, pass from: ${reused + 1}.`;
+    throw new QuorateError('INVALID_ARGUMENT', text, { id, fields: { from: 'is needed to repeat awards' } });
   }
 
   /** A rerun holds nothing, so it goes back to the last call before which the run held nothing either. */

@@ -15,7 +15,7 @@ export async function startHighs({ loader, wasm }: HighsFiles): Promise<RunHighs
   const loaded = {} as { exports(options: object): Promise<Highs> };
   compileFunction(loader, ['module', 'exports', 'require', '__dirname'])(loaded, {}, process.getBuiltinModule, '');
   const highs = await loaded.exports({
-    instantiateWasm(imports: object, receive: (instance: object) => void): void {
+    instantiateWasm(imports: Record<string, never>, receive: (instance: object) => void): void {
       receive(new Instance(new Module(wasm), imports));
     },
   });

@@ -29,14 +29,21 @@ export function callOf(
   place: string,
   call?: number,
 ): MessageOf<'call'> {
-  const { agent, method, input, route, unlessGone, trace = entryAt(rows, run, 0).name } = outgoing;
+  const { agent, method, input, route, unlessGone, isFinal, trace = entryAt(rows, run, 0).name } = outgoing;
   // The id of a message is never used for other work. Its run has another number if it arrives again after a restore.
   const life = run.sender === undefined || run.rerunOf !== undefined ? run.number : run.continued;
   const id = messageIdOf(agent, method, [route.from, run.id, life, place], route.from);
   const waiting = call === undefined ? undefined : ([run.number, call] as const);
   const since = run.sender?.since ?? Math.floor(run.startedAt);
   const ofSubject = run.subject !== undefined && { node: run.owner ?? run.starter, since };
-  const sender = { home: route.from, run: run.id, agent: run.agent, call: waiting, ...ofSubject };
+  const sender = {
+    home: route.from,
+    run: run.id,
+    agent: run.agent,
+    call: waiting,
+    ...ofSubject,
+    ...(isFinal && { isFinal }),
+  };
   return {
     kind: 'call',
     id,

@@ -34,6 +34,8 @@ const sender = v.strictObject({
   agent: v.optional(name),
   /** The call that waits for the result. A one-way message has none. */
   call: v.optional(runCall),
+  /** The caller acts on a failure too, so the called run cannot be run again. */
+  isFinal: v.optional(v.literal(true)),
   /** With a subject: the node that vouches for it, and the date of the first run in this chain of messages. */
   node: v.optional(node),
   since: v.optional(whole()),
@@ -139,6 +141,7 @@ export const outgoing = v.strictObject({
   trace: v.optional(trace),
   route,
   unlessGone,
+  isFinal: sender.entries.isFinal,
 });
 export type Outgoing = v.InferOutput<typeof outgoing>;
 
