@@ -279,7 +279,8 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions, resu
       return `Run '${id}' has not ended, and is not stuck. Wait for its result, or cancel it, and then run it again.`;
     if (reason === 'ended')
       return `Run '${id}' has ended, and was run again already or belongs to an agent. Use 'rerun'.`;
-    if (reason === 'of-round') return `Run '${id}' answers a round, which takes one answer from each agent. Ask again.`;
+    if (reason === 'of-round')
+      return `Run '${id}' answers a round or an award, which takes one answer from each agent. Ask or allocate again.`;
     if (reason === 'awaited')
       return `Run '${id}' is a child of '${parent}', which still depends on it. Resume the child, or run the parent again.`;
     return `The result of step ${step} of run '${id}', '${plan.nameOf(Number(step))}', cannot be reused: the step was undone, or its result was not kept. Run it again too, with from: ${step}.`;

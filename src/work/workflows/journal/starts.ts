@@ -292,7 +292,7 @@ export function rerun(
   { id, as, reused, version = 0, generated, resumes }: JournalCommand & { kind: 'journal.rerun' },
 ): Answer {
   const { rows, runs, date } = change;
-  if (isAnswer(source)) return refused('NOT_PERMITTED', { id, reason: 'of-round' });
+  if (isAnswer(source) || source.sender?.isFinal) return refused('NOT_PERMITTED', { id, reason: 'of-round' });
   if (resumes) {
     // Another request has resumed the run already.
     if (source.ended === undefined || source.ended === 'done') return done();
