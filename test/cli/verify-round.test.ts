@@ -12,6 +12,7 @@ it('quorate verify reads a stored round, and recomputes every built-in rule', as
   expect(code).toBe(exitCodes.ok);
   expect(out).toMatch(/^genuine, .* in the home shop\nrecomputed: majorityVote\n/);
   expect(out).toMatch(/judge\/shop\/cy +1 +failed/);
+  expect(out).toContain('changed or refused 2 answers');
   const { decisions } = JSON.parse((await run('verify', file, '--mesh', meshId, '--json')).out);
   const rules = ['majorityVote', 'plurality', 'borda', 'schulze', 'medianScore'];
   expect(decisions).toMatchObject(rules.map((rule) => ({ rule, isRecomputed: true, outcome: { winner: 'b' } })));

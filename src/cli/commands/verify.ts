@@ -27,6 +27,7 @@ const input = {
     text,
     () => 'default',
   ),
+  home: option('--home <id>', 'for a round from a restored home: the id of its new group', text),
   local: option('--local <id>', 'the node id of a single-process mesh, instead of --validators', text),
 };
 
@@ -44,24 +45,33 @@ export const verify = command({
 
 type Trusted = Omit<Input<typeof input>, 'file'>;
 
-async function proveRound(file: string, { mesh, validators = [], f, local }: Trusted, json: boolean): Promise<string> {
-  if (mesh === 'default' || validators.length > 0 || f !== undefined || local !== undefined) {
+async function proveRound(
+  file: string,
+  { validators = [], f, local, ...ids }: Trusted,
+  json: boolean,
+): Promise<string> {
+  if (ids.mesh === 'default' || validators.length > 0 || f !== undefined || local !== undefined) {
     throw new QuorateError(
       'INVALID_ARGUMENT',
       "A round is verified with --mesh ID alone. Get the id from the operators, not from the file: 'quorate status' shows it.",
     );
   }
   const { verifyRound } = await import('../../certificates.ts');
-  const verified = verifyRound(file, { mesh });
+  const verified = verifyRound(file, ids);
   if (json) return `${toJson(verified)}\n`;
   const round = readable(verified);
-  const { home, decisions, answers } = round;
-  const place = home === undefined ? '' : `, in the ${home.wasRestored ? 'restored ' : ''}home ${home.name}`;
+  const { home, decisions, answers, altered, erased } = round;
+  const place = home === undefined ? '' : `, in the home ${home}`;
   const checks = decisions.map(({ rule, isRecomputed }) =>
     isRecomputed
       ? `${paint.green('recomputed')}: ${rule}`
-      : `${paint.yellow('not recomputed')}: ${rule} is not built in, so repeat it with verifyRound`,
+      : `${paint.yellow('not recomputed')}: the outcome of ${rule} is only the asker's claim`,
   );
+  if (altered.length > 0) {
+    const count = plural(altered.length, 'answer');
+    checks.push(`${paint.yellow('altered')}: the asker's schema changed or refused ${count}; --json has the originals`);
+  }
+  if (erased > 0) checks.push(`${paint.yellow('erased')}: the data of ${plural(erased, 'participant')}`);
   const details = describeRound({ ...round, participants: answers, missing: [] }, 'add --json');
   return [`${genuine(round)}${place}`, ...checks, '', details].join('\n');
 }
@@ -71,7 +81,9 @@ function genuine({ signers, epoch }: Pick<Certified, 'signers' | 'epoch'>): stri
   return `${paint.green('genuine')}, signed by ${plural(signers.length, 'validator')} of epoch ${epoch}: ${names}`;
 }
 
-function trustOf({ validators = [], f, mesh, local }: Trusted): CertificateTrust {
+function trustOf({ validators = [], f, mesh, home, local }: Trusted): CertificateTrust {
+  if (home !== undefined)
+    throw new QuorateError('INVALID_ARGUMENT', '--home is only for exported rounds. Leave it out.');
   if ((validators.length === 0) === (local === undefined)) {
     throw new QuorateError(
       'INVALID_ARGUMENT',

@@ -2,7 +2,8 @@
  * Verifies a statement of any home from the id of the mesh alone. Pure.
  *
  * A group's id is the hash of its founders, so a proof can bring them along. The id of the mesh is that of the root's
- * group, and the root certifies the id of the group that keeps a name.
+ * group, and the root certifies the id of the group that keeps a name. Nobody can sign for the group of a restored home,
+ * so the caller must trust that id too.
  */
 import * as v from 'valibot';
 import { attempt } from '../../base/catching.ts';
@@ -11,8 +12,8 @@ import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { certificateFromJson } from '../../protocols/store/certificates/certificate-codec.ts';
 import { type Certified, verifyCertificate } from '../../protocols/store/certificates/verify.ts';
 
-/** The answer to `homes.keeper`. `group` differs from `origin` after a restore of the home. */
-export const keeperSchema = v.object({ home: v.string(), origin: v.string(), group: v.string() });
+/** The answer to `homes.keeper`. `origin` is the id of the home's first group. */
+const keeperSchema = v.object({ home: v.string(), origin: v.string() });
 export type Keeper = v.InferOutput<typeof keeperSchema>;
 
 const nodeId = v.custom<NodeId>(isNodeId);
@@ -38,22 +39,30 @@ export type Proof = v.InferOutput<typeof proofSchema>;
 export const unproved = (reason: string, why: string): QuorateError =>
   new QuorateError('CERTIFICATE_INVALID', `Do not act on this file: ${why}.`, { reason });
 
+interface TrustedIds {
+  readonly mesh: string;
+  readonly home?: string | undefined;
+}
+
 /** Returns what the group that keeps `name` has certified. Throws `CERTIFICATE_INVALID`. */
-export function verifyProof(proof: Proof, meshId: string, name: string): Certified & { readonly keeper?: Keeper } {
+export function verifyProof(proof: Proof, ids: TrustedIds, name: string): Certified & { readonly home?: string } {
   const otherMesh =
     'it is not from the mesh with this id. A restore gives a mesh a new id, so use the id that it had at the export';
-  const ofRoot = verifyLink(proof.root, meshId, otherMesh);
+  const ofRoot = verifyLink(proof.root, [ids.mesh], otherMesh);
   if (proof.home === undefined) return ofRoot;
   const otherHome = 'the mesh does not vouch for the home that has signed it';
   const { query, statement: keeper } = ofRoot;
   const expectedQuery = v.object({ kind: v.literal('homes.keeper'), name: v.literal(name) });
   if (!v.is(expectedQuery, query) || !v.is(keeperSchema, keeper)) throw unproved('other-group', otherHome);
-  return { ...verifyLink(proof.home, keeper.group, otherHome), keeper };
+  const { founders } = proof.home;
+  if (!('mesh' in founders && founders.mesh.endsWith(`/${keeper.home}`))) throw unproved('other-group', otherHome);
+  const restored = `${otherHome}. If '${keeper.home}' was restored, get the id of its new group from the operators, and pass it as 'home' (--home)`;
+  return { ...verifyLink(proof.home, [keeper.origin, ids.home], restored), home: keeper.home };
 }
 
-function verifyLink(link: ProofLink, group: string, ifOther: string): Certified {
+function verifyLink(link: ProofLink, trusted: readonly (string | undefined)[], ifOther: string): Certified {
   const certificate = certificateFromJson(link.certificate);
-  if (Buffer.from(certificate.group).toString('hex') !== group) throw unproved('other-group', ifOther);
+  if (!trusted.includes(Buffer.from(certificate.group).toString('hex'))) throw unproved('other-group', ifOther);
   const certified = attempt(() => verifyCertificate(certificate, link.founders), 'INVALID_ARGUMENT', 'INVALID_OPTIONS');
   if (certified === undefined) throw unproved('malformed', 'its founders cannot form a group');
   return certified;

@@ -46,15 +46,14 @@ import {
   refused,
   tooMany,
 } from '../policy/home-commands.ts';
-import { keeperOf, noteSuccessor } from './keepers.ts';
 import {
   dissolved,
   hasUnit,
   homeRules,
   isElsewhere,
+  keeperOf,
   keptOfKind,
   listings,
-  ofMesh,
   pinOf,
   pins,
   stranded,
@@ -85,6 +84,8 @@ const units = table<[hash: string]>('homes.unit');
 const unitsByNumber = table<[serial: number], readonly [kind: string, hash: string]>('homes.settled');
 
 const unlisted = { origin: undefined, isShard: false, isForgotten: false, conflicts: 0 };
+/** Every node depends on these rows, so none of them pays. */
+const ofMesh = { node: '' as NodeId, name: 'homes' };
 
 export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
   readonly name = 'homes';
@@ -110,8 +111,6 @@ export class HomesReducer implements RowReducer<HomesCommand, HomesQuery> {
         return forget(command, context);
       case 'homes.close':
         return close(command, context);
-      case 'homes.continue':
-        return noteSuccessor(command, context);
       case 'homes.strand':
         return strand(command, context);
       case 'homes.pin':

@@ -1,8 +1,8 @@
 /** The root's rows about homes, and where they say that a name lives. */
-import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type RowReader, type Table, table } from '../../../protocols/store/declare.ts';
 import { validHoldOf } from '../../../work/holds.ts';
-import { type HomeRule, isCutShort, rootName, unitOf } from '../../../work/homes/names.ts';
+import { type HomeRule, isCutShort, rootName, unitOf, zoneIn } from '../../../work/homes/names.ts';
+import type { Keeper } from '../../../work/homes/proof.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import { agentsOfAlarms, alarmsOf, alarmsUnder } from '../../../work/schedules/alarm-names.ts';
 import { schedules } from '../../../work/schedules/store.ts';
@@ -11,9 +11,6 @@ import { numbers as runs } from '../../../work/workflows/journal/rows/tables.ts'
 import { heads as documents } from '../documents/store.ts';
 import { hashOfUnit, type Listing } from '../policy/home-commands.ts';
 import { countOf, firstIdFrom, savesOf } from '../states/saves.ts';
-
-/** Every node depends on these rows, so none of them pays. */
-export const ofMesh = { node: '' as NodeId, name: 'homes' };
 
 export const homeRules = table<[kind: string], HomeRule>('homes.rule');
 export const listings = table<[home: string], Omit<Listing, 'name' | 'owesAfter' | 'stranded'>>('homes.listing');
@@ -35,6 +32,15 @@ export function pinOf(
   if (pin === undefined) return undefined;
   const [home, serial] = pin;
   return rows.get(listings, [home])?.isForgotten || serial <= (rows.get(unsetRules, [kind]) ?? 0) ? undefined : pin;
+}
+
+/** Returns the home that keeps a name. Returns undefined for a name in the root, or in a home that is not listed. */
+export function keeperOf(name: string, rows: RowReader): Keeper | undefined {
+  const kind = kindAbove(name);
+  const home = rows.get(homeRules, [kind]) === 'zone' ? zoneIn(name) : pinOf(rows, kind, hashOfUnit(name))?.[0];
+  if (home === undefined) return undefined;
+  const { origin, isForgotten } = rows.get(listings, [home]) ?? {};
+  return origin === undefined || isForgotten ? undefined : { home, origin };
 }
 
 type Names = Table<[name: string], unknown>;

@@ -74,8 +74,6 @@ export const homesCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('homes.forget'), home, origin: since(9, v.optional(origin)) }),
   /** Closes a shard or the root to new keys, or opens it again. */
   since(9, v.strictObject({ kind: v.literal('homes.close'), home: homeOrRoot, isClosed: v.boolean() })),
-  /** Names the group that has continued a listed home since its restore. */
-  since(9, v.strictObject({ kind: v.literal('homes.continue'), home, origin, group: origin })),
   /** Says whether the sender's home keeps agents of a kind whose rule `zone` the root has refused. */
   v.strictObject({ kind: v.literal('homes.strand'), home, of: kind, isStranded: v.boolean() }),
   /** Pins a unit to `home`, unless it has a home already. Answered with a `numberedPin`. */

@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { attempt } from '../../../base/catching.ts';
 import { checkCall } from '../../../base/checks/arguments.ts';
+import { encodeHeld } from '../../../base/encoding/codec.ts';
 import { decodeText, withoutMark } from '../../../base/encoding/text.ts';
 import { encodeReference, referenceIn } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -11,18 +12,20 @@ import { unproved, verifyProof } from '../../homes/proof.ts';
 import { decoded } from '../failures.ts';
 import { parseRoundId } from '../journal/rounds/commands.ts';
 import { chainSeat, digestOfValue, roundStatementSchema } from '../journal/rounds/statement.ts';
-import type { Round, RoundDecision, RoundStatus } from '../rounds/round.ts';
+import type { Round, RoundAnswer, RoundDecision, RoundStatus } from '../rounds/round.ts';
 import { builtInRule } from '../rounds/rules/built-in.ts';
-import { roundOf } from './answers.ts';
+import { answersOf, roundOf } from './answers.ts';
 import { type FileValue, fileFormat, fileSchema, fileValueOf, plainJson, type RoundFile } from './file-format.ts';
 
 export interface VerifyRoundOptions {
   /** The `meshId` of `mesh.status()`. Get it from the operators, never from the file. Undefined is refused. */
   readonly mesh: string | undefined;
+  /** For a round from a home that was restored: the id of its new group, `mesh.homes.at(name).validators.list().group`. */
+  readonly home?: string | undefined;
 }
 
 export interface VerifiedDecision extends RoundDecision {
-  /** False for a rule that is not built in. The outcome is then only the asker's claim: repeat it with `decide`. */
+  /** False if the rule is not built in. The outcome is then only the asker's claim. */
   readonly isRecomputed: boolean;
 }
 
@@ -31,18 +34,24 @@ export interface VerifiedRound<Answer = unknown>
   extends Round<Answer>,
     Pick<RoundStatus, 'run' | 'question' | 'schema' | 'openedAt' | 'deadlineAt'> {
   readonly endedAt: number;
+  /** The answers that the asker's schema has changed or refused, as they were given. `seat` is the index in `answers`. */
+  readonly altered: readonly { readonly seat: number; readonly original: RoundAnswer }[];
+  /** The number of people whose data has been erased. They are `gone`, although the asker may have counted them. */
+  readonly erased: number;
   readonly decisions: readonly VerifiedDecision[];
   /** The home whose validators have signed, unless those of the root have. */
-  readonly home?: { readonly name: string; readonly wasRestored: boolean };
+  readonly home?: string;
   readonly signers: readonly NodeId[];
   /** The number of changes of those validators since their founders. */
   readonly epoch: number;
 }
 
-const notAnId = "must be the id of the mesh, not its name: the 64 hexadecimal digits that 'quorate status' shows";
+const groupId = (problem: string) =>
+  v.pipe(v.string(problem), v.trim(), v.toLowerCase(), v.regex(/^[0-9a-f]{64}$/, problem));
 const verifyArguments = v.object({
   file: v.union([v.string(), v.instance(Uint8Array)], 'must be the text or the bytes of an exported round'),
-  mesh: v.pipe(v.string(notAnId), v.trim(), v.toLowerCase(), v.regex(/^[0-9a-f]{64}$/, notAnId)),
+  mesh: groupId("must be the id of the mesh, not its name: the 64 hexadecimal digits that 'quorate status' shows"),
+  home: v.optional(groupId("must be the id of the home's group, not its name: 'quorate validators' shows it there")),
 });
 
 /**
@@ -60,12 +69,12 @@ export function verifyRound<Answer = unknown>(
   file: string | Uint8Array,
   options: VerifyRoundOptions,
 ): VerifiedRound<Answer> {
-  const { mesh } = checkCall('verifyRound', verifyArguments, options, { file });
+  const ids = checkCall('verifyRound', verifyArguments, options, { file });
   const content = parse(typeof file === 'string' ? withoutMark(file) : decodeText(file, 'the file of the round'));
   const { id, name, end, openedAt, deadlineAt, endedAt } = content;
   const run = parseRoundId(id)?.run;
   if (run === undefined) throw changed('id');
-  const { query, statement, signers, epoch, keeper } = verifyProof(content.proof, mesh, run);
+  const { query, statement, signers, epoch, home } = verifyProof(content.proof, ids, run);
   if (!v.is(v.object({ kind: v.literal('rounds.statement') }), query) || !v.is(roundStatementSchema, statement)) {
     throw unproved('malformed', 'its certificate is not that of a round');
   }
@@ -73,6 +82,10 @@ export function verifyRound<Answer = unknown>(
 
   const seats = content.seats.map((seat) => ({ ...seat, value: seat.value && bytesOf(seat.value) }));
   const round = roundOf<Answer>(name, { id, end, seats, verdict: content.verdict && bytesOf(content.verdict) });
+  const altered = answersOf({ seats })
+    .map((original, seat) => ({ seat, original }))
+    .filter(({ seat, original }) => Buffer.compare(encodeHeld(original), encodeHeld(round.answers[seat])) !== 0);
+  const erased = seats.filter(({ why }) => why === 'erased').length;
   return Object.assign(round, {
     run,
     question: decoded(bytesOf(content.question)),
@@ -81,7 +94,9 @@ export function verifyRound<Answer = unknown>(
     deadlineAt,
     endedAt,
     decisions: content.decisions.map((decision) => recompute(decoded(bytesOf(decision)), round)),
-    ...(keeper && { home: { name: keeper.home, wasRestored: keeper.group !== keeper.origin } }),
+    altered,
+    erased,
+    ...(home !== undefined && { home }),
     signers,
     epoch,
   });

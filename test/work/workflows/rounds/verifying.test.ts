@@ -79,6 +79,10 @@ describe('the exported round of a single process', () => {
     const round = verifyRound(file, trust);
     expect(round).toMatchObject({ ...asked, question });
     expect(round.answers.map(({ state }) => state)).toEqual(['answered', 'answered', 'failed', 'abstained', 'failed']);
+    expect(round.altered).toMatchObject([
+      { seat: 0, original: { value: ['B', 'a'] } },
+      { seat: 2, original: { value: large } },
+    ]);
     expect(round.decisions).toMatchObject([
       { rule: 'schulze', outcome: { winner: 'b' }, isRecomputed: true },
       { rule: 'own', outcome: round.decide(own), isRecomputed: false },
@@ -152,6 +156,24 @@ describe('the exported round of a mesh', () => {
     expect(round.decide(plurality()).winner).toBe('a');
   });
 
+  it('does not blame the asker for an answer that was erased', async () => {
+    await using sim = await simulateMesh({ nodes: 1 });
+    const [mesh] = sim.nodes;
+    const jury = mesh.workflows.define('jury', async (flow) =>
+      (await flow.ask('pick', { participants: [{ subject: 'ada' }] })).decide(plurality()),
+    );
+    const run = await jury.start(undefined);
+    await sim.advance(1_000);
+    const id = (await mesh.rounds.list())[0]?.id as string;
+    await mesh.rounds.answer(id, 'a', { subject: 'ada' });
+    await run.result();
+    await mesh.access.erase('ada');
+    expect(verifyRound(await mesh.rounds.export(id), trustIn(mesh))).toMatchObject({
+      erased: 1,
+      decisions: [],
+    });
+  });
+
   it.each(['byKey', 'spread'] as const)('verifies for home: %s, also after restores', async (home) => {
     await using sim = await simulateMesh({ nodes: [{}, { home: 'shop' }], validators: 1 });
     const [root, shop] = sim.nodes;
@@ -167,21 +189,24 @@ describe('the exported round of a mesh', () => {
     const trust = trustIn(root);
     expect(trustIn(shop)).toEqual(trust);
     const file = await root.rounds.export(id);
-    expect(verifyRound(file, trust)).toMatchObject({ home: { name: 'shop', wasRestored: false }, signers: [shop.id] });
+    expect(verifyRound(file, trust)).toMatchObject({ home: 'shop', signers: [shop.id] });
     expectChangesRefused(file, trust);
 
     const borrowed = JSON.parse(file);
     borrowed.proof.root = JSON.parse(await root.rounds.export(await chairs.get('shop/bo').hold())).proof.root;
     expect(() => verifyRound(JSON.stringify(borrowed), trust)).toThrow(refusal('other-group'));
 
-    await sim.restore(sim.backUp(shop));
+    const [newShop] = await sim.restore(sim.backUp(shop));
     await sim.advance(20_000);
-    expect(verifyRound(await root.rounds.export(id), trust).home).toEqual({ name: 'shop', wasRestored: true });
+    const { group } = newShop.homes.at('shop').validators.list();
+    const ofNewShop = await root.rounds.export(id);
+    expect(() => verifyRound(ofNewShop, trust)).toThrow("If 'shop' was restored");
+    expect(verifyRound(ofNewShop, { ...trust, home: group }).signers).toEqual([newShop.id]);
 
     const [restored] = await sim.restore(sim.backUp(root));
     await sim.advance(20_000);
     const later = await restored.rounds.export(id);
     expect(() => verifyRound(later, trust)).toThrow('A restore gives a mesh a new id');
-    expect(verifyRound(later, trustIn(restored)).answers).toEqual(verifyRound(file, trust).answers);
+    expect(verifyRound(later, { ...trustIn(restored), home: group }).answers).toEqual(verifyRound(file, trust).answers);
   });
 });
