@@ -14,7 +14,7 @@ import { table } from '../protocols/store/declare.ts';
 import { hostRules, kindAbove } from './host-rules.ts';
 
 /** How long a deleted agent counts as gone, unless space runs short. Milliseconds. */
-export const tombstoneMs = 90 * 86_400_000;
+const tombstoneMs = 90 * 86_400_000;
 /** How long an unknown participant is waited for, because its first host may be starting. Milliseconds. */
 export const unknownGraceMs = 60_000;
 

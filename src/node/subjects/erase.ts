@@ -7,7 +7,6 @@ import { pause } from '../../base/runtime/clock.ts';
 import { notAHost, unwrap } from '../../protocols/store/store.ts';
 import { progressSchema, type Scope } from '../../work/endings/commands.ts';
 import type { Found, Inventory } from './inventory.ts';
-import { removeSeat } from './seats.ts';
 
 const atOnce = 64;
 /** How long an erasure waits for the next cancelled run to end. */
@@ -110,7 +109,6 @@ export async function eraseFrom(inventory: Inventory): Promise<Erasure> {
 async function remove(inventory: Inventory, { type, name, key = '' }: SubjectItem): Promise<boolean> {
   const { parts, home, options } = inventory;
   if (type === 'run') return removeRun(inventory, name);
-  if (type === 'round') return removeSeat(inventory, name);
   if (type === 'task') {
     const queue = home.coordination.tasks(name);
     return (await queue.delete(key, options)) || (await queue.get(key, options)) === undefined;
@@ -118,6 +116,8 @@ async function remove(inventory: Inventory, { type, name, key = '' }: SubjectIte
   if (type === 'agent') await parts.agents.delete(name, options);
   else if (type === 'message')
     unwrap(await home.store.client.repeat({ kind: 'endings.erase', of: inventory.subject, id: key }, options));
+  else if (type === 'round')
+    unwrap(await home.store.client.repeat({ kind: 'journal.vacate', id: name, subject: inventory.subject }, options));
   else if (type === 'stream') await parts.streams.get(name).delete(options);
   else if (type === 'document') await parts.documents.delete(name, options);
   else await home.coordination.map(name).delete(key, options);

@@ -137,7 +137,7 @@ it('erases a round with the subject for which it was asked, and exports no seale
   expect(await Array.fromAsync(root.access.export('bob'))).toEqual([]);
 });
 
-it('erases people from the verdict and the decisions of a round', async () => {
+it('erases the verdict and the decisions of a round with a person, and keeps the other answers', async () => {
   await using scene = await townAndCourt();
   const { sim, town } = scene;
   const subjects = ['ada@x', 'eve@x', 'bob@x'];
@@ -152,5 +152,8 @@ it('erases people from the verdict and the decisions of a round', async () => {
   expect(await exported()).toContain('from ada@x!');
   await Promise.all(['ada@x', 'eve@x'].map((subject) => town.access.erase(subject)));
   expect(await exported()).not.toMatch(/ada@x|eve@x/);
-  expect(await exported()).toContain('from bob@x!');
+  expect(await town.rounds.get(id)).toMatchObject({
+    answers: [{ state: 'gone' }, { state: 'gone' }, { value: 'from bob@x' }],
+    decisions: [],
+  });
 });

@@ -16,7 +16,6 @@ interface Model {
   readonly seats: SeatView[];
   /** The runs that answer, as far as they have been seen. */
   readonly runs: Map<number, string>;
-  awaitsVerdict: boolean;
   end?: RoundNews['end'];
 }
 
@@ -46,7 +45,6 @@ class Scene {
       deadlineAt: journal.time + terms.deadlineMs,
       seats,
       runs: new Map(),
-      awaitsVerdict: 'isChecked' in terms,
     });
   }
 
@@ -74,10 +72,8 @@ class Scene {
     }
   }
 
-  erase({ id, seats, end, awaitsVerdict }: Model): void {
-    const mustWait = end !== undefined && awaitsVerdict && seats.some((one) => one.subject && one.state === 'answered');
-    expect(this.journal.say(0, { kind: 'journal.vacate', id, subject: 'ada' })).toEqual([!mustWait]);
-    if (mustWait) return;
+  erase({ id, seats }: Model): void {
+    this.journal.must({ kind: 'journal.vacate', id, subject: 'ada' });
     if (seats.at(-1)?.subject === 'ada')
       seats.splice(-1, 1, { subject: '(erased)', weight: 0.5, state: 'gone', why: 'erased' });
   }
@@ -85,8 +81,7 @@ class Scene {
   renew(): void {
     this.journal.write({ kind: 'continued', value: question, unread: [] });
     this.calls = 0;
-    for (const model of this.models)
-      Object.assign(model, { call: undefined, awaitsVerdict: false, end: model.end ?? 'withdrawn' });
+    for (const model of this.models) Object.assign(model, { call: undefined, end: model.end ?? 'withdrawn' });
   }
 
   act(verb: (typeof verbs)[number], which: number, pick: number): void {
@@ -108,7 +103,6 @@ class Scene {
       journal.write(
         verb === 'settle' ? { kind: 'round', act: 'settles', call } : { kind: 'failed', call, name: 'ask rank' },
       );
-      model.awaitsVerdict &&= verb === 'settle';
       model.end ??= verb === 'settle' ? 'settled' : 'withdrawn';
     }
   }

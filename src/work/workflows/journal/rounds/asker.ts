@@ -57,7 +57,7 @@ export function actOnRound(change: Change, run: Run, entry: RoundEntry): void {
 }
 
 function steer(change: Change, round: RoundHead | undefined, entry: Act<'awaits' | 'settles' | 'checks'>): void {
-  if (entry.act === 'checks' && round?.terms?.isChecked && round.ended !== undefined)
+  if (entry.act === 'checks' && round?.terms?.isChecked && round.ended !== undefined && !round.isRedacted)
     change.rows.put(roundValues, [round.number, 'verdict'], entry.value, payerOfRound(round));
   else if (entry.act === 'settles' && isOpen(round)) endRound(change, round, 'settled');
   else if (entry.act === 'awaits' && isOpen(round)) {

@@ -86,13 +86,11 @@ export const personCommands = v.variant('kind', [
     subject: name,
     value: v.optional(storedValue),
   }),
-  /** Erases a person's name and answer. The answer is false if that must wait for the verdict. */
+  /** Erases a person's name and answer. */
   v.strictObject({
     kind: since(9, v.literal('journal.vacate')),
     id: roundId,
     subject: name,
-    /** The verdict without this person, and the digest of the one that it replaces. */
-    verdict: v.optional(v.strictObject({ value: storedValue, replaces: name })),
   }),
 ]);
 export type PersonCommand = v.InferOutput<typeof personCommands>;

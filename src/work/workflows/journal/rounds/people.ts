@@ -7,19 +7,16 @@ import type { Change } from '../rows/change.ts';
 import type { PersonCommand } from './commands.ts';
 import { respond, responseWith } from './progress.ts';
 import {
-  awaitsVerdict,
   decisionDigests,
   decisions,
   findRound,
   type OpenedRound,
-  payerOfRound,
   roundValues,
   saveSeat,
   seatAt,
   seatOfPerson,
   stopAsking,
 } from './rows.ts';
-import { digestOfValue } from './statement.ts';
 import { sweep } from './sweep.ts';
 
 /** Stands for the subject of an erased person. */
@@ -43,33 +40,28 @@ export function answerRound(change: Change, command: PersonCommand & { kind: 'jo
 }
 
 /** Leaves only the weight of a person's seat. An open round stops waiting for them. */
-export function vacateSeat(
-  change: Change,
-  { id, subject, verdict }: PersonCommand & { kind: 'journal.vacate' },
-): Answer {
+export function vacateSeat(change: Change, { id, subject }: PersonCommand): Answer {
   const { rows } = change;
   const round = findRound(rows, id);
   const index = round && rows.get(seatOfPerson, [round.number, 'person', subject]);
-  if (round === undefined || index === undefined) return done(true);
+  if (round === undefined || index === undefined) return done();
   const seat = seatAt(rows, round, index);
-  if (round.ended !== undefined && seat.state === 'answered') {
-    if (awaitsVerdict(rows, round)) return done(false);
-    const stored = rows.get(roundValues, [round.number, 'verdict']);
-    if (verdict?.replaces !== (stored && digestOfValue(stored))) return refused('CONFLICT', { id });
-    if (verdict !== undefined) rows.put(roundValues, [round.number, 'verdict'], verdict.value, payerOfRound(round));
-  }
   const erased = { state: 'gone', why: 'erased' } as const;
   stopAsking(rows, round, seat);
   rows.delete(seatOfPerson, [round.number, 'person', subject]);
   saveSeat(rows, round, index, { subject: nobody, weight: seat.weight, ...erased });
   if (round.ended !== undefined) redact(change, round);
   else if (seat.state === 'missing') respond(change, round, index, erased);
-  return done(true);
+  return done();
 }
 
-/** Deletes the decisions, and begins a new chain. The old one would let anybody test a guess of the answer. */
+/**
+ * Deletes the verdict and the decisions, which could quote the person. A sender that could edit them instead could
+ * change the answers of others. The chain begins anew, because the old one would let anybody test a guess of the answer.
+ */
 function redact(change: Change, round: OpenedRound): void {
   const { rows } = change;
+  rows.delete(roundValues, [round.number, 'verdict']);
   for (const [key] of rows.range(decisions, [round.number, 'decision'])) rows.delete(decisions, key);
   for (const [key] of rows.range(decisionDigests, [round.number, 'digest'])) rows.delete(decisionDigests, key);
   sweep(change, { ...round, isRedacted: true, decisions: 0, cursor: 0, chain: '' });

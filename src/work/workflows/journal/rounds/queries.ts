@@ -105,12 +105,11 @@ const isFinal = (rows: RowReader, round: OpenedRound): boolean =>
   round.ended !== undefined && round.cursor === round.participants && !awaitsVerdict(rows, round);
 
 function viewOf(rows: RowReader, round: OpenedRound, { id, subject }: Query<'get'>): Answer {
-  const seat = subject === undefined ? undefined : rows.get(seatOfPerson, [round.number, 'person', subject]);
-  if (subject !== undefined && seat === undefined) return refused('NOT_FOUND', { id });
+  if (subject !== undefined && !rows.has(seatOfPerson, [round.number, 'person', subject]))
+    return refused('NOT_FOUND', { id });
   return done({
     ...summaryOf(round),
     ...valuesOf(rows, round),
-    seat,
     isChecked: round.terms.isChecked,
     isFinal: isFinal(rows, round),
   } satisfies RoundView);

@@ -41,8 +41,6 @@ const summary = {
 /** The answer to `rounds.get`. */
 export const roundSchema = v.object({
   ...summary,
-  /** The index of the person whom the query names. */
-  seat: v.optional(integer),
   question: bytes(),
   schema: v.optional(bytes()),
   isChecked: flag,

@@ -30,7 +30,7 @@ export interface RoundHead {
   bytes: number;
   decisions: number;
   ended?: { readonly end: NonNullable<RoundNews['end']>; readonly at: number };
-  /** A person was erased after the end. A decision could name or quote them, so the round keeps none. */
+  /** A person was erased after the end. The round then keeps neither a verdict nor decisions. */
   isRedacted?: true;
   /** The next seat to ask, or after the end, to close (`sweep.ts`). */
   cursor: number;
