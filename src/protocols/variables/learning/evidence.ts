@@ -1,0 +1,71 @@
+/** What the sums of a variable tell its model, and what the model answers. */
+
+/** A value of each setting, by name. A variable that is not joint has one setting, whose name is empty. */
+export type Point = Readonly<Record<string, number | string | boolean>>;
+
+/** The sufficient statistics of some trials, with scores in the user's units. */
+export interface Sums {
+  /** Trials that were handed out. Those that are neither rated nor failed are pending. */
+  readonly issued: number;
+  readonly failed: number;
+  readonly rated: number;
+  readonly sum: number;
+  readonly squares: number;
+}
+
+/** The trials of one point in one context, lane and period. */
+export interface Cell extends Sums {
+  readonly point: Point;
+  /** Empty for trials without a context, and for those of rare contexts. */
+  readonly context: string;
+  /** Reporters share a few lanes, so that a loud one can be capped. */
+  readonly lane: number;
+  /** The stamps of the first and the last trial. Older cells cover longer periods. */
+  readonly from: number;
+  readonly until: number;
+}
+
+export type Dimension = { readonly name: string } & (
+  | { readonly choices: readonly (string | boolean)[] }
+  | {
+      readonly min: number;
+      readonly max: number;
+      readonly isLog: boolean;
+      /** Returns the nearest allowed number. */
+      snap(value: number): number;
+    }
+);
+
+export interface Problem {
+  readonly dimensions: readonly Dimension[];
+  /** The default or the agreed value. It stays the best until there is evidence against it. */
+  readonly incumbent: Point;
+  /** `score` is the highest score from 0 to 1. The others take any numbers. */
+  readonly goal: 'score' | 'highest' | 'lowest';
+}
+
+/** What is known of one point, in the user's units. */
+export interface Standing {
+  readonly point: Point;
+  readonly trials: number;
+  readonly pending: number;
+  readonly failed: number;
+  /** The expected score, and its credible interval of 95%. Undefined without evidence. */
+  readonly mean: number | undefined;
+  readonly interval: readonly [low: number, high: number] | undefined;
+  /** The probability that it is the best of the points that are listed. */
+  readonly chance: number;
+}
+
+/** The model of one context. All but `draw` is a function of the problem and the cells. */
+export interface Model {
+  /** The incumbent, or a point that was tried. */
+  readonly best: Point;
+  /** Lists every choice, or the leading points of a range, the best first. */
+  standings(): readonly Standing[];
+  /** Returns a point to try, which counts as pending in later draws. `among` limits the choices of some settings. */
+  draw(random: () => number, among?: Readonly<Record<string, readonly (string | boolean)[]>>): Point;
+}
+
+/** Yields whenever it has worked for a millisecond or so. The dimensions must allow the point of every cell. */
+export type Fit = (problem: Problem, cells: readonly Cell[], context: string) => Generator<void, Model>;
