@@ -13,14 +13,17 @@ export interface Sums {
   readonly squares: number;
 }
 
-/** The trials of one point in one context, lane and period. */
+/** Reporters share this many lanes, so that a loud one can be capped. */
+export const laneCount = 16;
+
+/** The trials of one point in one context and period. */
 export interface Cell extends Sums {
   readonly point: Point;
   /** Empty for trials without a context, and for those of rare contexts. */
   readonly context: string;
-  /** Reporters share a few lanes, so that a loud one can be capped. */
-  readonly lane: number;
-  /** The stamps of the first and the last trial. Older cells cover longer periods. */
+  /** A bit for each lane that has rated. A loud lane has cells of its own, and the quiet ones share theirs. */
+  readonly lanes: number;
+  /** The stamps of the period's first and last trial. Older cells cover longer periods. */
   readonly from: number;
   readonly until: number;
 }
