@@ -34,7 +34,7 @@ export interface Overview {
   /** The first hundred by name, and stalled ones. */
   readonly schedules: readonly ScheduleRow[];
   readonly decisions: Decisions;
-  /** A node of an earlier release has none. */
+  /** The newest ones, open ones first. */
   readonly rounds?: readonly RoundRow[];
   readonly variables: readonly VariableRow[];
   readonly breakers: readonly BreakerRow[];
