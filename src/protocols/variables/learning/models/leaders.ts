@@ -1,0 +1,106 @@
+/** Ranks the points that were tried on a surface, and decides whether one of them replaces the incumbent. */
+
+import { seededRng } from '../../../../base/runtime/clock.ts';
+import type { Model, Point, Standing } from '../evidence.ts';
+import { keyOf } from './moments.ts';
+import { normal } from './normal.ts';
+import { Belief } from './regression/belief.ts';
+import { jitter, type Prediction } from './regression/gaussian-process.ts';
+import { mostSites } from './regression/pool.ts';
+import type { Regression } from './regression/regress.ts';
+import type { Space } from './space.ts';
+import type { Observation } from './weigh.ts';
+
+interface Leaders extends Pick<Model, 'best' | 'standings'> {
+  /** The leading points that have a score. */
+  readonly tried: readonly Point[];
+}
+
+interface Entry {
+  readonly point: Point;
+  readonly observation: Observation | undefined;
+  readonly prediction: Prediction;
+}
+
+const mostListed = 8;
+/** The lead that replaces the incumbent, in standard deviations of that lead. */
+const credibleLead = 2;
+const samples = 500;
+
+export function* rank(
+  space: Space,
+  regression: Regression,
+  observations: readonly Observation[],
+  incumbent: Point,
+  toScore: (value: number) => number,
+): Generator<void, Leaders> {
+  const predict = (point: Point): Prediction => regression.process.predict(space.positionOf(point));
+  const quantile = ({ prediction }: Entry, deviations: number): number =>
+    prediction.mean + deviations * Math.sqrt(regression.amplitude * prediction.variance);
+  const entries: Entry[] = [];
+  for (const observation of observations) {
+    if (entries.length % 16 === 0) yield;
+    entries.push({ point: observation.point, observation, prediction: predict(observation.point) });
+  }
+  const key = keyOf(incumbent);
+  const holder = entries.find(({ point }) => keyOf(point) === key) ?? {
+    point: incumbent,
+    observation: undefined,
+    prediction: predict(incumbent),
+  };
+  const ranked = entries.filter(isScored).sort((a, b) => quantile(b, -1) - quantile(a, -1));
+  const [leader = holder] = ranked;
+  // An incumbent without a score gives way as soon as the scores tell other points apart.
+  const rival = isScored(holder) ? holder : (ranked.at(-1) ?? holder);
+  const best = beats(regression, leader.prediction, rival.prediction) ? leader : holder;
+  const listed = [...new Set([best, ...ranked.slice(0, mostListed - 1), holder])];
+
+  function standings(): Standing[] {
+    const chances = chancesOf(
+      regression,
+      listed.map(({ prediction }) => prediction),
+    );
+    return listed.map((entry, index) => {
+      const { trials = 0, pending = 0, failed = 0 } = entry.observation ?? {};
+      const ends = [-1.96, 1.96].map((deviations) => toScore(quantile(entry, deviations)));
+      return {
+        point: entry.point,
+        trials,
+        pending,
+        failed,
+        mean: isScored(entry) ? toScore(entry.prediction.mean) : undefined,
+        interval: isScored(entry) ? [Math.min(...ends), Math.max(...ends)] : undefined,
+        chance: chances[index] as number,
+      };
+    });
+  }
+
+  return { best: best.point, tried: ranked.slice(0, mostSites).map(({ point }) => point), standings };
+}
+
+function isScored({ observation }: Entry): boolean {
+  return observation !== undefined && observation.weight > 0;
+}
+
+function beats({ process, amplitude }: Regression, a: Prediction, b: Prediction): boolean {
+  const variance = Math.max(jitter, a.variance + b.variance - 2 * process.covariance(a, b));
+  return a.mean - b.mean > credibleLead * Math.sqrt(amplitude * variance);
+}
+
+/** Counts how often each is the highest in joint samples. The seed is fixed, so all nodes show the same chances. */
+function chancesOf({ process, amplitude }: Regression, predictions: readonly Prediction[]): number[] {
+  const random = seededRng(0).float;
+  const belief = new Belief(process, predictions);
+  const factor = predictions.map((_, index) => belief.measure(index, 0));
+  const wins = predictions.map(() => 0);
+  for (let sample = 0; sample < samples; sample++) {
+    const values = predictions.map(({ mean }) => mean);
+    for (const shifts of factor) {
+      const surprise = Math.sqrt(amplitude) * normal(random);
+      for (let index = 0; index < values.length; index++)
+        (values[index] as number) += surprise * (shifts[index] as number);
+    }
+    (wins[values.indexOf(Math.max(...values))] as number)++;
+  }
+  return wins.map((count) => count / samples);
+}
