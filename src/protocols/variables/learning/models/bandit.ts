@@ -1,0 +1,149 @@
+/**
+ * The model of one setting of choices: a multi-armed bandit with Thompson sampling (Thompson, 1933). A draw samples the
+ * mean reward of each choice from its posterior, and returns the highest.
+ */
+
+import { sum } from '../../../../base/collections/weighted.ts';
+import type { Dimension, Model, Point, Problem, Standing } from '../evidence.ts';
+import { posteriorOf } from './beliefs.ts';
+import { type Belief, chancesOf } from './chances.ts';
+import { type Moments, none } from './moments.ts';
+import { normal } from './normal.ts';
+import type { Observation, Weighed } from './weigh.ts';
+
+type Choice = string | boolean;
+
+interface Arm extends Belief {
+  readonly seen: Observation;
+  /** The odds that its scores have changed unnoticed. */
+  readonly suspicion: number;
+  /** Whether this model has drawn it. */
+  isDrawn: boolean;
+}
+
+/** Sampling from a narrower posterior lowers the regret (posterior reshaping: Chapelle and Li, 2011). */
+const sharpening = 0.7;
+/** The prior odds that some choice has changed. Retrying the losers then takes about the square root of all trials. */
+const changeOdds = 0.2;
+/** A challenger must lead the incumbent by this many standard errors. */
+const margin = 1;
+/** A choice has gone silent when this many of its ratings are overdue. */
+const mostOverdue = 10;
+/** The half-width of an interval of 95%, in deviations. */
+const z95 = 1.96;
+
+const untried = { ...none, own: none, trials: 0, pending: 0, failed: 0, overdue: 0, suspicions: [] };
+
+export class Bandit implements Model {
+  readonly best: Point;
+  readonly #name: string;
+  readonly #byChoice: ReadonlyMap<Choice, Arm>;
+  readonly #arms: readonly Arm[];
+  readonly #incumbent: Arm;
+  readonly #posterior: (rewards: Moments) => Belief;
+  readonly #toScore: (reward: number) => number;
+
+  constructor(problem: Problem, { name, choices }: Extract<Dimension, { choices: unknown }>, weighed: Weighed) {
+    const observations = new Map(weighed.observations.map((seen) => [seen.point[name], seen]));
+    this.#name = name;
+    this.#toScore = weighed.toScore;
+    this.#posterior = posteriorOf(
+      problem.goal,
+      weighed.observations.filter(({ weight }) => weight > 0),
+    );
+    this.#byChoice = new Map(
+      choices.map((choice) => {
+        const seen: Observation = observations.get(choice) ?? { point: { [name]: choice }, ...untried };
+        const { mean, deviation } = this.#posterior(seen);
+        const suspicion = sum(seen.suspicions.map(({ odds }) => odds));
+        return [choice, { seen, mean, deviation, suspicion, isDrawn: false }];
+      }),
+    );
+    this.#arms = [...this.#byChoice.values()];
+    this.#incumbent = this.#byChoice.get(problem.incumbent[name] as Choice) as Arm;
+    this.best = bestOf(this.#arms, this.#incumbent, problem.goal).seen.point;
+  }
+
+  standings(): readonly Standing[] {
+    const chances = chancesOf(this.#arms);
+    const rank = ({ point, chance }: Standing): number => (point === this.best ? 2 : chance);
+    return this.#arms.map((arm, at) => this.#standingOf(arm, chances[at] as number)).sort((a, b) => rank(b) - rank(a));
+  }
+
+  draw(random: () => number, among?: Readonly<Record<string, readonly Choice[]>>): Point {
+    const subset = among !== undefined && Object.hasOwn(among, this.#name) ? among[this.#name] : undefined;
+    const arms = subset === undefined ? this.#arms : [...new Set(subset)].map((one) => this.#byChoice.get(one) as Arm);
+    const scored = arms.filter(isScored);
+    const unscored = arms.filter((arm) => !isScored(arm));
+    const arm = pick(unscored, shareOf, scored.length, random) ?? this.#sample(scored, random);
+    arm.isDrawn = true;
+    return arm.seen.point;
+  }
+
+  /** Now and then one arm is assumed to have changed, and is judged only by its trials since then. */
+  #sample(arms: readonly Arm[], random: () => number): Arm {
+    const suspect = pick(arms, (arm) => arm.suspicion, arms.length / changeOdds, random);
+    return highest(arms, (arm) => {
+      const change = arm === suspect ? pick(arm.seen.suspicions, ({ odds }) => odds, 0, random) : undefined;
+      const { mean, deviation } = change === undefined ? arm : this.#posterior(change.since);
+      return mean + sharpening * deviation * normal(random);
+    });
+  }
+
+  #standingOf({ seen, mean, deviation }: Arm, chance: number): Standing {
+    const { point, trials, pending, failed } = seen;
+    if (seen.weight === 0) return { point, trials, pending, failed, mean: undefined, interval: undefined, chance };
+    const ends = [mean - z95 * deviation, seen.mean, mean + z95 * deviation].map(this.#toScore);
+    const interval = [Math.min(...ends), Math.max(...ends)] as const;
+    return { point, trials, pending, failed, mean: this.#toScore(seen.mean), interval, chance };
+  }
+}
+
+function isScored({ seen }: Arm): boolean {
+  return seen.weight > 0 && seen.overdue < mostOverdue;
+}
+
+/**
+ * The traffic of an arm without scores, where 1 is an even share. Sampling its prior instead would give it too much for
+ * as long as its trials are pending. Its first trial comes soon, and its share falls while its ratings are overdue.
+ */
+function shareOf({ seen, isDrawn }: Arm): number {
+  return seen.pending === 0 && !isDrawn ? 8 : 1 / (1 + seen.overdue / mostOverdue);
+}
+
+/**
+ * The challenger is the arm with the highest lower bound. That favours the arm with the most trials, so equal choices
+ * rarely trade places.
+ */
+function bestOf(arms: readonly Arm[], incumbent: Arm, goal: Problem['goal']): Arm {
+  const scored = arms.filter(isScored);
+  if (scored.length === 0) return incumbent;
+  const challenger = highest(scored, ({ mean, deviation }) => mean - z95 * deviation);
+  if (isScored(incumbent)) {
+    const error = Math.hypot(challenger.deviation, incumbent.deviation);
+    return challenger.mean - incumbent.mean > margin * error ? challenger : incumbent;
+  }
+  const isAwaited = incumbent.seen.pending > 0 && incumbent.seen.overdue < mostOverdue;
+  const hasSucceeded = goal === 'score' ? challenger.seen.mean > 0 : challenger.seen.failed <= challenger.seen.trials;
+  return hasSucceeded && !isAwaited ? challenger : incumbent;
+}
+
+function highest(arms: readonly Arm[], rate: (arm: Arm) => number): Arm {
+  const values = arms.map(rate);
+  return arms[values.indexOf(Math.max(...values))] as Arm;
+}
+
+/** Picks an item in proportion to its weight, or none with the weight `rest`. */
+function pick<T>(
+  items: readonly T[],
+  weightOf: (item: T) => number,
+  rest: number,
+  random: () => number,
+): T | undefined {
+  const target = random() * (items.reduce((total, item) => total + weightOf(item), 0) + rest);
+  let passed = 0;
+  return items.find((item) => {
+    passed += weightOf(item);
+    return passed > target;
+  });
+}

@@ -1,0 +1,35 @@
+/**
+ * Lets a sample borrow from related ones: those of the same point in other contexts, or before a change. The more the
+ * samples agree, the more it borrows. This is the meta-analytic predictive prior (Neuenschwander et al., 2010).
+ */
+
+import { sum } from '../../../../base/collections/weighted.ts';
+import { join, joinAll, leastVariance, type Moments, pooledVariance, withWeight } from './moments.ts';
+
+/** Until samples can be compared, the variance of their true means is taken to be this share of the noise. */
+const priorHeterogeneity = 1 / 4;
+
+/** Returns `own` together with what it borrows. */
+export function borrow(own: Moments, related: readonly Moments[]): Moments {
+  const others = related.filter(({ weight }) => weight > 0);
+  if (others.length === 0) return own;
+  const heterogeneity = heterogeneityOf(own.weight > 0 ? [own, ...others] : others);
+  const discount = (sample: Moments): Moments =>
+    withWeight(sample, sample.weight / (1 + sample.weight * heterogeneity));
+  // Each of the others deviates from their common mean, and so does this sample.
+  return join(own, discount(joinAll(others.map(discount))));
+}
+
+/**
+ * The variance of the true means, as a share of the noise (DerSimonian and Laird, 1986). The prior weighs about one
+ * standard error of Cochran's Q, so that agreement by chance does not pool the samples completely.
+ */
+function heterogeneityOf(samples: readonly Moments[]): number {
+  const all = joinAll(samples);
+  const noise = (pooledVariance(samples) ?? all.variance) + all.variance / all.weight + leastVariance;
+  const freedom = samples.length - 1;
+  const q = sum(samples.map(({ weight, mean }) => weight * (mean - all.mean) ** 2)) / noise;
+  const information = all.weight - sum(samples.map(({ weight }) => weight * weight)) / all.weight;
+  const doubt = Math.sqrt(1 + 2 * freedom);
+  return (Math.max(0, q - freedom) + doubt) / (information + doubt / priorHeterogeneity);
+}

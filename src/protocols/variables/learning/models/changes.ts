@@ -1,0 +1,89 @@
+/**
+ * Finds out when scores changed. A clear change restarts learning, as in GLR-klUCB (Besson et al., 2022). A change that
+ * is only possible directs some exploration, as in change-point Thompson sampling (Mellor and Shapiro, 2013).
+ */
+
+import type { Cell } from '../evidence.ts';
+import { Comparison, contrast, join, type Moments, none } from './moments.ts';
+import { inSlices } from './slices.ts';
+
+/** The rewards of each period, the newest first. */
+export type History = readonly Moments[];
+
+export interface Periods {
+  /** The number of trials in each period, the newest first. */
+  readonly sizes: readonly number[];
+  indexOf(cell: Cell): number;
+}
+
+/** The hypothesis that the scores of a point changed at some time. */
+export interface Suspicion {
+  /** The Bayes factor against no change, times the share of all trials that were made at that time. */
+  readonly odds: number;
+  readonly since: Moments;
+}
+
+/** A period has at least this share of the number of later trials, so a million trials make about 50 periods. */
+const growth = 0.25;
+/** The surprise of a clear change: p is about 0.00003 for each period. */
+const clearChange = 8;
+
+/** Puts the cells of all writers on one time line, each by its midpoint. */
+export function* periodsOf(cells: readonly Cell[]): Generator<void, Periods> {
+  const timeOf = ({ from, until }: Cell): number => (from + until) / 2;
+  const counts = new Map<number, number>();
+  yield* inSlices(cells, (cell) => {
+    counts.set(timeOf(cell), (counts.get(timeOf(cell)) ?? 0) + cell.rated + cell.failed);
+  });
+  const indexes = new Map<number, number>();
+  const sizes: number[] = [];
+  let later = 0;
+  let size = 0;
+  yield* inSlices([...Float64Array.from(counts.keys()).sort().reverse()], (time) => {
+    if (size > growth * later) {
+      sizes.push(size);
+      later += size;
+      size = 0;
+    }
+    indexes.set(time, sizes.length);
+    size += counts.get(time) as number;
+  });
+  return { sizes: [...sizes, size], indexOf: (cell) => indexes.get(timeOf(cell)) as number };
+}
+
+/** Returns how many of the newest `count` periods followed the last clear change, by binary segmentation. */
+export function* periodsSinceChange(histories: readonly History[], count: number): Generator<void, number> {
+  const comparisons = Array.from({ length: count }, () => new Comparison());
+  yield* inSlices(histories, (history) => {
+    forEachSplit(history.slice(0, count), (at, since, before) => comparisons[at]?.add(since, before));
+  });
+  const surprises = comparisons.map(({ surprise }) => surprise);
+  const most = Math.max(...surprises);
+  return most > clearChange ? yield* periodsSinceChange(histories, surprises.indexOf(most)) : count;
+}
+
+/** Lists the changes that a history may hide. The Bayes factors have a unit-information prior (Kass and Wasserman, 1995). */
+export function suspicionsOf(history: History, shares: readonly number[]): Suspicion[] {
+  const suspicions: Suspicion[] = [];
+  forEachSplit(history, (at, since, before) => {
+    if (before.weight === 0) return;
+    const weight = (since.weight * before.weight) / (since.weight + before.weight);
+    const exponent = (contrast(since, before) * weight) / (weight + 1) / 2;
+    let odds = ((shares[at] as number) * Math.exp(Math.min(exponent, 2 * clearChange))) / Math.sqrt(weight + 1);
+    // Splits with no trial between them are one hypothesis.
+    if (suspicions.at(-1)?.since === since) odds += (suspicions.pop() as Suspicion).odds;
+    suspicions.push({ odds, since });
+  });
+  return suspicions;
+}
+
+/** Visits each way to split a history. `since` joins its newest `at` periods, and `before` joins the others. */
+function forEachSplit(history: History, visit: (at: number, since: Moments, before: Moments) => void): void {
+  const tails = history.slice();
+  for (let at = tails.length - 2; at >= 0; at--) tails[at] = join(tails[at] as Moments, tails[at + 1] as Moments);
+  let since = none;
+  history.forEach((period, at) => {
+    visit(at, since, tails[at] as Moments);
+    since = join(since, period);
+  });
+}

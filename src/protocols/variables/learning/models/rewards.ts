@@ -1,0 +1,41 @@
+/** Turns scores in the user's units into rewards, which are of order 1 and better when higher. */
+
+import type { Problem, Sums } from '../evidence.ts';
+import { join, type Moments, none } from './moments.ts';
+
+export interface Scale {
+  /** The rewards of the rated and the failed trials. */
+  rewardsOf(sums: Sums): Moments;
+  toScore(reward: number): number;
+}
+
+/**
+ * `totals` has the sums of each point. The map is linear, because users pay the mean of a cost, including its tail. A
+ * failed trial scores 0. In other units it is worse than the worst point, by that point's size or by the range of all.
+ */
+export function scaleOf(goal: Problem['goal'], totals: readonly Sums[]): Scale {
+  if (goal === 'score') {
+    return {
+      rewardsOf: (sums) => rewardsOf(sums, 1, 0),
+      toScore: (reward) => Math.min(1, Math.max(0, reward)),
+    };
+  }
+  const means = totals.filter(({ rated }) => rated > 0).map(({ sum, rated }) => sum / rated);
+  const sizes = Float64Array.from(means.filter((mean) => mean !== 0).map(Math.abs)).sort();
+  const unit = (sizes[(sizes.length - 1) >> 1] ?? 1) * (goal === 'lowest' ? -1 : 1);
+  const rewards = Float64Array.from(means, (mean) => mean / unit).sort();
+  const worst = rewards[0] ?? 0;
+  const failure = worst - Math.max(1, Math.abs(worst), (rewards.at(-1) ?? 0) - worst);
+  return {
+    rewardsOf: (sums) => rewardsOf(sums, unit, failure),
+    toScore: (reward) => reward * unit,
+  };
+}
+
+function rewardsOf({ rated, failed, sum, squares }: Sums, unit: number, failure: number): Moments {
+  const failures = failed > 0 ? { weight: failed, mean: failure, variance: 0 } : none;
+  if (rated <= 0) return failures;
+  const mean = sum / rated / unit;
+  const variance = Math.max(0, squares / rated / unit / unit - mean * mean);
+  return join({ weight: rated, mean, variance }, failures);
+}

@@ -1,0 +1,157 @@
+/**
+ * Turns cells into one observation of each point, for both models. It leaves out loud reporters that the others
+ * contradict, finds the last change of the scores, and lets the trials since then borrow from earlier ones and from
+ * other contexts. Age alone takes no weight from a trial.
+ */
+
+import { sum } from '../../../../base/collections/weighted.ts';
+import type { Cell, Point, Problem, Sums } from '../evidence.ts';
+import { borrow } from './borrow.ts';
+import { type History, type Periods, periodsOf, periodsSinceChange, type Suspicion, suspicionsOf } from './changes.ts';
+import { outvotedLanes, type Report } from './lanes.ts';
+import { join, joinAll, keyOf, type Moments, none, pooledVariance } from './moments.ts';
+import { overdueCounter } from './overdue.ts';
+import { scaleOf } from './rewards.ts';
+import { inSlices } from './slices.ts';
+
+/** The rewards of a point, with its failures as bad ones. Its weight is 0 while all its trials are pending. */
+export interface Observation extends Moments {
+  readonly point: Point;
+  /** The rewards in this context since the last change, without what is borrowed. */
+  readonly own: Moments;
+  /** Plain counts within the context. `trials` are those that were rated. */
+  readonly trials: number;
+  readonly pending: number;
+  readonly failed: number;
+  /** How many ratings should have come since its last one, judging by the other points. */
+  readonly overdue: number;
+  readonly suspicions: readonly Suspicion[];
+}
+
+export interface Weighed {
+  /** One for each point, in the order of their keys. */
+  readonly observations: readonly Observation[];
+  /** The variance of one trial's reward. Undefined until a point has been tried twice. */
+  readonly noise: number | undefined;
+  /** Converts a reward to the user's units. */
+  toScore(reward: number): number;
+}
+
+interface Tried {
+  readonly point: Point;
+  readonly cells: Cell[];
+  /** The reports of each context. */
+  readonly series: Map<string, Report[]>;
+}
+
+/** The empty context stands for all trials together. */
+export function* weigh(problem: Problem, cells: readonly Cell[], context: string): Generator<void, Weighed> {
+  const tried = yield* byPoint(cells);
+  const { rewardsOf, toScore } = scaleOf(
+    problem.goal,
+    tried.map((one) => totalOf(one.cells)),
+  );
+  yield* inSlices(tried, (one) => {
+    for (const cell of one.cells) {
+      const rewards = rewardsOf(cell);
+      if (rewards.weight === 0) continue;
+      const reports = one.series.get(cell.context) ?? [];
+      reports.push({ cell, rewards });
+      one.series.set(cell.context, reports);
+    }
+  });
+  const periods = yield* periodsOf(cells);
+  const { current, outvoted } = yield* screen(
+    tried.flatMap(({ series }) => [...series.values()]),
+    periods,
+  );
+  const currentSize = sum(periods.sizes.slice(0, current));
+  const shares = periods.sizes.map((size) => size / currentSize);
+  const overdueOf = yield* overdueCounter(cells, periods);
+  const isOwn = (name: string): boolean => context === '' || name === context;
+
+  const observations: Observation[] = [];
+  const samples: Moments[] = [];
+  for (const { point, cells: all, series } of tried) {
+    let own: History = periods.sizes.map(() => none);
+    const others: Moments[] = [];
+    for (const [name, reports] of series) {
+      const history = historyOf(reports, periods, outvoted);
+      samples.push(joinAll(history.slice(0, current)));
+      if (isOwn(name)) own = own.map((period, at) => join(period, history[at] as Moments));
+      else others.push(presentOf(history, current));
+    }
+    const { weight, mean, variance } = borrow(presentOf(own, current), others);
+    const { issued, rated, failed } = totalOf(all.filter((cell) => isOwn(cell.context)));
+    observations.push({
+      point,
+      weight,
+      mean,
+      variance,
+      own: joinAll(own.slice(0, current)),
+      trials: rated,
+      pending: Math.max(0, issued - rated - failed),
+      failed,
+      overdue: overdueOf(all),
+      suspicions: suspicionsOf(own.slice(0, current), shares),
+    });
+    yield;
+  }
+  return { observations, noise: pooledVariance(samples), toScore };
+}
+
+/** Returns how many periods followed the last change, and the lanes that are outvoted in those. */
+function* screen(
+  series: readonly (readonly Report[])[],
+  periods: Periods,
+): Generator<void, { readonly current: number; readonly outvoted: ReadonlySet<number> }> {
+  const outvoted = yield* outvotedLanes(series);
+  const histories: History[] = [];
+  yield* inSlices(series, (reports) => histories.push(historyOf(reports, periods, outvoted)));
+  const current = yield* periodsSinceChange(histories, periods.sizes.length);
+  if (current === periods.sizes.length) return { current, outvoted };
+  // Lanes that were busy on different sides of the change only seemed to disagree.
+  const recent = series.map((reports) => reports.filter(({ cell }) => periods.indexOf(cell) < current));
+  return { current, outvoted: yield* outvotedLanes(recent) };
+}
+
+function historyOf(reports: readonly Report[], periods: Periods, outvoted: ReadonlySet<number>): History {
+  const history = periods.sizes.map(() => none);
+  for (const { cell, rewards } of reports) {
+    const at = periods.indexOf(cell);
+    if (!outvoted.has(cell.lanes)) history[at] = join(history[at] as Moments, rewards);
+  }
+  return history;
+}
+
+/** The rewards of the newest `current` periods, with what they borrow from those before the change. */
+function presentOf(history: History, current: number): Moments {
+  return borrow(joinAll(history.slice(0, current)), [joinAll(history.slice(current))]);
+}
+
+function* byPoint(cells: readonly Cell[]): Generator<void, Tried[]> {
+  const byKey = new Map<string, Tried>();
+  // Cells often share the object of their point, which saves making its key again.
+  const byObject = new Map<Point, Tried>();
+  const add = (point: Point): Tried => {
+    const key = keyOf(point);
+    const tried = byKey.get(key) ?? { point, cells: [], series: new Map() };
+    byKey.set(key, tried);
+    byObject.set(point, tried);
+    return tried;
+  };
+  yield* inSlices(cells, (cell) => (byObject.get(cell.point) ?? add(cell.point)).cells.push(cell));
+  return [...byKey.keys()].sort().map((key) => byKey.get(key) as Tried);
+}
+
+function totalOf(cells: readonly Sums[]): Sums {
+  const total = { issued: 0, failed: 0, rated: 0, sum: 0, squares: 0 };
+  for (const cell of cells) {
+    total.issued += cell.issued;
+    total.failed += cell.failed;
+    total.rated += cell.rated;
+    total.sum += cell.sum;
+    total.squares += cell.squares;
+  }
+  return total;
+}
