@@ -1,0 +1,110 @@
+/**
+ * Coarsens time, as an exponential histogram does (Datar et al., "Maintaining Stream Statistics over Sliding Windows",
+ * 2002). A period holds at most a fixed share of the trials that came after it. Age is counted in trials, so a change
+ * of scores stays equally visible at any rate of trials.
+ */
+
+import { getOrInsert } from '../../../../base/collections/maps.ts';
+import { laneCount } from '../evidence.ts';
+import { addRows, outcomesOf, type Row, weightOf } from './tally.ts';
+
+const maxPeriods = 48;
+const leastShare = 1 / 8;
+/** Added to every age, so that the newest periods hold a few trials each. */
+const leastAge = 16;
+/** A lane is loud if it has more than this share of a period's outcomes. */
+const loudShare = 1 / 4;
+
+/** The rows from `start` up to `end`. */
+interface Period {
+  readonly start: number;
+  end: number;
+  from: number;
+  readonly until: number;
+  weight: number;
+}
+
+/** Merges rows, given newest first, into the finest periods that need at most `spare` rows beyond one a series. */
+export function intoPeriods(rows: readonly Row[], spare: number): Row[] {
+  const series = numberSeries(rows);
+  const budget = new Set(series).size + spare;
+  const given = periodsOf(rows);
+  for (let share = leastShare; ; share *= 1.25) {
+    const periods = coarsen(given, share);
+    if (periods.length > maxPeriods) continue;
+    const cells = periods.map(({ start, end }) => numberCells(rows.slice(start, end), series.slice(start, end)));
+    const size = cells.reduce((total, numbers) => total + new Set(numbers).size, 0);
+    if (size > budget && periods.length > 1) continue;
+    return periods.flatMap((period, index) => merge(rows, period, cells[index] as number[])).reverse();
+  }
+}
+
+/** Gives rows the same number if they have the same point and context. */
+export function numberSeries(rows: readonly Row[]): number[] {
+  const byContext = new Map<string, Map<string, number>>();
+  return rows.map(({ point, context }, index) => {
+    const byPoint = getOrInsert(byContext, context, () => new Map());
+    return getOrInsert(byPoint, point, () => index);
+  });
+}
+
+function periodsOf(rows: readonly Row[]): Period[] {
+  const periods: Period[] = [];
+  for (const row of rows) {
+    const { from, until } = row;
+    const last = periods.at(-1);
+    if (last?.from === from && last.until === until) {
+      last.end++;
+      last.weight += weightOf(row);
+    } else {
+      const start = last?.end ?? 0;
+      periods.push({ start, end: start + 1, from, until, weight: weightOf(row) });
+    }
+  }
+  return periods;
+}
+
+function coarsen(given: readonly Period[], share: number): Period[] {
+  const periods: Period[] = [];
+  let age = leastAge;
+  for (const next of given) {
+    const last = periods.at(-1);
+    // A late rating should join the period of its trial, even if that one is full.
+    const slack = last !== undefined && next.from >= last.from ? 2 : 1;
+    if (last !== undefined && last.weight + next.weight <= slack * share * age) {
+      last.end = next.end;
+      last.from = Math.min(last.from, next.from);
+      last.weight += next.weight;
+    } else {
+      age += last?.weight ?? 0;
+      periods.push({ ...next });
+    }
+  }
+  return periods;
+}
+
+/** Gives the rows of a period the same number if they share a cell: one for each loud lane, and one for the rest. */
+function numberCells(rows: readonly Row[], series: readonly number[]): number[] {
+  const volumes = new Map<number, number>();
+  let total = 0;
+  for (const row of rows) {
+    total += outcomesOf(row);
+    const hasOneLane = (row.lanes & (row.lanes - 1)) === 0;
+    if (hasOneLane) volumes.set(row.lanes, (volumes.get(row.lanes) ?? 0) + outcomesOf(row));
+  }
+  const loud = [...volumes].filter(([, volume]) => volume > loudShare * total).map(([lane]) => lane);
+  // Issues have no lane. They need no cell of their own where all lanes are loud.
+  const hasQuiet = rows.some(({ lanes }) => lanes !== 0 && !loud.includes(lanes));
+  const groupOf = (lanes: number): number => (lanes === 0 && !hasQuiet ? 0 : loud.indexOf(lanes));
+  return rows.map(({ lanes }, index) => (series[index] as number) * laneCount + groupOf(lanes));
+}
+
+function merge(rows: readonly Row[], { start, from, until }: Period, cells: readonly number[]): Row[] {
+  const merged = new Map<number, Row>();
+  for (const [offset, cell] of cells.entries()) {
+    const row = rows[start + offset] as Row;
+    const known = merged.get(cell);
+    merged.set(cell, known === undefined ? { ...row, from, until } : addRows(known, row));
+  }
+  return [...merged.values()];
+}
