@@ -19,7 +19,7 @@ import {
   type TrialEvent,
 } from './events.ts';
 import { lengthOf, maxRanges, type Range } from './ranges.ts';
-import { outcomesOf, type Reporter, type Row, type Tally, weightOf } from './tally.ts';
+import { eventsOf, outcomesOf, type Reporter, type Row, type Tally, weightOf } from './tally.ts';
 
 /** A range of one writer's events. A summary lists only a few of them, and has the sums of the rest. */
 export interface Segment extends Range {
@@ -230,7 +230,7 @@ const rangeFields = { writer: uint, start: uint, end: uint };
 const rangeField = checked(record<Range>(rangeFields), (range) => lengthOf(range) > 0);
 
 function fitsItsRange(segment: Segment): boolean {
-  const summed = segment.tally.rows.reduce((total, row) => total + row.issued + outcomesOf(row), 0);
+  const summed = segment.tally.rows.reduce((total, row) => total + eventsOf(row), 0);
   return lengthOf(segment) >= Math.max(1, segment.events.length + summed);
 }
 

@@ -29,13 +29,19 @@ export function intoPeriods(rows: readonly Row[], spare: number): Row[] {
   const series = numberSeries(rows);
   const budget = new Set(series).size + spare;
   const given = periodsOf(rows);
-  for (let share = leastShare; ; share *= 1.25) {
+  let share = leastShare;
+  for (;;) {
     const periods = coarsen(given, share);
-    if (periods.length > maxPeriods) continue;
-    const cells = periods.map(({ start, end }) => numberCells(rows.slice(start, end), series.slice(start, end)));
-    const size = cells.reduce((total, numbers) => total + new Set(numbers).size, 0);
-    if (size > budget && periods.length > 1) continue;
-    return periods.flatMap((period, index) => merge(rows, period, cells[index] as number[])).reverse();
+    let excess = periods.length / maxPeriods;
+    if (excess <= 1) {
+      const cells = periods.map(({ start, end }) => numberCells(rows.slice(start, end), series.slice(start, end)));
+      excess = cells.reduce((total, numbers) => total + new Set(numbers).size, 0) / budget;
+      if (excess <= 1 || periods.length <= 1) {
+        return periods.flatMap((period, index) => merge(rows, period, cells[index] as number[])).reverse();
+      }
+    }
+    // The number of periods falls with the logarithm of their ratio, so a large share needs large steps.
+    share *= Math.max(share < 1 ? 1.25 : 1.75, excess);
   }
 }
 

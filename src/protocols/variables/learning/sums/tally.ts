@@ -70,13 +70,30 @@ export const after = ({ rows, reporters }: Tally, since: number): Tally => ({
   reporters: reporters.filter(({ at }) => at > since),
 });
 
-/** Drops the first rows of a tally, until at least `count` events are gone. */
+export const eventsOf = (row: Row): number => row.issued + outcomesOf(row);
+
+/** Drops the first `count` events of a tally. The row in which they end keeps its mean. */
 export function withoutFirst({ rows, reporters }: Tally, count: number): Tally {
   const kept: Row[] = [];
   let left = count;
   for (const row of rows) {
     if (left <= 0) kept.push(row);
-    left -= row.issued + outcomesOf(row);
+    else if (left < eventsOf(row)) kept.push(shrink(row, eventsOf(row) - left));
+    left -= eventsOf(row);
   }
   return { rows: kept, reporters };
+}
+
+function shrink(row: Row, events: number): Row {
+  const rated = Math.round((row.rated / eventsOf(row)) * events);
+  const outcomes = Math.round((outcomesOf(row) / eventsOf(row)) * events);
+  const share = rated / Math.max(1, row.rated);
+  return {
+    ...row,
+    issued: events - outcomes,
+    failed: outcomes - rated,
+    rated,
+    sum: row.sum * share,
+    squares: row.squares * share,
+  };
 }
