@@ -23,8 +23,8 @@ interface Entry {
 }
 
 const mostListed = 8;
-/** The lead that replaces the incumbent, in standard deviations of that lead. */
-const credibleLead = 2;
+/** A point gives way to one that leads it by this many standard errors. */
+const margin = 1;
 const samples = 500;
 
 export function* rank(
@@ -49,10 +49,8 @@ export function* rank(
     prediction: predict(incumbent),
   };
   const ranked = entries.filter(isScored).sort((a, b) => quantile(b, -1) - quantile(a, -1));
-  const [leader = holder] = ranked;
-  // An incumbent without a score gives way as soon as the scores tell other points apart.
-  const rival = isScored(holder) ? holder : (ranked.at(-1) ?? holder);
-  const best = beats(regression, leader.prediction, rival.prediction) ? leader : holder;
+  yield;
+  const best = bestOf(regression, ranked, holder);
   const listed = [...new Set([best, ...ranked.slice(0, mostListed - 1), holder])];
 
   function standings(): Standing[] {
@@ -82,9 +80,26 @@ function isScored({ observation }: Entry): boolean {
   return observation !== undefined && observation.weight > 0;
 }
 
-function beats({ process, amplitude }: Regression, a: Prediction, b: Prediction): boolean {
+/**
+ * The incumbent stays until the settings are shown to matter and the leader is ahead of it. Its successor is the point
+ * with the most trials among those that the leader is not ahead of, so that equal neighbours rarely trade places.
+ */
+function bestOf(regression: Regression, ranked: readonly Entry[], holder: Entry): Entry {
+  const [leader] = ranked;
+  if (leader === undefined) return holder;
+  const lead = (entry: Entry): number => leadOf(regression, leader.prediction, entry.prediction);
+  // Chance alone rarely separates any of the pairs by more (the universal threshold: Donoho and Johnstone 1994).
+  const threshold = Math.sqrt(2 * Math.log(ranked.length ** 2));
+  const matters = ranked.some((entry) => lead(entry) > threshold);
+  if (!matters || (isScored(holder) && lead(holder) <= margin)) return holder;
+  const weightOf = ({ observation }: Entry): number => observation?.own.weight ?? 0;
+  return ranked.filter((entry) => lead(entry) <= margin / 2).reduce((a, b) => (weightOf(b) > weightOf(a) ? b : a));
+}
+
+/** How far `a` is ahead of `b`, in standard errors. */
+function leadOf({ process, amplitude }: Regression, a: Prediction, b: Prediction): number {
   const variance = Math.max(jitter, a.variance + b.variance - 2 * process.covariance(a, b));
-  return a.mean - b.mean > credibleLead * Math.sqrt(amplitude * variance);
+  return (a.mean - b.mean) / Math.sqrt(amplitude * variance);
 }
 
 /** Counts how often each is the highest in joint samples. The seed is fixed, so all nodes show the same chances. */

@@ -25,8 +25,10 @@ interface Candidate {
 
 /** With this many points waiting for their first score, trials go to known points. */
 const mostWaiting = 32;
+/** A point that had scores has gone silent when this many are overdue. */
+const mostOverdue = 10;
 /** How many candidates of each origin the shortlist takes. */
-const shortlisted = 12;
+const shortlisted = 8;
 
 export class Search {
   readonly #regression: Regression;
@@ -40,18 +42,24 @@ export class Search {
   readonly #response: number;
   /** The typical width of the bound, in deviations. It grows with the logarithm of the trials, as in GP-UCB. */
   readonly #width: number;
+  /** How often a draw that would repeat a trial uses a far wider bound instead. */
+  readonly #doubt: number;
 
   constructor(space: Space, regression: Regression, observations: readonly Observation[]) {
     const { axes, measurements, process, noise } = regression;
-    const weight = sum(observations.map((one) => one.weight));
+    const weight = sum(observations.map(({ own }) => own.weight));
     const inFlight = observations.filter(({ pending }) => pending > 0).sort((a, b) => b.pending - a.pending);
     this.#regression = regression;
-    this.#response = (1 + weight) / (1 + weight + sum(inFlight.map(({ pending }) => pending)));
+    const scored = observations.filter(({ trials, failed }) => trials + failed > 0);
+    const answers = 1 + sum(scored.map(({ trials, failed }) => trials + failed));
+    this.#response = answers / (answers + sum(scored.map(({ pending }) => pending)));
+    this.#doubt = 2 / Math.sqrt(16 + weight);
     this.#width = Math.sqrt((0.8 * Math.log(2 + weight)) / axes.length ** 0.25);
     this.#known = new Set(observations.map(({ point }) => keyOf(point)));
     this.#waiting = inFlight.filter((one) => one.weight === 0).slice(0, mostWaiting);
-    this.#overdue = this.#waiting
-      .filter(({ pending }) => pending * this.#response > 1)
+    this.#overdue = inFlight
+      .filter((one) => (one.weight === 0 ? one.pending * this.#response > 1 : one.overdue >= mostOverdue))
+      .slice(0, mostWaiting)
       .map(({ point }) => space.positionOf(point));
     const expected = inFlight.slice(0, mostWaiting).map(({ point, pending }) => {
       const position = space.positionOf(point);
@@ -70,7 +78,7 @@ export class Search {
     const leader = [...known, ...far].reduce((a, b) => (b.prediction.mean > a.prediction.mean ? b : a));
     const neighbours = Array.from({ length: effort }, () => space.near(leader.point, random));
     const list = [...known, ...far, ...(yield* this.#leading(space, neighbours))];
-    for (const width of [0.4, 1, 1.6].map((factor) => factor * this.#width)) {
+    for (const width of [0.4, 1, 2].map((factor) => factor * this.#width)) {
       const higher = (a: Candidate, b: Candidate): Candidate => (this.#bound(b, width) > this.#bound(a, width) ? b : a);
       let peak = list.filter(({ isNew }) => isNew).reduce(higher, far[0] as Candidate);
       for (let step = 0; step < effort; step++) {
@@ -88,10 +96,14 @@ export class Search {
       list.map(({ prediction }) => prediction),
     );
     const drawn = [...list];
+    const highest = (factor: number): number => {
+      const bounds = drawn.map((one, index) => this.#bound(one, factor * this.#width, belief.variance(index)));
+      return bounds.indexOf(Math.max(...bounds));
+    };
     return (random) => {
-      const width = this.#width * Math.sqrt(-Math.log(1 - random()));
-      const bounds = drawn.map((candidate, index) => this.#bound(candidate, width, belief.variance(index)));
-      const index = bounds.indexOf(Math.max(...bounds));
+      let index = highest(Math.sqrt(-Math.log(1 - random())));
+      // A fitted process can be sure and wrong (Bull 2011), and scores can rise where nobody looks any more.
+      if (!drawn[index]?.isNew && random() < this.#doubt) index = highest(2 / (1 - random()) ** 0.5);
       const candidate = drawn[index] as Candidate;
       drawn[index] = { ...candidate, isNew: false };
       belief.measure(index, this.#regression.noise / this.#response);
@@ -117,23 +129,29 @@ export class Search {
     }
     const ranked = (width: number): Candidate[] =>
       candidates.toSorted((a, b) => this.#bound(b, width) - this.#bound(a, width));
-    return [...new Set([...ranked(0).slice(0, 2), ...ranked(this.#width).slice(0, shortlisted)])];
+    const extremes = [0, 3, 10].flatMap((factor) => ranked(factor * this.#width).slice(0, 2));
+    return [...new Set([...ranked(this.#width).slice(0, shortlisted), ...extremes])];
   }
 
   #candidate(space: Space, point: Point): Candidate {
     const prediction = this.#process.predict(space.positionOf(point));
+    const penalty = Math.sqrt(this.#regression.amplitude) * this.#oddsOfSilence(prediction.position);
     return {
       point,
-      prediction: this.#isOverdue(prediction.position) ? { ...prediction, mean: -Number.MAX_VALUE } : prediction,
+      prediction: { ...prediction, mean: prediction.mean - penalty },
       isNew: !this.#known.has(keyOf(point)),
     };
   }
 
-  /** A region whose trials never get a score would otherwise look promising for ever. */
-  #isOverdue(position: Position): boolean {
-    if (this.#overdue.length === 0) return false;
+  /**
+   * Compares the distances to the nearest point that is overdue and to the nearest with a score. A region whose trials
+   * never get a score would otherwise look promising forever.
+   */
+  #oddsOfSilence(position: Position): number {
     const { axes, measurements } = this.#regression;
-    const gap = Math.min(...this.#overdue.map((other) => distance(axes, position, other)));
-    return measurements.every((other) => distance(axes, position, other.position) > gap);
+    if (this.#overdue.length === 0 || measurements.length === 0) return 0;
+    const silent = Math.min(...this.#overdue.map((other) => distance(axes, position, other)));
+    const scored = Math.min(...measurements.map((other) => distance(axes, position, other.position)));
+    return silent === 0 ? Infinity : (scored / silent) ** 2;
   }
 }

@@ -6,7 +6,7 @@
 import { seededRng } from '../../../../base/runtime/clock.ts';
 import type { Model, Point, Problem } from '../evidence.ts';
 import { rank } from './leaders.ts';
-import { keyOf } from './moments.ts';
+import { joinAll, keyOf } from './moments.ts';
 import { pool } from './regression/pool.ts';
 import { regress, type Site } from './regression/regress.ts';
 import { Warp } from './regression/warp.ts';
@@ -21,7 +21,8 @@ const subsetEffort = 16;
 
 export function* fitSurface(problem: Problem, { observations, toScore }: Weighed): Generator<void, Model> {
   const space = new Space(problem.dimensions);
-  const sites = observations.filter(({ weight }) => weight > 0).map((one) => siteOf(space, one));
+  const seen = observations.filter(({ weight }) => weight > 0).map((one) => siteOf(space, one));
+  const sites = problem.goal === 'score' && seen.every(isBinary) ? withBinomialNoise(seen) : seen;
   yield;
   const warp = new Warp(sites);
   const warped = sites.map((site) => warp.apply(site));
@@ -61,6 +62,21 @@ function siteOf(space: Space, observation: Observation): Site {
   const { weight, mean, variance } = isBorrowed ? observation : observation.own;
   const repeats = isBorrowed ? 0 : Math.max(0, weight - 1);
   return { position: space.positionOf(observation.point), weight, mean, variance, repeats, isBorrowed };
+}
+
+/** Only scores that are all 0 or 1 reach this variance. */
+function isBinary({ mean, variance }: Site): boolean {
+  return variance > mean * (1 - mean) - 1e-12;
+}
+
+/** Thumbs are noisy even before two of them disagree. Their variance follows from a rate with a beta prior. */
+function withBinomialNoise(sites: readonly Site[]): Site[] {
+  const all = joinAll(sites);
+  const overall = (all.weight * all.mean + 1) / (all.weight + 2);
+  return sites.map((site) => {
+    const rate = (site.weight * site.mean + 2 * overall) / (site.weight + 2);
+    return { ...site, variance: rate * (1 - rate), repeats: site.weight };
+  });
 }
 
 /** Returns the points that are still to be tried before the regression can be trusted with the scale of the scores. */
