@@ -273,21 +273,33 @@ export type { Scope } from './protocols/sharing/shared-entries.ts';
 export type { ForSubject, OrderingOptions, ReadOptions } from './protocols/store/options.ts';
 export type { StorageUsage, StorageUser } from './protocols/store/quota/usage.ts';
 export type {
+  InContext,
+  Learnt,
+  Rating,
+  RatingResult,
+  Standings,
+  Trial,
+  TrialOptions,
+  TrialRequest,
+} from './protocols/variables/learning-types.ts';
+export type {
   AffectedAgents,
   BuiltInRule,
   ChoiceOptions,
   CompositeOptions,
   Contribution,
   CustomRule,
+  JointOptions,
+  JointSettings,
+  JointValue,
+  LearnOptions,
   NumberOptions,
   RangePolicy,
   VariableOptions,
 } from './protocols/variables/variable-options.ts';
 export type {
   CoordinateOptions,
-  Learnt,
   SetOptions,
-  TrialOptions,
   Variable,
   VariableChange,
   VariableNotice,

@@ -11,16 +11,23 @@ import type { Value } from '../../base/value.ts';
 import type { Announcement, Announcements } from './announced.ts';
 import { learningRule } from './definition.ts';
 import { booleans, choices } from './kinds/choice.ts';
+import { joints } from './kinds/joint.ts';
 import { numbers } from './kinds/number.ts';
 import { builtInRules } from './rules/select.ts';
-import type { ChoiceOptions, NumberOptions, VariableOptions } from './variable-options.ts';
+import type { ChoiceOptions, JointOptions, JointSettings, NumberOptions, VariableOptions } from './variable-options.ts';
 import type { AnnouncedVariable, ObservedVariable, Variable, Variables } from './variables.ts';
 
-const termsOfAll = ['kind', 'scope', 'sync', 'rule', 'maxWeight', 'default', 'affects'];
-const kinds = { float: numbers('float'), integer: numbers('integer'), boolean: booleans, choice: choices() };
+const termsOfAll = ['kind', 'scope', 'sync', 'rule', 'maxWeight', 'default', 'affects', 'learn'];
+const kinds = {
+  float: numbers('float'),
+  integer: numbers('integer'),
+  boolean: booleans,
+  choice: choices(),
+  composite: joints,
+};
 
 /** A place to define variables: the node's own set, or the read-only set of observed variables. */
-export type Definable = Pick<Variables, 'float' | 'integer' | 'boolean' | 'choice' | 'get'>;
+export type Definable = Pick<Variables, 'float' | 'integer' | 'boolean' | 'choice' | 'joint' | 'get'>;
 
 interface Observation {
   readonly variable: Variable<Value>;
@@ -113,7 +120,8 @@ export class Adoption {
 /** Returns why this node cannot create the announced variable, or undefined if it can. */
 function obstacleTo({ kind, rule, zone, terms }: Announcement): string | undefined {
   if (zone !== undefined) return `it belongs to zone '${zone}'`;
-  if (kind === 'composite') return 'the schema of a composite is code, so define it in a program on this node';
+  if (kind === 'composite' && rule !== learningRule)
+    return 'the schema of a composite is code, so define it in a program on this node';
   if (rule !== learningRule && !builtInRules(kind).includes(rule)) {
     return `its rule '${rule.slice(0, 100)}' is code, so define it in a program on this node`;
   }
@@ -131,9 +139,13 @@ function define(variables: Definable, { name, kind, rule, definedVersion, terms 
   const { kind: _kind, rule: _rule, ...rest } = terms;
   const options = {
     ...rest,
-    ...(rule === learningRule ? { learn: true } : { resolve: rule }),
+    ...(rule === learningRule ? { learn: terms['learn'] ?? true } : { resolve: rule }),
     version: definedVersion,
   } as unknown;
+  if (kind === 'composite') {
+    const { default: _default, ...ofJoint } = options as JointOptions<JointSettings> & { readonly default: Value };
+    return variables.joint(name, ofJoint) as Variable<Value>;
+  }
   if (kind === 'boolean') return variables.boolean(name, options as VariableOptions<boolean>) as Variable<Value>;
   if (kind === 'choice') return variables.choice(name, options as ChoiceOptions<string>) as Variable<Value>;
   // `outOfRange` is local to each node. Use `reject`, so that an operator who mistypes a number gets an error.
@@ -167,14 +179,16 @@ function observedOf(variable: Variable<Value>, onDispose: () => void): ObservedV
     get conflict() {
       return variable.conflict;
     },
-    get: () => variable.get(),
+    get: (options) => variable.get(options),
+    trial: (request) => variable.trial(request),
+    rate: (id, rating) => variable.rate(id, rating),
     suggest: () => variable.suggest(),
     // Without a trial, the score would become this node's contribution.
     report: (score, trial) => variable.report(score, { ...trial }),
     watch: (options) => variable.watch(options),
     history: (count) => variable.history(count),
     contributions: () => variable.contributions(),
-    explain: () => variable.explain(),
+    explain: (options) => variable.explain(options),
     [Symbol.dispose]() {
       if (isHeld) onDispose();
       isHeld = false;

@@ -2,11 +2,12 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { Reading } from './contributions.ts';
-import { type Definition, textOf } from './definition.ts';
+import { type Definition, learningRule, textOf } from './definition.ts';
+import type { Standings } from './learning-types.ts';
 import { best, scores } from './rules/choices.ts';
 import { decideShown, type Held, type Shown } from './switching.ts';
 import type { Contribution } from './variable-options.ts';
-import type { Learnt, VariableExplanation } from './variables.ts';
+import type { VariableExplanation } from './variables.ts';
 
 export interface AgreedValue<T> {
   readonly value: T;
@@ -19,12 +20,11 @@ export interface Decision<T> {
   readonly source: VariableExplanation<T>['source'];
   /** Set for a choice with a threshold or a cooldown. */
   readonly shown: Shown<T> | undefined;
-  readonly learnt?: Learnt;
 }
 
 export interface Memory<T> {
   readonly agreed: AgreedValue<T> | undefined;
-  readonly learnt?: (Learnt & { readonly value: T }) | undefined;
+  readonly learnt?: T | undefined;
   readonly held: Held<T> | undefined;
   readonly contributes: boolean;
   readonly wallNowMs: number;
@@ -33,10 +33,7 @@ export interface Memory<T> {
 
 export function decide<T>(definition: Definition<T>, reading: Reading<T>, memory: Memory<T>): Decision<T> {
   const { counted } = reading;
-  if (memory.learnt !== undefined) {
-    const { value, ...learnt } = memory.learnt;
-    return { value, source: 'contributions', shown: undefined, learnt };
-  }
+  if (memory.learnt !== undefined) return { value: memory.learnt, source: 'contributions', shown: undefined };
   if (definition.sync === 'strong' || definition.learns || counted.length === 0) {
     const { agreed } = memory;
     if (agreed !== undefined) return { value: agreed.value, source: 'agreed', shown: undefined };
@@ -75,17 +72,11 @@ function hysteresisOf<T>({
 export function explain<T>(
   definition: Definition<T>,
   { counted, ignored }: Reading<T>,
-  { value, source, shown, learnt }: Decision<T>,
+  { value, source, shown }: Decision<T>,
   nameOf: (node: NodeId) => string,
 ): VariableExplanation<T> {
   const rule = definition.sync === 'strong' ? 'agreement' : definition.rule.name;
   const base = { value, rule, source, ignored };
-  if (learnt !== undefined) {
-    const { trials, agents, score } = learnt;
-    const from = `${trials} trial${trials === 1 ? '' : 's'} of ${agents} agent${agents === 1 ? '' : 's'}`;
-    const summary = `${textOf(value as Value)}: learnt from ${from}, with an expected score of ${score.toFixed(2)}`;
-    return { ...base, counted: [], learnt, summary };
-  }
   const left = ignored.length === 0 ? '' : `; ${ignored.length} did not count`;
   if (source !== 'contributions') {
     const why =
@@ -102,6 +93,16 @@ export function explain<T>(
   const from = counted.length === 1 ? 'the one contribution' : `${counted.length} contributions`;
   const most = `${(share * 100).toFixed(0)} % of it by ${nameOf(node)}`;
   return { ...base, counted: withShares, summary: `${textOf(value as Value)}: ${rule} of ${from}, ${most}${left}` };
+}
+
+export function explainLearnt<T>(value: T, learnt: Standings<T>): Omit<VariableExplanation<T>, 'ignored'> {
+  const { trials, agents, score, unit } = learnt;
+  const from = `${trials} trial${trials === 1 ? '' : 's'} of ${agents} agent${agents === 1 ? '' : 's'}`;
+  // Two decimals would show a cost of 0.002 as zero.
+  const amount = score !== 0 && Math.abs(score) < 0.01 ? score.toPrecision(2) : score.toFixed(2);
+  const expected = unit === undefined ? amount : `${amount} ${unit}`;
+  const summary = `${textOf(value as Value)}: learnt from ${from}, with an expected score of ${expected}`;
+  return { value, rule: learningRule, source: 'contributions', counted: [], learnt, summary };
 }
 
 /** Returns each contribution's share. If the held choice is not the leading one, its own voters get all shares. */

@@ -30,7 +30,7 @@ import type { Scope } from '../sharing/shared-entries.ts';
 import type { Facts, Kind, KindDefinition } from './kinds/kind.ts';
 import type { Rule } from './rules/rule.ts';
 import { type RuleChoice, ruleProblem, selectRule } from './rules/select.ts';
-import { type AffectedAgents, areIds, hasMethod, type VariableOptions } from './variable-options.ts';
+import { type AffectedAgents, areIds, hasMethod, type LearnOptions, type VariableOptions } from './variable-options.ts';
 
 /** A key has at most 512 bytes, so this leaves room for a prefix. */
 export const variableName = text(256);
@@ -40,14 +40,14 @@ const maxDifferences = 20;
 const maxTextLength = 200;
 /** The name of the rule of a variable with `learn`. */
 export const learningRule = 'learning';
-/**
- * The choices of a variable with `learn`. More are refused with `INVALID_ARGUMENT`.
- * @limit Settings
- */
-const maxLearntChoices = 100; // Each choice needs a few of the 512 trials.
 
 const weightText = 'must be a number above 0, at most 1e9';
 const descriptionText = `must be a text of at most ${maxDescriptionLength} characters`;
+
+const goalOptions = v.strictObject({ goal: oneOf('highest', 'lowest'), unit: v.optional(text(32)) });
+const learnOption = v.lazy((given) =>
+  typeof given === 'object' && given !== null ? goalOptions : v.boolean('must be true, false or { goal }'),
+);
 
 const commonOptions = {
   name: variableName,
@@ -60,7 +60,7 @@ const commonOptions = {
   ),
   sync: v.optional(oneOf('eventual', 'strong'), 'eventual'),
   resolve: v.optional(v.unknown()),
-  learn: v.optional(v.boolean('must be true or false'), false),
+  learn: v.optional(learnOption, false),
   maxWeight: v.optional(v.pipe(v.number(weightText), v.gtValue(0, weightText), v.maxValue(1e9, weightText)), 1),
   description: v.optional(v.pipe(v.string(descriptionText), v.maxLength(maxDescriptionLength, descriptionText))),
   version: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
@@ -77,6 +77,8 @@ export interface Definition<T> {
   readonly scope: Scope;
   readonly sync: 'eventual' | 'strong';
   readonly learns: boolean;
+  /** Undefined if scores go from 0 to 1. */
+  readonly objective: LearnOptions | undefined;
   readonly maxWeight: number;
   readonly version: number;
   readonly migrate: ((value: Value, fromVersion: number) => T | undefined) | undefined;
@@ -98,20 +100,22 @@ export interface Difference {
  */
 export function defineVariable<T, Options extends object>(
   name: string,
-  { name: kindName, options: ownOptions, between, make }: KindDefinition<T, Options>,
+  { name: kindName, label = kindName, options: ownOptions, between, make }: KindDefinition<T, Options>,
   options: Options,
   onFault: (error: unknown) => void,
 ): Definition<T> {
   const schema = v.strictObject({ ...commonOptions, ...ownOptions }) as unknown as typeof commonSchema;
-  const terms = checkOptions(`${kindName} variable`, schema, { ...options, name }, (right) => ({
+  const terms = checkOptions(`${label} variable`, schema, { ...options, name }, (right) => ({
     ...commonProblems(kindName, right),
     ...between?.(right as Partial<Options>),
-    ...(right.learn === true && learningProblems(kindName, right)),
+    ...(right.learn && learningProblems(label, right)),
   }));
-  const { scope, sync, learn: learns, maxWeight, version, migrate, affects, historySize } = terms;
+  const { scope, sync, learn, maxWeight, version, migrate, affects, historySize } = terms;
+  const learns = learn !== false;
+  const objective = typeof learn === 'object' ? learn : undefined;
   if (affects !== undefined && hasMethod(affects)) refuseUnknown('affects', affects, { agents: true, method: true });
   const kind = make(name, terms as unknown as Options);
-  const fallback = acceptDefault(name, kind, terms.default);
+  const fallback = kind.default ?? acceptDefault(name, kind, terms.default);
   const selected = selectRule(kind, fallback, terms.resolve as RuleChoice<T>, onFault);
   const rule = learns ? { ...selected, name: learningRule } : selected;
   const facts: Facts = {
@@ -122,9 +126,10 @@ export function defineVariable<T, Options extends object>(
     maxWeight,
     default: fallback as Value,
     ...(affects === undefined ? {} : { affects: affectsFacts(affects) }),
+    ...(objective && { learn: { goal: objective.goal, ...(objective.unit && { unit: objective.unit }) } }),
     ...kind.facts,
   };
-  const shared = { scope, sync, learns, maxWeight, version, migrate, affects, historySize };
+  const shared = { scope, sync, learns, objective, maxWeight, version, migrate, affects, historySize };
   return { name, kind, rule, default: fallback, ...shared, facts, digest: digestOf(facts) };
 }
 
@@ -139,18 +144,16 @@ function commonProblems(
   return problems;
 }
 
-function learningProblems(kind: Kind<unknown>['name'], terms: Readonly<Record<string, unknown>>): Problems {
+function learningProblems(kind: string, terms: Readonly<Record<string, unknown>>): Problems {
   if (kind === 'composite')
-    return { learn: 'cannot search a composite. Learn each field as a variable of its own, or a choice of presets' };
-  const { scope = 'cluster', sync, choices } = terms;
+    return { learn: 'cannot search a composite. Use variables.joint, with a setting for each field' };
+  const { scope = 'cluster', sync } = terms;
   const problems: Problems = {};
   if (scope !== 'cluster' || sync === 'strong') problems['learn'] = "needs scope: 'cluster' and sync: 'eventual'";
   for (const option of ['resolve', 'threshold', 'cooldownMs'])
     if (terms[option]) problems[option] = 'has no meaning with `learn`, where the trials decide';
   if (terms['migrate'])
     problems['migrate'] = 'cannot convert trials. If the values change their meaning, give the variable a new name';
-  if (Array.isArray(choices) && choices.length > maxLearntChoices)
-    problems['choices'] = `must be at most ${maxLearntChoices} with \`learn\``;
   return problems;
 }
 

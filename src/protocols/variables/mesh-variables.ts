@@ -1,5 +1,7 @@
 /** The variables of one node, built on shared entries. The same code serves one process and a cluster. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { attempt } from '../../base/catching.ts';
+import { invalid } from '../../base/checks/arguments.ts';
 import type { Value } from '../../base/value.ts';
 import { Instances } from '../sharing/instances.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
@@ -8,11 +10,23 @@ import { Announcements } from './announced.ts';
 import { defineVariable, definitionConflict } from './definition.ts';
 import { booleans, choices } from './kinds/choice.ts';
 import { composites } from './kinds/composite.ts';
+import { joints } from './kinds/joint.ts';
 import type { KindDefinition } from './kinds/kind.ts';
 import { numbers } from './kinds/number.ts';
+import { refuseReplayed } from './learning/caller.ts';
+import { addRating, checkRating } from './learning/rating.ts';
+import type { Rating, RatingResult } from './learning-types.ts';
 import { SharedVariable } from './shared-variable.ts';
 import type { VariablesTools } from './tools.ts';
-import type { ChoiceOptions, CompositeOptions, NumberOptions, VariableOptions } from './variable-options.ts';
+import type {
+  ChoiceOptions,
+  CompositeOptions,
+  JointOptions,
+  JointSettings,
+  JointValue,
+  NumberOptions,
+  VariableOptions,
+} from './variable-options.ts';
 import type { AnnouncedVariable, ObservedVariable, Variable, VariableStatus, Variables } from './variables.ts';
 
 export class MeshVariables implements Variables {
@@ -53,6 +67,23 @@ export class MeshVariables implements Variables {
     options: CompositeOptions<S>,
   ): Variable<StandardSchemaV1.InferOutput<S>> {
     return this.#define(name, composites<S>(), options);
+  }
+
+  joint<const S extends JointSettings>(name: string, options: JointOptions<S>): Variable<JointValue<S>> {
+    const variable = this.#define(name, joints, { ...options, learn: options?.learn ?? true });
+    return variable as unknown as Variable<JointValue<S>>;
+  }
+
+  async rate(id: string, rating: Rating): Promise<RatingResult> {
+    const { hlc, learning } = this.#tools;
+    const ticket = checkRating(id, rating, hlc);
+    using variable = attempt(() => this.observe(ticket.variable), 'NOT_FOUND');
+    if (variable !== undefined) return await variable.rate(id, rating);
+    if (learning === undefined) throw invalid('The trial cannot be rated', { id: 'needs a node with coordination' });
+    refuseReplayed(ticket.variable, learning.caller());
+    const log = learning.logs.of(ticket.variable);
+    await log.loaded;
+    return addRating(log, ticket, rating, hlc);
   }
 
   get(name: string): Variable<Value> | undefined {

@@ -1,16 +1,19 @@
 import * as v from 'valibot';
-import { checkCall, invalid, type OptionNames, refuseUnknown, text } from '../../base/checks/arguments.ts';
+import { checkCall, invalid, type OptionNames, refuseUnknown } from '../../base/checks/arguments.ts';
 import { type Current, current } from '../../base/deprecated.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';
 import type { Value } from '../../base/value.ts';
 import { AffectedNotifier } from './affected/affected-notifier.ts';
 import type { ValueChange } from './affected/notice-queue.ts';
-import type { AgreedValue, Memory } from './decision.ts';
+import { type AgreedValue, explainLearnt, type Memory } from './decision.ts';
 import type { Definition } from './definition.ts';
 import { isPerformance } from './entries.ts';
-import { type Caller, Learner } from './learning/learner.ts';
+import { refuseReplayed } from './learning/caller.ts';
+import { Learner } from './learning/learner.ts';
+import { contextText } from './learning/ticket.ts';
 import { validatorsWaitMs } from './learning/trial-log.ts';
+import type { InContext, Rating, RatingResult, Trial, TrialOptions, TrialRequest } from './learning-types.ts';
 import { OwnDefinition } from './own-definition.ts';
 import { SharedAgreement } from './shared-agreement.ts';
 import { ShownValue } from './shown-value.ts';
@@ -18,8 +21,8 @@ import type { VariablesTools } from './tools.ts';
 import type {
   CoordinateOptions,
   SetOptions,
-  TrialOptions,
   Variable,
+  VariableExplanation,
   VariableStatus,
   VariableWrite,
 } from './variables.ts';
@@ -33,7 +36,8 @@ const coordinateNames: OptionNames<Current<CoordinateOptions<unknown>, 'coordina
   value: true,
   ifVersion: true,
 };
-const trialArguments = v.object({ value: v.unknown(), by: v.optional(text(4_096)), key: v.optional(text(4_096)) });
+const needsLearning = 'needs a variable that is defined with learn: true';
+const contextArguments = v.object({ context: v.optional(contextText) });
 /** The minimum interval between reports of a conflict that comes and goes. */
 const conflictPauseMs = 10_000;
 
@@ -71,6 +75,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   get value(): T {
     this.#refuseUnrecorded();
+    this.#learner?.catchUp();
     return this.current;
   }
 
@@ -88,7 +93,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   }
 
   protected get learnt(): Memory<T>['learnt'] {
-    return this.#learner?.learnt;
+    return this.#learner?.value;
   }
 
   protected get isContested(): boolean {
@@ -99,16 +104,32 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     this.#audience?.notify(this.#news());
   }
 
-  async get(): Promise<T> {
+  async get(options?: InContext): Promise<T> {
     this.refuseEnded();
     this.#refuseUnrecorded();
-    await Promise.all([this.#agreement?.load({ timeoutMs: validatorsWaitMs }), this.#learner?.log.loaded]);
-    return this.current;
+    const context = this.#contextOf('get', options);
+    await this.#load();
+    const best = await this.#learner?.best(context);
+    return context === '' ? this.current : (best as T);
+  }
+
+  override explain(options?: InContext): VariableExplanation<T> {
+    const context = this.#contextOf('explain', options);
+    const known = this.#learner?.explain(context);
+    if (known === undefined) return super.explain();
+    return { ...explainLearnt(context === '' ? this.current : known.value, known.learnt), ignored: this.ignored };
   }
 
   async suggest(): Promise<T> {
-    const value = await this.get();
-    return this.#learner?.suggest() ?? value;
+    return this.#learner === undefined ? this.get() : this.#learnerFor('suggest').suggest();
+  }
+
+  async trial(request?: TrialRequest): Promise<Trial<T>> {
+    return this.#learnerFor('trial').trial(request);
+  }
+
+  async rate(id: string, rating: Rating): Promise<RatingResult> {
+    return this.#learnerFor('rate').rate(id, rating);
   }
 
   async set(value: T, options: SetOptions = {}): Promise<VariableWrite<T>> {
@@ -137,13 +158,13 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   report(performance: number, trial?: TrialOptions<T>): void {
     this.#refuseUnusable();
-    if (!isPerformance(performance)) throw this.#wrong('performance', 'must be a number from 0 to 1');
     if (this.#learner !== undefined) {
-      this.#addTrial(this.#learner, performance, trial);
+      this.#learner.report(performance, trial);
       return;
     }
+    if (!isPerformance(performance)) throw this.#wrong('performance', 'must be a number from 0 to 1');
     // In `scores.forEach(report)`, the second argument is an index.
-    if (typeof trial === 'object') throw this.#wrong('trial', 'needs a variable that is defined with learn: true');
+    if (typeof trial === 'object') throw this.#wrong('trial', needsLearning);
     if (this.definition.sync === 'strong') {
       throw this.#wrong('performance', 'has no meaning for a strong variable: it has no contributions to weigh');
     }
@@ -160,6 +181,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     this.#refuseUnusable();
     refuseUnknown('coordinate', current('coordinate', options), coordinateNames);
     if (this.definition.scope !== 'cluster') throw this.#wrong('scope', "of the variable must be 'cluster'");
+    if (this.#learner !== undefined && options.value === undefined) await this.#learner.best('');
     const { value = this.current } = options;
     return this.#agree(this.definition.kind.accept(value), options);
   }
@@ -186,6 +208,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   }
 
   status(): VariableStatus {
+    this.#learner?.catchUp();
     const {
       reading: { counted },
       ignored,
@@ -202,7 +225,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
       definedVersion: version,
       value: this.current as Value,
       version: this.version,
-      contributions: this.decision.learnt?.trials ?? counted.length,
+      contributions: this.#learner?.trials ?? counted.length,
       ignored: ignored.length,
       skewMs: stamps.length === 0 ? 0 : Math.max(...stamps) - Math.min(...stamps),
       conflict: this.#ownDefinition.conflict?.message,
@@ -237,34 +260,40 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   }
 
   #onAgreed(): void {
-    this.#learner?.log.forget(this.agreement?.at ?? 0);
+    this.#learner?.onAgreed(this.agreement);
     this.decide();
   }
 
   #openLearner(): Learner<T> | undefined {
-    const { name, kind, learns } = this.definition;
     const { learning } = this.#tools;
-    if (!learns) return undefined;
+    if (!this.definition.learns) return undefined;
     if (learning === undefined) throw this.#wrong('learn', 'needs a node with coordination');
-    return new Learner(name, kind, learning, () => this.decide());
+    const handle = { load: () => this.#load(), onChange: () => this.decide() };
+    return new Learner(this.definition, { ...this.#tools, ...learning, ...handle });
   }
 
-  #addTrial(learner: Learner<T>, score: number, trial: TrialOptions<T> | undefined): void {
+  async #load(): Promise<void> {
+    await this.#agreement?.load({ timeoutMs: validatorsWaitMs });
+    await this.#learner?.log.loaded;
+  }
+
+  #learnerFor(call: string): Learner<T> {
+    this.refuseEnded();
     this.#refuseUnrecorded();
-    if (trial?.value === undefined) throw this.#wrong('value', 'must say what was tried: report(score, { value })');
-    const { by, key } = checkCall('report', trialArguments, trial);
-    const value = this.definition.kind.accept(trial.value);
-    const step = this.#tools.learning?.caller() as Exclude<Caller, 'replayed'>;
-    learner.report(by ?? step?.by ?? this.#tools.entries.self, key ?? step?.nextKey(), value, score);
+    if (this.#learner === undefined) throw this.#wrong(call, needsLearning);
+    return this.#learner;
+  }
+
+  /** Returns the context of a call, which is empty if it has none. */
+  #contextOf(call: string, options: InContext | undefined): string {
+    if (options === undefined) return '';
+    const { context = '' } = checkCall(call, contextArguments, options);
+    if (context !== '' && this.#learner === undefined) throw this.#wrong('context', needsLearning);
+    return context;
   }
 
   #refuseUnrecorded(): void {
-    if (this.#learner === undefined || this.#tools.learning?.caller() !== 'replayed') return;
-    throw new QuorateError(
-      'NOT_PERMITTED',
-      `Variable "${this.name}" learns, so a replay of this run would read another value, or report twice. Use flow.variable('${this.name}'), or move this into a step.`,
-      { variable: this.name },
-    );
+    if (this.#learner !== undefined) refuseReplayed(this.name, this.#tools.learning?.caller());
   }
 
   async #agree(value: T, options: SetOptions | CoordinateOptions<T>): Promise<VariableWrite<T>> {

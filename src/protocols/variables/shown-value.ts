@@ -1,5 +1,5 @@
 /**
- * This node's current value of a variable. It is recomputed when an input changes, never when it is read.
+ * This node's current value of a variable. It is recomputed when an input changes.
  *
  * The inputs are this node's contribution, those of other nodes, the agreed value, the trials, and a cooldown timer.
  * Each of them calls `decide`, the only place where the value changes. `SharedVariable` adds the rest.

@@ -1,12 +1,19 @@
 /** The dependencies of a node's variables. */
 
 import type { QuorateError } from '../../base/errors.ts';
-import type { Clock } from '../../base/runtime/clock.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import type { AffectedNotifierTools } from './affected/affected-notifier.ts';
 import type { MapAgreements } from './agreed/map-agreements.ts';
-import type { LearningTools } from './learning/learner.ts';
+import type { Caller } from './learning/caller.ts';
+import type { TrialLogs } from './learning/trial-logs.ts';
+
+export interface LearningTools {
+  readonly logs: Pick<TrialLogs, 'of'>;
+  readonly rng: Rng;
+  readonly caller: () => Caller;
+}
 
 export interface VariablesTools {
   /** The store `variables`. */

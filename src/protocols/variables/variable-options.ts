@@ -83,12 +83,12 @@ export interface VariableOptions<T> {
   readonly resolve?: BuiltInRule | CustomRule<T> | undefined;
   /**
    * Learns the value from trials, instead of combining one contribution of each live node. Agents get a value to try
-   * from `suggest`, and `report` its score. The variable's value is the best one so far. Default false.
+   * from `trial`, and `rate` it. The variable's value is the best one so far. With `true`, scores go from 0 (worst) to
+   * 1 (best). With a `goal`, they are any numbers, such as costs. Default false.
    *
    * @remarks
-   * The latest 512 trials count, and a trial loses half its weight with every 128 later ones, so the value follows a
-   * change of the scores. An agent weighs at most twice as much as the median agent, or as much as ten trials. A range
-   * is searched in 40 steps, so narrow it for a finer result. Variables that get the same score are tuned together.
+   * The value is the default, the agreed value or one that was tried, and changes only on evidence. Trials count until
+   * the scores change. If scores get another meaning or unit, give the variable a new name.
    *
    * The validators store the trials, so they survive deploys and a stop of all nodes, and are in backups. Without a
    * quorum, each side of a partition goes on learning, and the trials merge afterwards. A crash can lose those of the
@@ -97,7 +97,7 @@ export interface VariableOptions<T> {
    *
    * A replay could read another value, so in a run outside of a step the handle throws: use `flow.variable` there.
    */
-  readonly learn?: boolean | undefined;
+  readonly learn?: boolean | LearnOptions | undefined;
   /** The maximum weight of a contribution. Default 1, so that no node can give itself more weight than the others. */
   readonly maxWeight?: number | undefined;
   readonly description?: string | undefined;
@@ -112,6 +112,13 @@ export interface VariableOptions<T> {
   readonly historySize?: number | undefined;
 }
 
+/** What a variable learns, if its scores are not from 0 to 1. */
+export interface LearnOptions {
+  readonly goal: 'highest' | 'lowest';
+  /** The unit of the scores to display, such as `'ms'`. */
+  readonly unit?: string | undefined;
+}
+
 /** Options for numbers from `min` to `max`, inclusive. */
 export interface NumberOptions extends VariableOptions<number> {
   readonly min: number;
@@ -120,6 +127,8 @@ export interface NumberOptions extends VariableOptions<number> {
   readonly step?: number | undefined;
   /** The unit to display, such as `'°C'` or `'tokens'`. */
   readonly unit?: string | undefined;
+  /** With `learn`, `'log'` searches each order of magnitude equally. It needs `min` above 0. Default `'linear'`. */
+  readonly scale?: 'linear' | 'log' | undefined;
   /** Default `'clamp'`. */
   readonly outOfRange?: RangePolicy | undefined;
 }
@@ -136,6 +145,32 @@ export interface ChoiceOptions<T extends string> extends VariableOptions<T> {
   readonly threshold?: number | undefined;
   /** The minimum time before another choice may replace the current one, in milliseconds. Default 0. */
   readonly cooldownMs?: number | undefined;
+}
+
+/** The settings of a joint variable, by name: choices, numbers or booleans. For whole numbers, use `step: 1`. */
+export interface JointSettings {
+  readonly [name: string]:
+    | Pick<ChoiceOptions<string>, 'choices' | 'default'>
+    | Pick<NumberOptions, 'min' | 'max' | 'default' | 'step' | 'scale' | 'unit'>
+    | { readonly default: boolean };
+}
+
+/** A value for each of the settings. */
+export type JointValue<S extends JointSettings> = {
+  readonly [Name in keyof S]: S[Name] extends { readonly choices: readonly (infer Choice)[] }
+    ? Choice
+    : S[Name]['default'] extends boolean
+      ? boolean
+      : number;
+};
+
+/** Options for settings that are learnt together. */
+export interface JointOptions<S extends JointSettings>
+  extends Pick<VariableOptions<unknown>, 'affects' | 'description' | 'version' | 'historySize'> {
+  /** Trials count only while the variable has exactly the settings that they were made with. */
+  readonly settings: S;
+  /** Default true: scores go from 0 (worst) to 1 (best). */
+  readonly learn?: true | LearnOptions | undefined;
 }
 
 /** Options for structured values that are validated by a schema. */

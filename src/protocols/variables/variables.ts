@@ -14,9 +14,21 @@ import type { AgentId, Value } from '../../base/value.ts';
 import type { Scope } from '../sharing/shared-entries.ts';
 import type { OrderingOptions } from '../store/options.ts';
 import type {
+  InContext,
+  Rating,
+  RatingResult,
+  Standings,
+  Trial,
+  TrialOptions,
+  TrialRequest,
+} from './learning-types.ts';
+import type {
   ChoiceOptions,
   CompositeOptions,
   Contribution,
+  JointOptions,
+  JointSettings,
+  JointValue,
   NumberOptions,
   VariableOptions,
 } from './variable-options.ts';
@@ -49,25 +61,6 @@ export interface SetOptions extends OrderingOptions {
   readonly weight?: number | undefined;
   /** For strong variables: sets the value only if this is the current version, and otherwise throws `CONFLICT`. */
   readonly ifVersion?: number | undefined;
-}
-
-/** What was tried, for a variable with `learn`. */
-export interface TrialOptions<T> {
-  /** The value that got the score. It need not come from `suggest`. */
-  readonly value: T;
-  /** The agent that has tried it. Default: in a step its agent or run, and otherwise this node. */
-  readonly by?: string | undefined;
-  /** An agent's trials with the same key count once. Default: in a step, a key that is the same in every attempt. */
-  readonly key?: string | undefined;
-}
-
-/** What the value of a variable with `learn` rests on. */
-export interface Learnt {
-  /** The score that the value is expected to get. */
-  readonly score: number;
-  readonly trials: number;
-  /** The number of agents that have made these trials. */
-  readonly agents: number;
 }
 
 /** The result of `set` and `coordinate`. */
@@ -114,7 +107,7 @@ export interface VariableExplanation<T> {
   /** Ignored entries with reasons: out of range, another version, definition or zone, or predating the agreement. */
   readonly ignored: readonly { readonly node: NodeId; readonly reason: string }[];
   /** Set if the value was learnt from trials. The source is then `contributions`, and `counted` is empty. */
-  readonly learnt?: Learnt | undefined;
+  readonly learnt?: Standings<T> | undefined;
   /** A readable one-line summary. */
   readonly summary: string;
 }
@@ -151,11 +144,22 @@ export interface Variable<T> extends Disposable {
   /**
    * Resolves with `value`, once this node has read what the validators keep of the variable. Right after a start,
    * `value` may still be the default. If they do not answer within 2 s, only a strong variable rejects (`NO_QUORUM`).
+   * With a `context`, which needs `learn`, it resolves with the best value for that context.
    */
-  get(): Promise<T>;
+  get(options?: InContext): Promise<T>;
   /**
-   * Resolves with a value that is worth a trial: the likelier it is the best, the more often (Thompson sampling).
-   * Without `learn`, or before the first trial, that is the current value.
+   * Resolves with a value to try and a ticket to rate it with. The likelier a value is the best, the more often it is
+   * tried (Thompson sampling). Needs `learn`. Throws `INVALID_ARGUMENT`, `OUT_OF_RANGE`, `STOPPED`.
+   *
+   * @example
+   * const trial = await model.trial({ context: 'pt' });
+   * await model.rate(trial.id, await scoreOf(trial.value));
+   */
+  trial(request?: TrialRequest): Promise<Trial<T>>;
+  /** Like `Variables.rate`, but refuses the tickets of other variables. */
+  rate(id: string, rating: Rating): Promise<RatingResult>;
+  /**
+   * Like `trial`, but without a ticket. Without `learn`, and for the first trial, it resolves with the current value.
    *
    * @example
    * const value = await temperature.suggest();
@@ -178,7 +182,8 @@ export interface Variable<T> extends Disposable {
   set(value: T, options?: SetOptions): Promise<VariableWrite<T>>;
   /**
    * Reports how well this node performed with its value, from 0 (worst) to 1 (best). If the node has no contribution,
-   * it contributes the current value. A variable with `learn` needs `trial`, and adds the score to its trials.
+   * it contributes the current value. A variable with `learn` needs `trial`, and adds the score to its trials. With
+   * a `goal`, the score is any number.
    * Throws `INVALID_ARGUMENT` (always, for a strong variable), `OUT_OF_RANGE`, `DEFINITION_CONFLICT`, `STOPPED`.
    */
   report(performance: number, trial?: TrialOptions<T>): void;
@@ -193,10 +198,12 @@ export interface Variable<T> extends Disposable {
   history(count?: number): readonly VariableChange<T>[];
   /** Returns the contributions that count, ordered by node id. */
   contributions(): readonly Contribution<T>[];
-  explain(): VariableExplanation<T>;
+  /** With `learn`, it may lag behind a burst of ratings. `await get(options)` first to include them. */
+  explain(options?: InContext): VariableExplanation<T>;
   /**
    * Sets one value for all nodes through the validators, as a compare-and-set if `ifVersion` is given.
-   * Earlier contributions no longer count; later ones do. Earlier trials are deleted.
+   * Earlier contributions no longer count; later ones do. Earlier trials are deleted, and late ratings of them do not
+   * count. A `report` has no ticket, so only the node that suggested its value can tell that it is late.
    * Resolves when all affected agents have acknowledged, or at the timeout with a list of those that have not.
    * The value is set in either case.
    *
@@ -274,6 +281,8 @@ export type ObservedVariable<T = Value> = Pick<
   | 'explain'
   | 'get'
   | 'suggest'
+  | 'trial'
+  | 'rate'
 > &
   Disposable & { report(score: number, trial: TrialOptions<T>): void };
 
@@ -303,6 +312,25 @@ export interface Variables {
     name: string,
     options: CompositeOptions<S>,
   ): Variable<StandardSchemaV1.InferOutput<S>>;
+  /**
+   * Defines settings that are learnt together, because the best value of one depends on the others. The variable's
+   * `kind` is `'composite'`.
+   *
+   * @example
+   * const writer = mesh.variables.joint('writer', {
+   *   settings: {
+   *     model: { choices: ['small', 'large'], default: 'small' },
+   *     temperature: { min: 0, max: 2, default: 0.7 },
+   *   },
+   * });
+   */
+  joint<const S extends JointSettings>(name: string, options: JointOptions<S>): Variable<JointValue<S>>;
+  /**
+   * Rates a trial by its ticket. Any node can do so, also offline and without the variable's definition. Rate it again
+   * to correct the rating: the latest one counts. Tickets are trusted, so do not take them from users unchecked.
+   * Throws `INVALID_ARGUMENT`, `STOPPED`, and `NOT_PERMITTED` in a run outside of a step.
+   */
+  rate(id: string, rating: Rating): Promise<RatingResult>;
   /** Returns the variable with this name, if this process has defined or adopted it. */
   get(name: string): Variable<Value> | undefined;
   /** Returns the status of all variables in this process. */

@@ -10,6 +10,7 @@ import type { SemaphoreOptions } from '../../protocols/coordination/primitives/l
 import type { Decision, ProposeOptions } from '../../protocols/coordination/primitives/proposals/proposals.ts';
 import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
 import type { InScope } from '../../protocols/store/options.ts';
+import type { InContext, Rating, RatingResult, Trial, TrialRequest } from '../../protocols/variables/learning-types.ts';
 import type { AllocateOptions, Allocation } from './allocation/allocation.ts';
 import type { Flow, WaitOptions } from './calls.ts';
 import type { Addressing } from './messages.ts';
@@ -156,9 +157,9 @@ export interface MeshFlow extends Flow {
    *
    * @example
    * const temperature = flow.variable<number>('temperature');
-   * const value = await temperature.suggest();
-   * const score = await flow.step('write', () => writeAndGrade(topic, value));
-   * await temperature.report(score, { value });
+   * const trial = await temperature.trial();
+   * const score = await flow.step('write', () => writeAndGrade(topic, trial.value));
+   * await temperature.rate(trial.id, score);
    */
   variable<T = Value>(name: string): FlowVariable<T>;
 }
@@ -191,9 +192,16 @@ export interface RunAuctionResult extends AuctionResult {
 
 export interface FlowVariable<T> {
   /** Resolves with the value. With `learn`, that is the best one so far. */
-  get(): Promise<T>;
-  /** Resolves with a value that is worth a trial. Without `learn`, that is the current value. */
+  get(options?: InContext): Promise<T>;
+  /**
+   * Resolves with a value to try, and its ticket. If the run fails before it rates the trial, the trial stays pending.
+   * Needs `learn`.
+   */
+  trial(request?: TrialRequest): Promise<Trial<T>>;
+  /** Rates a trial of this variable, whichever run has made it. The latest rating counts. */
+  rate(id: string, rating: Rating): Promise<RatingResult>;
+  /** Like `trial`, but without a ticket. Without `learn`, that is the current value. */
   suggest(): Promise<T>;
   /** Adds a trial of this agent or run, with a score from 0 (worst) to 1 (best). It counts once. Needs `learn`. */
-  report(score: number, trial: { readonly value: T }): Promise<void>;
+  report(score: number, trial: InContext & { readonly value: T }): Promise<void>;
 }

@@ -7,6 +7,11 @@ import type { Kind, KindDefinition } from './kind.ts';
 
 /** A generous guess: typical lists of models, strategies or regions have tens of items. */
 const maxChoices = 1_000;
+/**
+ * The choices of a variable with `learn`. More are refused with `INVALID_ARGUMENT`.
+ * @limit Settings
+ */
+const maxLearntChoices = 100;
 const maxChoiceLength = 256;
 
 const isChoice = (given: unknown): boolean =>
@@ -26,7 +31,9 @@ const amount = v.optional(v.pipe(v.number(notNegative), v.finite(notNegative), v
 export const choices = <T extends string>(): KindDefinition<T, ChoiceOptions<T>> => ({
   name: 'choice',
   options: { choices: choiceList, threshold: amount, cooldownMs: amount },
-  between: ({ threshold = 0, cooldownMs = 0, resolve = 'majority' }) => ({
+  between: ({ threshold = 0, cooldownMs = 0, resolve = 'majority', learn, choices = [] }) => ({
+    ...(learn &&
+      choices.length > maxLearntChoices && { choices: `must be at most ${maxLearntChoices} with \`learn\`` }),
     ...(threshold > 0 && resolve !== 'majority' && { threshold: "needs resolve: 'majority'" }),
     ...(cooldownMs > 0 && resolve !== 'majority' && { cooldownMs: "needs resolve: 'majority'" }),
   }),

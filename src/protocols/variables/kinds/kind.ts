@@ -16,6 +16,8 @@ export type Facts = { readonly [field: string]: Value };
 export interface Kind<T> {
   readonly name: VariableKind;
   readonly facts: Facts;
+  /** Set if the default follows from the other options. */
+  readonly default?: T;
   /** Normalizes a value set on this node, for example by clamping. Throws `INVALID_ARGUMENT` or `OUT_OF_RANGE`. */
   accept(value: unknown): T;
   /** Validates a value from another node or from a custom rule. Never throws. */
@@ -28,6 +30,8 @@ export interface Kind<T> {
 
 export interface KindDefinition<T, Options> {
   readonly name: VariableKind;
+  /** What users call it, if not by its name. */
+  readonly label?: string;
   readonly options: v.ObjectEntries;
   /** Reports options that conflict with each other. Receives only the options that are individually valid. */
   readonly between?: (right: Partial<Options>) => Problems;

@@ -32,11 +32,18 @@ export function numbers(name: 'float' | 'integer'): KindDefinition<number, Numbe
       max: number,
       step: v.optional(v.pipe(number, v.gtValue(0, 'must be above 0'))),
       unit: v.optional(v.pipe(v.string('must be a text'), v.maxLength(32, 'must have at most 32 characters'))),
+      scale: v.optional(oneOf('linear', 'log')),
       outOfRange: v.optional(oneOf('clamp', 'reject', 'wrap')),
     },
-    between: (right) => boundsProblems(name, right),
+    between: (right) => ({ ...boundsProblems(name, right), ...scaleProblems(right) }),
     make: (variable, options) => new NumberKind(variable, name, options),
   };
+}
+
+function scaleProblems({ scale, learn, min = Number.NaN }: Partial<NumberOptions>): Problems {
+  if (scale !== 'log') return {};
+  if (learn === false) return { scale: "'log' needs `learn`, because it only guides the search" };
+  return min <= 0 ? { min: "must be above 0 with scale: 'log'" } : {};
 }
 
 function boundsProblems(
@@ -66,10 +73,16 @@ export class NumberKind implements Kind<number> {
   readonly #outOfRange: 'clamp' | 'reject' | 'wrap';
 
   constructor(variable: string, name: 'float' | 'integer', options: NumberOptions) {
-    const { min, max, unit } = options;
+    const { min, max, unit, scale } = options;
     const step = options.step ?? (name === 'integer' ? 1 : undefined);
     this.name = name;
-    this.facts = { min, max, ...(step === undefined ? {} : { step }), ...(unit === undefined ? {} : { unit }) };
+    this.facts = {
+      min,
+      max,
+      ...(step === undefined ? {} : { step }),
+      ...(unit === undefined ? {} : { unit }),
+      ...(scale === 'log' && { scale }),
+    };
     this.#variable = variable;
     this.#min = min;
     this.#max = max;

@@ -1,64 +1,235 @@
-/** Learns the value of one variable: reads its trials through its definition. */
+/** Issues and rates the trials of one variable, and keeps its value up to date. */
 
-import type { Rng } from '../../../base/runtime/clock.ts';
-import type { Kind } from '../kinds/kind.ts';
-import type { Learnt } from '../variables.ts';
-import { type Estimate, estimate } from './estimate.ts';
-import { type SearchSpace, searchSpaceOf } from './search-space.ts';
+import * as v from 'valibot';
+import { checkCall, invalid, text } from '../../../base/checks/arguments.ts';
+import { getOrInsert, keepNewest } from '../../../base/collections/maps.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { AgreedValue } from '../decision.ts';
+import type { Definition } from '../definition.ts';
+import type { Rating, RatingResult, Standings, Trial, TrialOptions, TrialRequest } from '../learning-types.ts';
+import type { LearningTools, VariablesTools } from '../tools.ts';
+import { refuseReplayed } from './caller.ts';
+import type { Fitted } from './fits.ts';
+import { addRating, checkRating, scoreProblem } from './rating.ts';
+import type { Choices } from './search-space.ts';
+import { Study } from './study.ts';
+import { Suggestions } from './suggestions.ts';
+import { hashOf, idOf } from './sums/events.ts';
+import { contextText, maxNonce, type Ticket, writeTicket } from './ticket.ts';
 import type { TrialLog } from './trial-log.ts';
-import type { TrialLogs } from './trial-logs.ts';
-import type { Trial } from './trials.ts';
 
-/** Where the calling code runs. In a run it is `replayed` outside of a step, and each call in a step has its own key. */
-export type Caller = 'replayed' | { readonly by: string; nextKey(): string } | undefined;
-
-export interface LearningTools {
-  readonly logs: Pick<TrialLogs, 'of'>;
-  readonly rng: Rng;
-  readonly caller: () => Caller;
+interface LearnerTools extends LearningTools, Pick<VariablesTools, 'entries' | 'hlc' | 'clock' | 'onError'> {
+  /** Resolves when the agreement and the stored trials are read. */
+  readonly load: () => Promise<void>;
+  /** Called when `value` may have changed. */
+  readonly onChange: () => void;
 }
+
+const optionalText = v.optional(text(4_096));
+const common = { context: v.optional(contextText), by: optionalText };
+const trialArguments = v.object({ ...common, among: v.optional(v.unknown()), user: optionalText });
+const reportArguments = v.object({ ...common, value: v.unknown(), key: optionalText });
+/** While nobody reads the value, it follows the ratings after this time. */
+const followMs = 100;
+/** Up to this many trials, each rating changes the value at once. */
+const fewTrials = 8;
+
+/** What outlives a handle. It belongs to the log, and so to one node. */
+const kept = new WeakMap<TrialLog, { readonly studies: Map<string, unknown>; readonly suggestions: Suggestions }>();
+/** A new handle starts from the default, and then hears of the agreed value. */
+const maxStudies = 2;
 
 export class Learner<T> {
   readonly log: TrialLog;
-  readonly stop: () => void;
-  readonly #space: SearchSpace<T>;
-  readonly #rng: Rng;
-  #estimated: readonly Trial[] = [];
-  #estimate: Estimate | undefined;
+  readonly #definition: Definition<T>;
+  readonly #tools: LearnerTools;
+  readonly #studies: Map<string, Study<T>>;
+  readonly #suggestions: Suggestions;
+  readonly #following: Alarm;
+  readonly #unsubscribe: () => void;
+  #study: Study<T>;
+  /** The model that `value` comes from. */
+  #shown: Fitted | undefined;
+  #awaited: Promise<void> | undefined;
+  #hasStopped = false;
 
-  /** `onChange` is called when `learnt` may have changed. */
-  constructor(name: string, kind: Kind<T>, { logs, rng }: LearningTools, onChange: () => void) {
-    this.log = logs.of(name);
-    this.#space = searchSpaceOf(kind);
-    this.#rng = rng;
-    this.stop = this.log.onChange(onChange);
+  constructor(definition: Definition<T>, tools: LearnerTools) {
+    this.#definition = definition;
+    this.#tools = tools;
+    this.log = tools.logs.of(definition.name);
+    const { studies, suggestions } = getOrInsert(kept, this.log, () => ({
+      studies: new Map(),
+      suggestions: new Suggestions(),
+    }));
+    this.#studies = studies as Map<string, Study<T>>;
+    this.#suggestions = suggestions;
+    this.#study = this.#studyFrom(undefined);
+    this.#following = new Alarm(tools.clock, () => this.catchUp());
+    this.#unsubscribe = this.log.onChange(() => this.#followSoon());
+    this.#followSoon();
   }
 
-  /** Undefined without trials. */
-  get learnt(): (Learnt & { readonly value: T }) | undefined {
-    const current = this.#current();
-    if (current === undefined) return undefined;
-    const { best, score, trials, agents } = current;
-    return { value: this.#space.candidates[best] as T, score, trials, agents };
+  get trials(): number {
+    return this.#shown?.trials ?? 0;
   }
 
-  /** Returns the next value to try, or undefined without trials. */
-  suggest(): T | undefined {
-    const index = this.#current()?.draw(() => this.#rng.float());
-    return index === undefined ? undefined : this.#space.candidates[index];
+  /** Undefined before the first rating. */
+  get value(): T | undefined {
+    return this.#shown?.trials ? this.#study.space.valueAt(this.#shown.model.best) : undefined;
   }
 
-  report(by: string, key: string | undefined, value: T, score: number): void {
-    this.log.report(by, key, this.#space.encode(value), score);
+  /** Brings `value` up to date: at once if the fit is short and the pace allows it, and otherwise soon. */
+  catchUp(): void {
+    if (this.#hasStopped) return;
+    const { fits } = this.#study;
+    if (!fits.isCurrent('')) this.#refresh('');
+    if (!fits.isCurrent('')) this.#followSoon();
+    this.#show();
   }
 
-  #current(): Estimate | undefined {
-    const { trials } = this.log;
-    const before = this.#estimated;
-    if (trials.length !== before.length || trials.some((trial, index) => trial !== before[index])) {
-      this.#estimated = trials;
-      this.#estimate = estimate(this.#space as SearchSpace<unknown>, trials);
-    }
-    return this.#estimate;
+  /** Deletes the trials before an agreement, and starts again from its value. */
+  onAgreed(agreed: AgreedValue<T> | undefined): void {
+    this.log.forget(agreed?.at ?? 0);
+    this.#study = this.#studyFrom(agreed);
+    this.catchUp();
+  }
+
+  async best(context: string): Promise<T> {
+    const study = this.#study;
+    study.includePending();
+    const { model } = await study.fitted(context);
+    if (study !== this.#study) return this.best(context);
+    this.#show();
+    return study.space.valueAt(model.best);
+  }
+
+  /** Returns undefined before the first rating. */
+  explain(context: string): { readonly value: T; readonly learnt: Standings<T> } | undefined {
+    const study = this.#study;
+    study.includePending();
+    this.catchUp();
+    if (this.trials === 0) return undefined;
+    const key = study.modelFor(context);
+    this.#refresh(key);
+    const fitted = key === '' ? (this.#shown as Fitted) : study.fits.now(key);
+    return { value: study.space.valueAt(fitted.model.best), learnt: study.standingsOf(fitted, key) };
+  }
+
+  async trial(request: TrialRequest | undefined): Promise<Trial<T>> {
+    const { context = '', among, user, by = user } = checkCall('trial', trialArguments, request);
+    const { space } = this.#study;
+    const allowed = among === undefined ? undefined : space.acceptAmong(among);
+    if (user !== undefined && Object.keys(space.choices).length === 0)
+      throw this.#wrong('user', 'needs a variable or a setting with choices. Define a choice of a few numbers');
+    const reporter = this.#reporter(by);
+    await this.#tools.load();
+    const choices = user === undefined ? allowed : await this.#study.choicesOf(user, context, allowed);
+    const { value, ...issued } = await this.#issue(context, choices);
+    const variable = this.#definition.name;
+    const nonce = 1 + this.#tools.rng.below(maxNonce);
+    return { id: writeTicket({ ...issued, variable, isBounded: this.#isBounded, by: reporter, nonce }), value };
+  }
+
+  async rate(id: string, rating: Rating): Promise<RatingResult> {
+    const { hlc, load } = this.#tools;
+    const ticket = checkRating(id, rating, hlc);
+    if (ticket.variable !== this.#definition.name) throw this.#wrong('id', 'is the ticket of another variable');
+    await load();
+    if (ticket.isBounded !== this.#isBounded || this.#study.space.fromStored(ticket.point) === undefined)
+      return { counted: false, reason: 'removed' };
+    const result = addRating(this.log, ticket, rating, hlc);
+    this.#onRated();
+    return result;
+  }
+
+  async suggest(): Promise<T> {
+    await this.#tools.load();
+    const { value, at } = await this.#issue('', undefined);
+    this.#suggestions.add(this.#definition.kind.keyOf(value), at);
+    return value;
+  }
+
+  report(score: number, trial: TrialOptions<T> | undefined): void {
+    const { name, kind } = this.#definition;
+    const problem = scoreProblem(score, this.#isBounded);
+    if (problem !== undefined) throw this.#wrong('performance', problem);
+    const step = this.#tools.caller();
+    refuseReplayed(name, step);
+    if (trial?.value === undefined) throw this.#wrong('value', 'must say what was tried: report(score, { value })');
+    const options = checkCall('report', reportArguments, trial);
+    const value = kind.accept(trial.value);
+    const { context = '', key = step?.nextKey() } = options;
+    const at = this.#tools.hlc.now();
+    if ((this.#suggestions.take(kind.keyOf(value)) ?? at) <= this.log.since) return;
+    const by = this.#reporter(options.by);
+    const id = key === undefined ? 0 : idOf(`${by} ${hashOf(key)}`);
+    this.log.rate({ point: this.#study.space.toStored(value), context, at, by, id, score, ratedAt: at });
+    this.#onRated();
+  }
+
+  stop(): void {
+    this.#hasStopped = true;
+    this.#unsubscribe();
+    this.#following.cancel();
+  }
+
+  get #isBounded(): boolean {
+    return this.#definition.objective === undefined;
+  }
+
+  async #issue(
+    context: string,
+    among: Choices | undefined,
+  ): Promise<Pick<Ticket, 'point' | 'context' | 'at'> & { readonly value: T }> {
+    const { rng, hlc } = this.#tools;
+    const value = await this.#study.draw(context, among, () => rng.float());
+    const point = this.#study.space.toStored(value);
+    const at = hlc.now();
+    this.log.issue({ point, context, at });
+    return { point, context, at, value };
+  }
+
+  #reporter(by: string | undefined): number {
+    const step = this.#tools.caller();
+    refuseReplayed(this.#definition.name, step);
+    return hashOf(by ?? step?.by ?? this.#tools.entries.self);
+  }
+
+  #studyFrom(agreed: AgreedValue<T> | undefined): Study<T> {
+    const definition = this.#definition;
+    const key = `${definition.digest} ${agreed?.at}`;
+    const incumbent = agreed?.value ?? definition.default;
+    const study = this.#studies.get(key) ?? new Study(definition, incumbent, this.log, this.#tools.clock);
+    keepNewest(this.#studies, key, study, maxStudies);
+    return study;
+  }
+
+  #refresh(context: string): void {
+    const running = this.#study.fits.refresh(context);
+    if (running === undefined || running === this.#awaited) return;
+    this.#awaited = running;
+    running
+      .then(() => this.#show())
+      .catch((error: unknown) => this.#tools.onError(error, `model of variable "${this.#definition.name}"`));
+  }
+
+  #show(): void {
+    const latest = this.#study.fits.latest('');
+    if (latest === this.#shown || this.#hasStopped) return;
+    this.#shown = latest;
+    this.#tools.onChange();
+  }
+
+  #onRated(): void {
+    if (this.trials < fewTrials) this.catchUp();
+    else this.#followSoon();
+  }
+
+  #followSoon(): void {
+    this.#following.setBy(this.#tools.clock.now() + followMs);
+  }
+
+  #wrong(field: string, why: string): Error {
+    return invalid(`Variable "${this.#definition.name}"`, { [field]: why });
   }
 }

@@ -1,50 +1,92 @@
-/** The values among which a variable searches for the best, and how much the score of one says about another. */
+/** Translates between the values of a variable, the points of its model, and the points that its sums store. */
 
+import { invalid } from '../../../base/checks/arguments.ts';
+import { isPlainObject } from '../../../crdt/registry/record.ts';
+import { JointKind } from '../kinds/joint.ts';
 import type { Kind } from '../kinds/kind.ts';
-import { hashOf } from './trials.ts';
+import type { Dimension, Point } from './evidence.ts';
+import { idOf } from './sums/events.ts';
 
-export interface SearchSpace<T> {
-  readonly candidates: readonly T[];
-  /** Returns an allowed value as a trial holds it. */
-  encode(value: T): number;
-  /** Returns the candidate that a trial counts for, or undefined if its value is not allowed today. */
-  indexOf(encoded: number): number | undefined;
-  /** Returns the prior correlation between the scores of two candidates. */
-  correlation(a: number, b: number): number;
+export type Choice = string | boolean;
+/** Some choices of each of some settings. */
+export type Choices = Readonly<Record<string, readonly Choice[]>>;
+
+/** A longer choice, such as a prompt, is stored by its hash, because all sums of a variable share one entry. */
+const maxStoredLength = 16;
+
+export class SearchSpace<T> {
+  readonly dimensions: readonly Dimension[];
+  /** All choices of the settings that have any. */
+  readonly choices: Choices;
+  readonly #variable: string;
+  readonly #kind: Kind<T>;
+  readonly #isJoint: boolean;
+  readonly #kinds: ReadonlyMap<string, Kind<unknown>>;
+  readonly #hashes = new Map<unknown, string>();
+  readonly #hashed = new Map<unknown, string>();
+
+  constructor(variable: string, kind: Kind<T>) {
+    this.#variable = variable;
+    this.#kind = kind;
+    this.#isJoint = kind instanceof JointKind;
+    const settings = kind instanceof JointKind ? kind.settings : [{ name: '', kind }];
+    this.#kinds = new Map(settings.map((setting) => [setting.name, setting.kind]));
+    this.dimensions = settings.map((setting) => dimensionOf(setting.name, setting.kind));
+    this.choices = Object.fromEntries(
+      this.dimensions.filter((one) => 'choices' in one).map(({ name, choices }) => [name, choices]),
+    );
+    for (const choice of Object.values(this.choices).flat()) {
+      if (typeof choice !== 'string' || choice.length <= maxStoredLength) continue;
+      const hash = `#${idOf(choice).toString(36)}`;
+      this.#hashes.set(choice, hash);
+      this.#hashed.set(hash, choice);
+    }
+  }
+
+  pointOf(value: T): Point {
+    return (this.#isJoint ? value : { '': value }) as Point;
+  }
+
+  valueAt(point: Point): T {
+    return this.#kind.fit((this.#isJoint ? point : point['']) as T);
+  }
+
+  toStored(value: T): Point {
+    return replaced(this.pointOf(value), this.#hashes);
+  }
+
+  /** Returns undefined if the definition does not allow the point. */
+  fromStored(stored: Point): Point | undefined {
+    const point = replaced(stored, this.#hashed);
+    const names = Object.keys(point);
+    const isAllowed = (name: string): boolean => this.#kinds.get(name)?.check(point[name]).ok === true;
+    return names.length === this.#kinds.size && names.every(isAllowed) ? point : undefined;
+  }
+
+  /** Checks the option `among`. Throws `INVALID_ARGUMENT`, `OUT_OF_RANGE`. */
+  acceptAmong(among: unknown): Choices {
+    const wrong = (why: string): Error => invalid(`Variable "${this.#variable}"`, { among: why });
+    const names = Object.keys(this.choices);
+    if (names.length === 0) throw wrong('needs a variable or a setting with choices');
+    const bySetting = Array.isArray(among) && names.length === 1 ? { [names[0] as string]: among } : among;
+    if (!isPlainObject(bySetting) || !Object.keys(bySetting).every((name) => names.includes(name)))
+      throw wrong(this.#isJoint ? `must list choices by setting, for any of ${names.join(', ')}` : 'must be a list');
+    const accepted = Object.entries(bySetting).map(([name, given]) => {
+      if (!Array.isArray(given) || given.length === 0) throw wrong('must list at least one choice');
+      return [name, [...new Set(given)].map((choice) => this.#kinds.get(name)?.accept(choice))];
+    });
+    return Object.fromEntries(accepted);
+  }
 }
 
-/** A range is searched in this many steps. Scores are too noisy to tell closer values apart in 512 trials. */
-const steps = 40;
-/** The part of the range over which a score is expected to change. It is the usual prior of Bayesian optimisation. */
-const lengthScale = 0.25;
-
-/** `kind` must not be a composite. */
-export function searchSpaceOf<T>(kind: Kind<T>): SearchSpace<T> {
-  if (kind.name === 'float' || kind.name === 'integer')
-    return rangeOf(kind as unknown as Kind<number>) as unknown as SearchSpace<T>;
-  const candidates = (kind.facts['choices'] ?? [false, true]) as unknown as readonly T[];
-  const encode = (value: T): number => hashOf(String(value));
-  const indexes = new Map(candidates.map((candidate, index) => [encode(candidate), index]));
-  return { candidates, encode, indexOf: (encoded) => indexes.get(encoded), correlation: (a, b) => Number(a === b) };
+function dimensionOf(name: string, kind: Kind<unknown>): Dimension {
+  if (kind.name === 'boolean') return { name, choices: [false, true] };
+  if (kind.name === 'choice') return { name, choices: kind.facts['choices'] as readonly string[] };
+  const { min, max, scale } = kind.facts as { readonly min: number; readonly max: number; readonly scale?: string };
+  return { name, min, max, isLog: scale === 'log', snap: (value) => kind.fit(value) as number };
 }
 
-function rangeOf(kind: Kind<number>): SearchSpace<number> {
-  const { min, max } = kind.facts as { readonly min: number; readonly max: number };
-  const width = max - min;
-  // 15 digits: 0.35 rather than 0.35000000000000003.
-  const pointAt = (step: number): number => kind.fit(Number((min + width * (step / steps)).toPrecision(15)));
-  const points = Array.from({ length: steps + 1 }, (_, step) => pointAt(step));
-  const candidates = [...new Set(points)];
-  const indexes = points.map((point) => candidates.indexOf(point));
-  return {
-    candidates,
-    encode: (value) => value,
-    indexOf: (value) => (value < min || value > max ? undefined : indexes[Math.round(((value - min) / width) * steps)]),
-    correlation(a, b) {
-      // The Matérn 5/2 kernel.
-      const apart = Math.abs((candidates[a] as number) - (candidates[b] as number)) / width;
-      const scaled = (Math.sqrt(5) * apart) / lengthScale;
-      return (1 + scaled + scaled ** 2 / 3) * Math.exp(-scaled);
-    },
-  };
+function replaced(point: Point, replacements: ReadonlyMap<unknown, string>): Point {
+  if (replacements.size === 0) return point;
+  return Object.fromEntries(Object.entries(point).map(([name, value]) => [name, replacements.get(value) ?? value]));
 }

@@ -8,7 +8,7 @@ import { checked } from '../../../base/checks/arguments.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import type { Value } from '../../../base/value.ts';
 import { variableName } from '../../../protocols/variables/definition.ts';
-import type { Caller } from '../../../protocols/variables/learning/learner.ts';
+import type { Caller } from '../../../protocols/variables/learning/caller.ts';
 import type { ObservedVariable } from '../../../protocols/variables/variables.ts';
 import type { Flow } from '../calls.ts';
 import type { FlowServices } from '../flow-services.ts';
@@ -40,7 +40,9 @@ export function flowVariable<T>(
     return result as Promise<Result>;
   }
   return {
-    get: () => step('get', (variable) => variable.get()),
+    get: (options) => step('get', (variable) => variable.get(options)),
+    trial: (request) => step('trial', (variable) => variable.trial(request)),
+    rate: (id, rating) => step('rate', (variable) => variable.rate(id, rating)),
     suggest() {
       const suggesting = step<T>('suggest', (variable) => variable.suggest());
       ignorePromise(

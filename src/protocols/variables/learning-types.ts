@@ -1,0 +1,113 @@
+/** The public types of variables that learn: their trials, and what they know. */
+
+/** What was tried, for a variable with `learn`. */
+export interface TrialOptions<T> extends InContext {
+  /** The value that got the score. It need not come from `suggest`. */
+  readonly value: T;
+  /** The agent that has tried it. Default: in a step its agent or run, and otherwise this node. */
+  readonly by?: string | undefined;
+  /**
+   * Of an agent's reports with the same key, the latest counts. Default: in a step, a key that is the same in every
+   * attempt.
+   */
+  readonly key?: string | undefined;
+}
+
+/** Selects one of the situations that a variable with `learn` tells apart. */
+export interface InContext {
+  /**
+   * A situation that may have its own best value, such as a language or a site, in at most 128 bytes. A new context
+   * starts from what the others have learnt. Default: all contexts together.
+   */
+  readonly context?: string | undefined;
+}
+
+/** Which values a trial may get. */
+export interface TrialRequest extends InContext {
+  /**
+   * The choices that this trial may use. For a joint variable in which several settings have choices, list them by
+   * setting. Choices that the variable lacks are refused with `OUT_OF_RANGE`. Default: all.
+   */
+  readonly among?:
+    | readonly (string | boolean)[]
+    | { readonly [setting: string]: readonly (string | boolean)[] }
+    | undefined;
+  /**
+   * Gives this user the same choice in every trial, on every node. The numbers of a joint variable still vary, and a
+   * variable without choices refuses the option.
+   *
+   * @remarks
+   * Each user has a fixed order of the choices, and gets the first that is allowed and not beaten. A choice is beaten
+   * while its interval in `explain` is wholly worse than that of another allowed choice. So a user's choice changes
+   * only when it becomes beaten or disallowed, or when an earlier one in the user's order stops being so. Users are
+   * split evenly until then, which costs more score than trials without `user` do.
+   */
+  readonly user?: string | undefined;
+  /** Who will rate the trial. One who rates far more than the others is capped. Default: `user`, or as for `report`. */
+  readonly by?: string | undefined;
+}
+
+/** A value to try. The trial is pending until it is rated. */
+export interface Trial<T> {
+  /** The ticket for `rate`. It is safe in a URL, and reveals the value and the context to anyone who decodes it. */
+  readonly id: string;
+  readonly value: T;
+}
+
+/** A score from 0 (worst) to 1 (best), or with a `goal` any number. `'failed'` counts as a bad score. */
+export type Rating = number | 'failed';
+
+/**
+ * Whether a rating has counted, as far as this node knows.
+ * - `overruled`: the trial was issued before the latest `coordinate`.
+ * - `removed`: the variable no longer allows the trial's value.
+ */
+export type RatingResult =
+  { readonly counted: true } | { readonly counted: false; readonly reason: 'overruled' | 'removed' };
+
+/** What is known of one value, in the units of the scores. */
+export interface ValueStanding<T> {
+  readonly value: T;
+  readonly trials: number;
+  /** Trials that were handed out, and have no rating yet. */
+  readonly pending: number;
+  readonly failed: number;
+  /** The expected score. Undefined without evidence. */
+  readonly mean: number | undefined;
+  /** The 95% credible interval of `mean`. */
+  readonly interval: readonly [low: number, high: number] | undefined;
+  /** The probability that it is the best of the listed values. */
+  readonly chance: number;
+}
+
+/** How the trials of one period were divided. Times are in milliseconds since 1970. */
+export interface TrafficPeriod {
+  readonly from: number;
+  readonly until: number;
+  /** An estimate, which need not be a whole number. */
+  readonly trials: number;
+  /** The share of each of `choices`, in their order. Any remainder went to values that are not listed. */
+  readonly shares: readonly number[];
+}
+
+/** What the value of a variable with `learn` rests on. */
+export interface Learnt {
+  /** The score that the value is expected to get. */
+  readonly score: number;
+  readonly trials: number;
+  /** The number of agents that have made trials of the variable, up to 128. */
+  readonly agents: number;
+}
+
+/** What a variable with `learn` knows of each value. */
+export interface Standings<T> extends Learnt {
+  readonly goal: 'highest' | 'lowest';
+  /** The unit of the scores. */
+  readonly unit: string | undefined;
+  /** Every choice, or the leading values of a number or a joint variable, the best first. */
+  readonly choices: readonly ValueStanding<T>[];
+  /** The share of the trials over time, oldest first. The times of older trials are less exact. */
+  readonly traffic: readonly TrafficPeriod[];
+  /** The contexts that have trials of their own, sorted. */
+  readonly contexts: readonly string[];
+}

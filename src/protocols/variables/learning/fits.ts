@@ -1,0 +1,132 @@
+/**
+ * The models of one problem, by context, and when each is fitted again.
+ *
+ * A model is fitted when it is asked for and out of date, within a share of the processor's time. Beyond that share,
+ * the previous model serves until it is a second old, or the ratings have grown by a fixed fraction. So a burst of n
+ * ratings costs O(log n) fits.
+ */
+
+import { keepNewest } from '../../../base/collections/maps.ts';
+import { sum } from '../../../base/collections/weighted.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import { atOnce, inSlices, type Sliced } from '../../../base/runtime/slices.ts';
+import { Allowance } from '../../../p2p/limits/allowance.ts';
+import type { Cell, Model, Problem, Standing } from './evidence.ts';
+import { fit } from './models/fit.ts';
+
+export interface Fitted {
+  readonly model: Model;
+  /** Those of all contexts. */
+  readonly cells: readonly Cell[];
+  /** The trials that were rated or have failed, and their contexts. */
+  readonly trials: number;
+  readonly contexts: ReadonlySet<string>;
+  standings(): readonly Standing[];
+}
+
+interface Evidence {
+  /** Rises with each rating here, and with each change that comes from elsewhere. */
+  revision(): number;
+  cells(): readonly Cell[];
+}
+
+interface Slot {
+  fitted?: Fitted;
+  /** The revision that `fitted` has seen, and when it was done. */
+  revision: number;
+  at: number;
+  running?: Promise<void> | undefined;
+}
+
+const maxModels = 256;
+const workMsPerSecond = 50;
+const burstMs = 100;
+/** On virtual time, a fit takes no time. */
+const leastCostMs = 1;
+const maxAgeMs = 1_000;
+const maxGrowth = 1 / 16;
+/** A fit of so few cells is short and runs at once, so `value` follows the first reports synchronously. */
+const fewCells = 16;
+
+export class Fits {
+  readonly problem: Problem;
+  readonly #evidence: Evidence;
+  readonly #clock: Clock;
+  readonly #budget: Allowance;
+  readonly #slots = new Map<string, Slot>();
+
+  constructor(problem: Problem, evidence: Evidence, clock: Clock) {
+    this.problem = problem;
+    this.#evidence = evidence;
+    this.#clock = clock;
+    this.#budget = new Allowance(clock, workMsPerSecond, burstMs);
+  }
+
+  /** Returns the latest model of a context, however old. */
+  latest(context: string): Fitted | undefined {
+    return this.#slots.get(context)?.fitted;
+  }
+
+  isCurrent(context: string): boolean {
+    return this.#slots.get(context)?.revision === this.#evidence.revision();
+  }
+
+  /** Like `latest`, for a caller that cannot wait for the first model. */
+  now(context: string): Fitted {
+    const slot = this.#slot(context);
+    if (slot.fitted === undefined) atOnce(this.#fit(slot, context, this.#evidence.cells(), this.#evidence.revision()));
+    return slot.fitted as Fitted;
+  }
+
+  /** Starts a fit if one is due. Returns a promise if one is running. */
+  refresh(context: string): Promise<void> | undefined {
+    const slot = this.#slot(context);
+    if (slot.running !== undefined || !this.#isDue(slot)) return slot.running;
+    const cells = this.#evidence.cells();
+    const work = this.#fit(slot, context, cells, this.#evidence.revision());
+    if (cells.length <= fewCells || this.#clock.bulk === undefined) return void atOnce(work);
+    slot.running = inSlices(this.#clock, work).finally(() => {
+      slot.running = undefined;
+    });
+    return slot.running;
+  }
+
+  /** Resolves with a model that is as recent as the pace allows. */
+  async recent(context: string): Promise<Fitted> {
+    // A fit that is already running may lack the latest ratings.
+    await this.#slots.get(context)?.running;
+    await this.refresh(context);
+    return this.now(context);
+  }
+
+  #slot(context: string): Slot {
+    const slot = this.#slots.get(context) ?? { revision: -1, at: 0 };
+    keepNewest(this.#slots, context, slot, maxModels);
+    return slot;
+  }
+
+  #isDue({ fitted, revision, at }: Slot): boolean {
+    if (fitted === undefined) return true;
+    const changes = this.#evidence.revision() - revision;
+    if (changes === 0) return false;
+    return changes > fitted.trials * maxGrowth || this.#budget.left > 0 || this.#clock.now() >= at + maxAgeMs;
+  }
+
+  *#fit(slot: Slot, context: string, cells: readonly Cell[], revision: number): Sliced<void> {
+    const began = this.#clock.now();
+    const model = yield* fit(this.problem, cells, context) as Sliced<Model>;
+    const ended = cells.filter(({ rated, failed }) => rated + failed > 0);
+    let standings: readonly Standing[] | undefined;
+    slot.fitted = {
+      model,
+      cells,
+      trials: sum(ended.map(({ rated, failed }) => rated + failed)),
+      contexts: new Set(ended.map((cell) => cell.context)),
+      standings: () => (standings ??= model.standings()),
+    };
+    slot.revision = revision;
+    slot.at = this.#clock.now();
+    // Fits that were due regardless of the budget leave no lasting debt.
+    if (this.#budget.left > 0) this.#budget.take(Math.max(leastCostMs, slot.at - began));
+  }
+}

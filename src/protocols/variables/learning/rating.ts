@@ -1,0 +1,34 @@
+/** Checks a rating and adds it to a log. It needs only the ticket, because no live node may have the definition. */
+
+import { invalid } from '../../../base/checks/arguments.ts';
+import type { HybridClock } from '../../../base/runtime/hlc.ts';
+import type { Rating, RatingResult } from '../learning-types.ts';
+import { maxScore } from './sums/events.ts';
+import { readTicket, type Ticket } from './ticket.ts';
+import type { TrialLog } from './trial-log.ts';
+
+/** Returns why the score is invalid, or undefined if it is valid. */
+export function scoreProblem(score: unknown, isBounded: boolean): string | undefined {
+  const [least, most] = isBounded ? [0, 1] : [-maxScore, maxScore];
+  const isValid = typeof score === 'number' && score >= least && score <= most;
+  return isValid ? undefined : `must be a number from ${least} to ${most}`;
+}
+
+/** Checks the arguments of `rate`, and returns the ticket. Throws `INVALID_ARGUMENT`. */
+export function checkRating(id: string, rating: Rating, hlc: HybridClock): Ticket {
+  const failure = 'The trial cannot be rated';
+  const ticket = readTicket(id);
+  if (ticket === undefined) throw invalid(failure, { id: 'must be the `id` of a trial, unchanged' });
+  if (!hlc.observe(ticket.at))
+    throw invalid(failure, { id: 'was issued in the future. Check the clocks of the nodes' });
+  const problem = rating === 'failed' ? undefined : scoreProblem(rating, ticket.isBounded);
+  if (problem !== undefined) throw invalid(failure, { score: `${problem}, or 'failed'` });
+  return ticket;
+}
+
+export function addRating(log: TrialLog, ticket: Ticket, score: Rating, hlc: HybridClock): RatingResult {
+  const { point, context, at, by, nonce } = ticket;
+  if (at <= log.since) return { counted: false, reason: 'overruled' };
+  log.rate({ point, context, at, by, id: nonce, score, ratedAt: hlc.now() });
+  return { counted: true };
+}
