@@ -12,7 +12,7 @@ import type { Clock } from '../../../base/runtime/clock.ts';
 import { atOnce, inSlices, type Sliced } from '../../../base/runtime/slices.ts';
 import { Allowance } from '../../../p2p/limits/allowance.ts';
 import type { Cell, Model, Problem, Standing } from './evidence.ts';
-import { fit } from './models/fit.ts';
+import { fit as fitModel } from './models/fit.ts';
 
 export interface Fitted {
   readonly model: Model;
@@ -114,7 +114,7 @@ export class Fits {
 
   *#fit(slot: Slot, context: string, cells: readonly Cell[], revision: number): Sliced<void> {
     const began = this.#clock.now();
-    const model = yield* fit(this.problem, cells, context) as Sliced<Model>;
+    const model = yield* fitModel(this.problem, cells, context) as Sliced<Model>;
     const ended = cells.filter(({ rated, failed }) => rated + failed > 0);
     let standings: readonly Standing[] | undefined;
     slot.fitted = {
