@@ -19,8 +19,8 @@ const translatorWith = (services: Services) =>
       },
       async practise({ id, flow }) {
         const temperature = flow.variable<number>('temperature');
-        const value = await temperature.suggest();
-        await temperature.report(await flow.step('try', () => services.score(id, value)), { value });
+        const trial = await temperature.trial();
+        await temperature.rate(trial.id, await flow.step('try', () => services.score(id, trial.value)));
       },
       async deliver({ id, flow }, team: readonly string[]) {
         await flow.step('translate', () => services.translate(id));
