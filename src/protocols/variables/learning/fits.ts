@@ -27,6 +27,8 @@ export interface Fitted {
 interface Evidence {
   /** Rises with each rating here, and with each change that comes from elsewhere. */
   revision(): number;
+  /** Does most of the work of the next `cells` in short steps. */
+  prepare(): Generator<void, void>;
   cells(): readonly Cell[];
 }
 
@@ -45,7 +47,8 @@ const burstMs = 100;
 const leastCostMs = 1;
 const maxAgeMs = 1_000;
 const maxGrowth = 1 / 16;
-/** A fit of so few cells is short and runs at once, so `value` follows the first reports synchronously. */
+/** The first steps run at once, and a fit of few cells is one step. So `value` follows early reports synchronously. */
+const firstSteps = 4;
 const fewCells = 16;
 
 export class Fits {
@@ -74,7 +77,7 @@ export class Fits {
   /** Like `latest`, for a caller that cannot wait for the first model. */
   now(context: string): Fitted {
     const slot = this.#slot(context);
-    if (slot.fitted === undefined) atOnce(this.#fit(slot, context, this.#evidence.cells(), this.#evidence.revision()));
+    if (slot.fitted === undefined) atOnce(this.#fit(slot, context));
     return slot.fitted as Fitted;
   }
 
@@ -82,9 +85,9 @@ export class Fits {
   refresh(context: string): Promise<void> | undefined {
     const slot = this.#slot(context);
     if (slot.running !== undefined || !this.#isDue(slot)) return slot.running;
-    const cells = this.#evidence.cells();
-    const work = this.#fit(slot, context, cells, this.#evidence.revision());
-    if (cells.length <= fewCells || this.#clock.bulk === undefined) return void atOnce(work);
+    const work = this.#fit(slot, context);
+    const stepsAtOnce = this.#clock.bulk === undefined ? Number.POSITIVE_INFINITY : firstSteps;
+    for (let step = 0; step < stepsAtOnce; step++) if (work.next().done === true) return undefined;
     slot.running = inSlices(this.#clock, work).finally(() => {
       slot.running = undefined;
     });
@@ -112,9 +115,13 @@ export class Fits {
     return changes > fitted.trials * maxGrowth || this.#budget.left > 0 || this.#clock.now() >= at + maxAgeMs;
   }
 
-  *#fit(slot: Slot, context: string, cells: readonly Cell[], revision: number): Sliced<void> {
+  *#fit(slot: Slot, context: string): Sliced<void> {
     const began = this.#clock.now();
-    const model = yield* fitModel(this.problem, cells, context) as Sliced<Model>;
+    yield* this.#evidence.prepare() as Sliced<void>;
+    const cells = this.#evidence.cells();
+    const revision = this.#evidence.revision();
+    const fitting = fitModel(this.problem, cells, context) as Sliced<Model>;
+    const model = cells.length <= fewCells ? atOnce(fitting) : yield* fitting;
     const ended = cells.filter(({ rated, failed }) => rated + failed > 0);
     let standings: readonly Standing[] | undefined;
     slot.fitted = {

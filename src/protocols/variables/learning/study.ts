@@ -114,6 +114,7 @@ export class Study<T> {
         const point = this.space.fromStored(cell.point);
         return point === undefined ? [] : { ...cell, point: project(point) };
       });
-    return new Fits(problem, { cells, revision: () => this.#log.revision + this.#showings }, this.#clock);
+    const revision = (): number => this.#log.revision + this.#showings;
+    return new Fits(problem, { cells, revision, prepare: () => this.#log.prepare() }, this.#clock);
   }
 }

@@ -15,7 +15,7 @@ function open(length: number, clock: Clock) {
     return choices.map((choice) => ({ point: { '': choice }, context: '', lane: 0, from: 1, until: 2, ...sums }));
   };
   const problem = { dimensions: [{ name: '', choices }], incumbent: { '': 'p0' }, goal: 'score' } as const;
-  return { counts, fits: new Fits(problem, { cells, revision: () => counts.rated * length }, clock) };
+  return { counts, fits: new Fits(problem, { *prepare() {}, cells, revision: () => counts.rated * length }, clock) };
 }
 
 it('a burst of ratings costs few fits, and the last ones are included soon after', async () => {
