@@ -16,6 +16,7 @@ import { paymentScenarios } from '../test/simulation/operations/payments-plan.ts
 import { restoreScenarios } from '../test/simulation/operations/restores-plan.ts';
 import { scenarios } from '../test/simulation/operations/scenarios.ts';
 import { type Job, report, Simulator, sourcesOf } from '../test/simulation/operations/simulator.ts';
+import { trialScenarios } from '../test/simulation/operations/trials-plan.ts';
 import { yearScenarios } from '../test/simulation/operations/year/plan.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -48,6 +49,7 @@ const known = Object.keys({
   ...restoreScenarios,
   ...paymentScenarios,
   ...allocationScenarios,
+  ...trialScenarios,
   ...yearScenarios,
 });
 // Earlier releases have no homes.

@@ -174,6 +174,7 @@ const teamInHome: Stored = {
   read: (setup, tags: string[]) =>
     withHome(setup, async (office) => {
       await office.call('checkLearnt');
+      assert.equal(await office.call('trials'), 30);
       assert.equal(await office.call('sell', { till: 'a', key: 'sale-7' }), 7);
       assert.equal(await office.call('sell', { till: 'a', key: 'next' }), 41);
       for (const tag of tags) await office.call('finishTeamWork', tag);

@@ -85,6 +85,15 @@ async function learn(node: Node): Promise<void> {
   await checkLearnt();
 }
 
+async function teach(_: Node, count: number): Promise<void> {
+  for (let trial = 0; trial < count; trial++) model.report(trial % 2, { value: trial % 2 ? 'large' : 'small' });
+}
+
+async function trials(): Promise<number> {
+  await model.get();
+  return model.explain().learnt?.trials ?? 0;
+}
+
 const checkLearnt = (): Promise<boolean> => until(() => model.value === 'large');
 
 /** Resolves with the number of the sale. It is repeated under its key until that is known. */
@@ -107,6 +116,8 @@ export const teamSteps = {
   openTeamWork,
   finishTeamWork,
   learn,
+  teach,
+  trials,
   checkLearnt,
   sell,
   sold,

@@ -5,13 +5,14 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
+import { ReleasedLogs, releasedTrialsMap } from '../../migrate/format-8/released-logs.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.ts';
 import { formerHints } from '../../protocols/variables/entries.ts';
-import { TrialLogs, trialsMap } from '../../protocols/variables/learning/trial-logs.ts';
+import { sumsMap, TrialLogs } from '../../protocols/variables/learning/trial-logs.ts';
 import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
 import { callerInRun } from '../../work/workflows/flow/flow-variable.ts';
 import type { FlowServices } from '../../work/workflows/flow-services.ts';
@@ -39,7 +40,9 @@ export function variablesOver<Custom>(
   // Restore the hints: every node that published one may have ended, while the validators still hold the value.
   for (const key of formerHints(former, self)) if (entries.of(key).size === 0) entries.set(key, true);
   const agreements = new MapAgreements({ coordination, clock, hlc, onError });
-  const logs = new TrialLogs({ entries, hlc, clock, rng, map: coordination.map(trialsMap), onError });
+  const logTools = { entries, hlc, clock, rng, onError };
+  const imported = new ReleasedLogs({ ...logTools, map: coordination.map(releasedTrialsMap) }, former);
+  const logs = new TrialLogs({ ...logTools, map: coordination.map(sumsMap), imported });
   logs.restore(former);
   const definedBy = clock.now() + definingMs;
   const variables = new MeshVariables({
@@ -65,10 +68,10 @@ export function variablesOver<Custom>(
       }
       return variables.observe(name);
     },
-    stop() {
+    async stop() {
       variables.stop();
       agreements.stop();
-      return logs.stop();
+      await Promise.all([logs.stop(), imported.stop()]);
     },
   };
 }

@@ -4,6 +4,8 @@
  * that each row belongs to one module. The keys are on the wire, so a released one keeps its meaning.
  */
 
+import { hash } from 'node:crypto';
+
 declare const declared: unique symbol;
 export type EntryKey = string & { readonly [declared]: true };
 
@@ -15,6 +17,11 @@ export interface KeyFamily {
 
 const single = (key: string): EntryKey => key as EntryKey;
 const family = (prefix: string): KeyFamily => Object.assign((name: string) => single(prefix + name), { prefix });
+
+/** Returns the id for use in a key: hashed if it is long or contains `/` or `%`. */
+export function keyPart(id: string): string {
+  return !/[/%]/.test(id) && Buffer.byteLength(id) <= 100 ? id : `%${hash('sha256', id, 'base64url')}`;
+}
 
 export const entryKeys = {
   // The group of a zone has these keys within the family `zone`.
@@ -52,4 +59,6 @@ export const entryKeys = {
   contribution: family('c/'),
   agreedHint: family('a/'),
   trials: family('t/'),
+  trialSegment: family('s/'),
+  trialBase: family('b/'),
 } as const;

@@ -1,7 +1,7 @@
 /**
  * The entries that a node writes for a variable, and their codecs: its definition under `d/<name>`, its contribution
- * under `c/<name>`, and under `a/<name>` a hint that the validators hold an agreed value. `learning/trials.ts` encodes
- * the trials under `t/<name>`.
+ * under `c/<name>`, and under `a/<name>` a hint that the validators hold an agreed value. `learning/replication/` writes
+ * the entries of its trials.
  *
  * Entries are untrusted, and malformed ones are ignored. Unknown fields are skipped, for forward compatibility.
  */
@@ -18,7 +18,6 @@ import type { Checked, Facts } from './kinds/kind.ts';
 
 export const definitionKey = (name: string): EntryKey => entryKeys.definition(name);
 export const contributionKey = (name: string): EntryKey => entryKeys.contribution(name);
-export const trialsKey = entryKeys.trials;
 const agreedHintPrefix = entryKeys.agreedHint.prefix;
 export const agreedHintKey = (name: string): EntryKey => entryKeys.agreedHint(name);
 

@@ -37,7 +37,7 @@ beforeAll(async () => {
   const counter = mesh.coordination.counter('hits');
   await counter.add(7);
   mesh.variables.float('temperature', temperature).report(0.9, { value: 0.6 });
-  for await (const _stored of mesh.coordination.map('quorate/trials').watch()) break;
+  for await (const _stored of mesh.coordination.map('quorate/sums').watch()) break;
   // While it works.
   let isDone = false;
   const work = (async () => {

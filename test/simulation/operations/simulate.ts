@@ -16,6 +16,7 @@ import { restoreScenarios } from './restores-plan.ts';
 import { type Scenario, scenarios } from './scenarios.ts';
 import type { Job, Outcome } from './simulator.ts';
 import { checkSpace } from './space.ts';
+import { trialScenarios } from './trials-plan.ts';
 
 /** The year needs `defineAgent`, and would not load with a release that lacks it. */
 const { yearScenarios = {} } = 'defineAgent' in quorate ? await import('./year/plan.ts') : {};
@@ -46,6 +47,7 @@ export async function simulate(job: Job): Promise<Outcome> {
           ...restoreScenarios,
           ...paymentScenarios,
           ...allocationScenarios,
+          ...trialScenarios,
           ...yearScenarios,
         }[name];
   if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { defineAgent, type Mesh, type Variable } from '../../../src/index.ts';
-import { writeTrials } from '../../../src/protocols/variables/learning/trials.ts';
+import { Ledger } from '../../../src/protocols/variables/learning/sums/ledger.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { peakAt } from '../../protocols/variables/learning/tuner.ts';
 
@@ -198,10 +198,10 @@ describe('what was learnt', () => {
     expect(new Set(variables.map((one) => one.explain().summary)).size).toBe(1);
 
     // All is stored, so nothing is written any more.
-    const stored = a.coordination.map('quorate/trials');
-    const before = await stored.get('temperature');
+    const stored = a.coordination.map('quorate/sums');
+    const before = await stored.get('temperature/base');
     await sim.advance(20_000);
-    expect(await stored.get('temperature')).toEqual(before);
+    expect(await stored.get('temperature/base')).toEqual(before);
   });
 
   it('counts within the bounds of each version while a deploy changes them', async () => {
@@ -226,9 +226,6 @@ describe('what was learnt', () => {
     expect(define(here).explain()).toMatchObject({ value: 1.1, source: 'agreed' });
     sim.heal();
     await sim.advance(30_000);
-    expect(await here.coordination.map('quorate/trials').get('temperature')).toMatchObject({
-      value: { t: { length: 0 } },
-    });
     expect([await define(away).suggest(), trialsOf(define(away))]).toEqual([1.1, 0]);
     teach(define(away), 'bob', 3);
     await sim.advance(1_000);
@@ -238,13 +235,16 @@ describe('what was learnt', () => {
   it('is stored again after a member has spoilt or deleted the entry', async () => {
     await using sim = await simulate([quiet], 1);
     const [mesh] = sim.nodes;
-    const [temperature, stored] = [define(mesh), mesh.coordination.map<{ t: Uint8Array }>('quorate/trials')];
-    const future = writeTrials([{ at: Number.MAX_SAFE_INTEGER, by: 1, id: 1, value: 2, score: 1 }]);
+    const [temperature, stored] = [define(mesh), mesh.coordination.map('quorate/sums')];
+    const ledger = new Ledger(1);
+    const at = 2 ** 53 - 2 ** 40;
+    ledger.forget(at - 1);
+    ledger.rate({ point: { '': 2 }, context: '', at, ratedAt: at, id: 0, by: 1, score: 1 });
     const spoilers = [
-      () => stored.set('temperature', 'nonsense' as never),
-      () => stored.delete('temperature'),
+      () => stored.set('temperature/base', 'nonsense'),
+      () => stored.delete('temperature/base'),
       async () => {
-        await stored.set('temperature', { t: future, s: Number.MAX_SAFE_INTEGER } as never);
+        await stored.set('temperature/base', ledger.nextBase());
         await sim.advance(100);
         await temperature.coordinate({ value: 1 });
       },
@@ -253,7 +253,8 @@ describe('what was learnt', () => {
       await spoil();
       teach(temperature, 'ada', 3);
       await sim.advance(15_000);
-      expect([temperature.value, (await stored.get('temperature'))?.value.t.length]).toEqual([0.6, 3 * future.length]);
+      const fresh = define(await sim.add(quiet));
+      expect([temperature.value, await fresh.get(), trialsOf(fresh)]).toEqual([0.6, 0.6, 3]);
     }
   });
 
@@ -261,7 +262,7 @@ describe('what was learnt', () => {
     await using sim = await simulate([quiet, quiet, quiet], 1);
     const variables = sim.nodes.map(define);
     const stopping = new AbortController();
-    const saves = Array.fromAsync(sim.nodes[0].coordination.map('quorate/trials').watch({ signal: stopping.signal }));
+    const saves = Array.fromAsync(sim.nodes[0].coordination.map('quorate/sums').watch({ signal: stopping.signal }));
     for (let agent = 0; agent < 3_000; agent++) {
       variables[agent % 3]?.report(1 - (agent % 2), { value: agent % 2, by: `agent-${agent}` });
       if (agent % 300 === 0) await sim.advance(1_000);
@@ -269,8 +270,7 @@ describe('what was learnt', () => {
     await sim.advance(10_000);
     stopping.abort();
     expect((await saves).length).toBeLessThanOrEqual(6);
-    for (const one of variables)
-      expect(one.explain()).toMatchObject({ value: 0, learnt: { trials: 512, agents: 512 } });
+    for (const one of variables) expect(one.explain()).toMatchObject({ value: 0, learnt: { trials: 3_000 } });
   });
 });
 

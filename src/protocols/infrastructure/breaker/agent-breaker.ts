@@ -3,13 +3,13 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { AgentId } from '../../../base/value.ts';
-import { type EntryKey, entryKeys } from '../../sharing/entry-keys.ts';
+import { type EntryKey, entryKeys, keyPart } from '../../sharing/entry-keys.ts';
 import { SharedFold } from '../../sharing/shared-fold.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import type { AgentBreakerStatus, BreakerChange, BreakerState, CallVerdict } from './breaker.ts';
 import { CallWindow } from './call-window.ts';
 import { NodeBreaker } from './node-breaker.ts';
-import { type BreakerConfig, keyPart } from './options.ts';
+import type { BreakerConfig } from './options.ts';
 import type { Probe } from './probes.ts';
 import { encodeReport, parseReport, type Report, silentReport } from './report.ts';
 import { countOf, ScopeBreaker } from './scope-breaker.ts';

@@ -48,11 +48,6 @@ export function breakerConfig(options: BreakerOptions) {
   };
 }
 
-/** Returns the id for use in a key: hashed if it is long or contains `/` or `%`. */
-export function keyPart(id: string): string {
-  return !/[/%]/.test(id) && Buffer.byteLength(id) <= 100 ? id : `%${hash('sha256', id, 'base64url')}`;
-}
-
 function defaultId({ agent, method }: Pick<BreakerOptions, 'agent' | 'method'>): string {
   const target = typeof agent === 'string' ? agent : JSON.stringify(agent, describeOdd);
   const id = method === undefined ? target : `${target}.${method}`;

@@ -1,239 +1,174 @@
 /**
- * What this node knows of one variable's trials, and how they get to the other nodes and to the validators.
- *
- * The validators store the merged trials in one entry of an ordered map, so they outlast every node, and are part of a
- * backup. Until they are stored, trials travel in the feeds, which need no quorum. Every node keeps each trial that it
- * has seen, and publishes it if no other live node does. So a trial also outlasts the node that has reported it.
+ * What this node knows of one variable's trials. It connects the ledger to the feeds, where new trials travel without a
+ * quorum, and to the validators' map, where the sums outlast every node and are part of a backup.
  */
 
-import type { NodeId } from '../../../base/identity/node-id.ts';
-import { Alarm } from '../../../base/runtime/alarm.ts';
-import type { Rng } from '../../../base/runtime/clock.ts';
 import type { HybridClock } from '../../../base/runtime/hlc.ts';
 import type { Value } from '../../../base/value.ts';
-import { isPlainObject } from '../../../crdt/registry/record.ts';
-import { Allowance } from '../../../p2p/limits/allowance.ts';
 import type { StrongMap } from '../../coordination/primitives/atoms/atoms.ts';
-import { SharedFold, type SharedFoldTools } from '../../sharing/shared-fold.ts';
-import { isExpected } from '../../store/store.ts';
-import { trialsKey } from '../entries.ts';
-import { hashOf, mergeTrials, readTrials, type Trial, writeTrials } from './trials.ts';
+import { keyPart } from '../../sharing/entry-keys.ts';
+import type { SharedFoldTools } from '../../sharing/shared-fold.ts';
+import type { Cell, Dimension } from './evidence.ts';
+import type { ImportedTrials } from './imported-trials.ts';
+import { BaseCopy } from './replication/base-copy.ts';
+import { SegmentRelay } from './replication/segment-relay.ts';
+import { type StorageTools, StoredEntries } from './replication/stored-entries.ts';
+import type { Rating, Trial } from './sums/events.ts';
+import { Ledger } from './sums/ledger.ts';
+import { pageSlots } from './sums/receipts.ts';
 
-export interface TrialLogTools extends SharedFoldTools {
+export interface TrialLogTools extends SharedFoldTools, StorageTools {
   readonly hlc: HybridClock;
-  readonly rng: Rng;
+  readonly imported: { of(variable: string): ImportedTrials };
   readonly map: StrongMap<Value>;
 }
 
-interface Stored {
-  readonly version: number;
-  /** Trials up to this stamp were deleted, and must not come back from a node that was away. */
-  readonly since: number;
-  readonly trials: readonly Trial[];
-}
-
-/** How long a read or a save waits for the validators. Learning goes on without them. */
-export const validatorsWaitMs = 2_000;
-/** The whole mesh saves a busy variable once in one to two times this. A trial after a pause is saved at once. */
-const saveMs = 3_000;
-const publishMs = 250;
-/** In a burst, this many reports share one merge and one estimate. */
-const batchSize = 32;
+/** A variable's entries in the feeds that were on disk at the start. */
+export type FormerEntries = Readonly<Record<'segments' | 'bases', Value[]>>;
 
 export class TrialLog {
-  /** The trials that count, newest first. */
-  trials: readonly Trial[] = [];
+  /** Rises with every change, except when this node issues a trial. */
+  revision = 0;
   /** Resolves when the stored trials are read, or the validators have not answered. */
-  readonly loaded: Promise<void>;
-  readonly #name: string;
-  readonly #tools: TrialLogTools;
-  readonly #feeds: SharedFold<readonly Trial[], ReadonlyMap<NodeId, readonly Trial[]>>;
+  readonly loaded: Promise<unknown>;
+  readonly relay: SegmentRelay;
+  readonly storage: StoredEntries;
+  readonly #imported: ImportedTrials;
+  readonly #ledger: Ledger;
+  readonly #copy: BaseCopy;
+  readonly #prefix: string;
+  readonly #baseKey: string;
+  readonly #isDue: (stamp: number) => boolean;
   readonly #listeners = new Set<() => void>();
-  #stored: Stored = { version: 0, since: 0, trials: [] };
-  #since = 0;
-  /** Those of `trials` that the validators lack. */
-  #unsaved: readonly Trial[] = [];
-  #published: ReadonlySet<Trial> = new Set();
-  /** Reports that wait for the next merge. */
-  #batch: Trial[] = [];
-  readonly #merges: Allowance;
-  readonly #merging: Alarm;
-  readonly #publishing: Alarm;
-  readonly #saving: Alarm;
-  #publishFrom = 0;
-  #saveFrom = 0;
-  #runningSave: Promise<void> | undefined;
-  #hasReportedFailure = false;
-  #hasStopped = false;
 
-  constructor(name: string, tools: TrialLogTools) {
-    const { clock } = tools;
-    this.#name = name;
-    this.#tools = tools;
-    this.#merges = new Allowance(clock, 10, 100);
-    this.#merging = new Alarm(clock, () => this.#merge());
-    this.#publishing = new Alarm(clock, () => this.#publish());
-    this.#saving = new Alarm(clock, () => this.#save());
-    const hear = (nodes: Iterable<NodeId>): void =>
-      this.take([...nodes].flatMap((node) => this.#feeds.value.get(node) ?? []));
-    this.#feeds = new SharedFold(tools, {
-      key: trialsKey(name),
-      scope: 'cluster',
-      parse: readTrials,
-      fold: (said) => said,
-      onChange: hear,
-      everyMs: 100,
+  constructor(variable: string, tools: TrialLogTools, former?: FormerEntries) {
+    const { rng, hlc, map } = tools;
+    const ledger = new Ledger(rng.below(2 ** 24) * 2 ** 24 + rng.below(2 ** 24));
+    this.#ledger = ledger;
+    this.#prefix = `${keyPart(variable)}/`;
+    this.#baseKey = `${this.#prefix}base`;
+    this.#isDue = (stamp) => hlc.observe(stamp);
+    this.#copy = new BaseCopy(variable, tools, (base) => this.#takeBase(base));
+    this.relay = new SegmentRelay(tools, {
+      variable,
+      list: () => ledger.segments(),
+      take: (segment) => this.#takeSegment(segment),
     });
-    hear(this.#feeds.value.keys());
-    this.loaded = this.#load();
+    this.storage = new StoredEntries(tools, {
+      variable,
+      map,
+      range: { prefix: this.#prefix, limit: pageSlots + 1 },
+      take: (key, entry) => this.#takeStored(key, entry),
+      needsSave: () => ledger.needsSave || ledger.nextPage() !== undefined,
+      writes: () => this.#writes(),
+      onRead: () => {
+        // A feed may have had the copy of a base that is deleted.
+        if (this.storage.versionOf(this.#baseKey) === 0) this.#takeStored(this.#baseKey, undefined);
+      },
+    });
+    this.#imported = tools.imported.of(variable);
+    this.#imported.onChange = () => this.#notify();
+    this.loaded = Promise.all([this.storage.loaded, this.#imported.loaded]);
+
+    this.#copy.read(former?.bases);
+    this.relay.read(former?.segments);
   }
 
-  /** Calls the listener when `trials` may have changed. Returns a function that unsubscribes. */
+  /** Trials that were issued up to this stamp are deleted. */
+  get since(): number {
+    return this.#ledger.since;
+  }
+
+  /** The number of reporters, of which only the latest are known. */
+  get agents(): number {
+    return new Set([...this.#ledger.reporters, ...this.#imported.list.reporters]).size;
+  }
+
+  /** Returns the same array until something changes. It includes points that the dimensions do not allow. */
+  cells(dimensions: readonly Dimension[]): readonly Cell[] {
+    return this.#imported.list.addTo(this.#ledger.cells(), dimensions);
+  }
+
+  /** Does most of the work of the next `cells` in short steps. */
+  prepare(): Generator<void, void> {
+    return this.#ledger.prepare();
+  }
+
+  /** Calls the listener after each change, except those of `issue` and `rate`. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Adds a trial of this node. One whose agent and key are known already changes nothing. */
-  report(agent: string, key: string | undefined, value: number, score: number): void {
-    const { hlc, rng, clock } = this.#tools;
-    const [by, id] = [hashOf(agent), key === undefined ? rng.below(2 ** 32) : hashOf(key)];
-    const isSame = (trial: Trial): boolean => trial.id === id && trial.by === by;
-    if (this.trials.some(isSame) || this.#batch.some(isSame)) return;
-    this.#batch.push({ at: hlc.now(), by, id, value, score: Math.fround(score) + 0 });
-    if (this.#batch.length === batchSize || this.#merges.allows()) this.#merge();
-    else this.#merging.setBy(clock.now() + this.#merges.waitFor(1));
-    this.#saving.setBy(this.#saveFrom);
+  issue(trial: Trial): void {
+    this.#ledger.issue(trial);
+    this.#passOn();
   }
 
-  /** Adds trials from a feed, except those whose stamp is too far ahead. */
-  take(trials: readonly Trial[]): void {
-    this.#merge(trials.filter(({ at }) => this.#tools.hlc.observe(at)));
+  rate(rating: Rating): ReturnType<Ledger['rate']> {
+    const outcome = this.#imported.list.has(rating.id) ? 'ignored' : this.#ledger.rate(rating);
+    this.revision++;
+    this.#passOn();
+    return outcome;
   }
 
-  /** Deletes the trials up to this stamp. */
+  /** Deletes the trials that were issued up to this stamp. */
   forget(stamp: number): void {
-    if (stamp <= this.#since) return;
-    this.#since = stamp;
-    // A member may have stored trials of the far future, which no stamp would delete.
-    this.#stored = { ...this.#stored, trials: this.#stored.trials.filter(({ at }) => this.#tools.hlc.observe(at)) };
-    this.#merge();
-    this.#saving.setBy(this.#saveFrom);
-  }
-
-  /** Takes a version of the map's entry. Any member can write it, and a malformed one counts as empty. */
-  onStored(version: number, entry: Value): void {
-    if (version <= this.#stored.version || this.#hasStopped) return;
-    const { s: since, t: trials } = isPlainObject(entry) ? (entry as Record<string, unknown>) : {};
-    const isDue = typeof since === 'number' && this.#tools.hlc.observe(since);
-    this.#stored = { version, since: isDue ? since : 0, trials: readTrials(trials) ?? [] };
-    this.#since = Math.max(this.#since, this.#stored.since);
-    this.#saveFrom = this.#nextSaveAt();
-    this.#saving.cancel();
-    this.#tools.hlc.observe(this.#stored.trials[0]?.at ?? 0);
-    this.#merge();
-  }
-
-  /** Takes the deletion of the map's entry. A later entry is then written with version 0 as its condition. */
-  onDeleted(version: number): void {
-    if (version <= this.#stored.version) return;
-    this.#stored = { version: 0, since: 0, trials: [] };
-    this.#since = 0;
-    this.#merge();
+    if (stamp <= this.since) return;
+    this.#ledger.forget(stamp, this.#isDue);
+    this.#imported.forget(stamp);
+    this.#passOn();
+    this.#notify();
   }
 
   /** Publishes and saves what is left. Without a quorum, the feed on this node's disk keeps it for the next start. */
   async stop(): Promise<void> {
-    this.#merge();
-    this.#publish();
-    // A save fails if another node came first, and then knows what that one has stored.
-    for (let left = 3; left > 0 && this.#needsSave; left--) {
-      const { version } = this.#stored;
-      await this.#save();
-      if (this.#stored.version === version) break;
+    this.relay.publish();
+    await this.storage.stop();
+    this.relay.publish();
+    this.#copy.stop();
+  }
+
+  #passOn(): void {
+    this.relay.publishSoon();
+    this.storage.saveSoon();
+  }
+
+  #takeSegment(segment: Value): ReturnType<Ledger['take']> {
+    const taken = this.#ledger.take(segment, this.#isDue);
+    this.storage.saveLater();
+    this.#notify();
+    return taken;
+  }
+
+  #takeBase(base: Value): void {
+    this.#ledger.takeBase(base, this.#isDue);
+    this.#imported.forget(this.since);
+    this.relay.publishSoon();
+    this.#notify();
+  }
+
+  #takeStored(key: string, entry: Value): void {
+    const slot = key.slice(this.#prefix.length);
+    if (key === this.#baseKey) {
+      this.#copy.onStored(this.storage.versionOf(key), entry);
+      this.#takeBase(entry);
+    } else if (/^\d+$/.test(slot) && Number(slot) < pageSlots) {
+      this.#ledger.takePage(Number(slot), entry);
+      this.#notify();
     }
-    this.#hasStopped = true;
-    this.#feeds.stop();
-    for (const alarm of [this.#merging, this.#publishing, this.#saving]) alarm.cancel();
   }
 
-  get #needsSave(): boolean {
-    return this.#unsaved.length > 0 || this.#since > this.#stored.since;
+  *#writes(): Generator<[key: string, value: Value]> {
+    const ledger = this.#ledger;
+    if (ledger.needsSave) yield [this.#baseKey, ledger.nextBase()];
+    for (let page = ledger.nextPage(); page !== undefined; page = ledger.nextPage()) {
+      yield [`${this.#prefix}${page.slot}`, page.bytes];
+    }
   }
 
-  /** The time is random, so that one node saves for all. */
-  #nextSaveAt(): number {
-    return this.#tools.clock.now() + saveMs * (1 + this.#tools.rng.float());
-  }
-
-  #merge(heard: readonly Trial[] = []): void {
-    if (this.#hasStopped) return;
-    const { trials: stored } = this.#stored;
-    this.trials = mergeTrials([...stored, ...this.#unsaved, ...this.#batch, ...heard], this.#since);
-    this.#batch = [];
-    this.#merging.cancel();
-    const isStored = new Set(stored);
-    this.#unsaved = this.trials.filter((trial) => !isStored.has(trial));
-    if (this.#needsSave && this.#saving.at === Number.POSITIVE_INFINITY) this.#saving.set(this.#nextSaveAt());
-    this.#publishing.setBy(this.#publishFrom);
+  #notify(): void {
+    this.revision++;
     for (const listener of [...this.#listeners]) listener();
   }
-
-  /** Publishes the unsaved trials that no other live node publishes. Of two that do, the one with the lower id goes on. */
-  #publish(): void {
-    const { entries, clock } = this.#tools;
-    const before = this.#published;
-    const due = new Map(this.#unsaved.map((trial) => [nameOf(trial), trial]));
-    for (const [node, theirs] of this.#feeds.value) {
-      for (const name of theirs.map(nameOf))
-        if (node < entries.self || !before.has(due.get(name) as Trial)) due.delete(name);
-    }
-    const trials = [...due.values()];
-    if (trials.length === before.size && trials.every((trial) => before.has(trial))) return;
-    this.#publishFrom = clock.now() + publishMs;
-    this.#published = new Set(trials);
-    if (trials.length === 0) this.#feeds.withdraw();
-    else this.#feeds.tryWrite(writeTrials(trials));
-  }
-
-  async #load(): Promise<void> {
-    try {
-      const found = await this.#tools.map.get(this.#name, { timeoutMs: validatorsWaitMs });
-      if (found !== undefined) this.onStored(found.version, found.value);
-    } catch (error) {
-      this.#onFailure(error);
-    }
-  }
-
-  #save(): Promise<void> {
-    this.#runningSave ??= this.#write()
-      .catch((error: unknown) => this.#onFailure(error))
-      .finally(() => {
-        this.#runningSave = undefined;
-        this.#saveFrom = this.#nextSaveAt();
-        if (this.#needsSave && !this.#hasStopped) this.#saving.set(this.#saveFrom);
-      });
-    return this.#runningSave;
-  }
-
-  async #write(): Promise<void> {
-    if (this.#batch.length > 0) this.#merge();
-    if (!this.#needsSave) return;
-    const entry = { s: this.#since, t: writeTrials(this.trials) };
-    const options = { timeoutMs: validatorsWaitMs };
-    const { version } = this.#stored;
-    const swap = await this.#tools.map.compareAndSet(this.#name, version, entry, options);
-    this.#hasReportedFailure = false;
-    // The entry was deleted, or this node follows another group now, whose versions are lower.
-    if (swap.version < version) this.onDeleted(Number.POSITIVE_INFINITY);
-    this.onStored(swap.version, swap.ok ? entry : swap.value);
-  }
-
-  #onFailure(error: unknown): void {
-    if (isExpected(error) || this.#hasReportedFailure) return;
-    this.#hasReportedFailure = true;
-    this.#tools.onError(error, `storing the trials of variable '${this.#name}'`);
-  }
 }
-
-const nameOf = ({ at, by, id }: Trial): string => `${at} ${by} ${id}`;

@@ -1,27 +1,29 @@
 /**
  * The trials of this node's variables, by name. A log stays open until the node stops, because it may hold trials that
- * are not stored yet. All logs share one watch of the validators' map.
+ * are not stored yet. All logs share one watch of the validators' map, and one of the feeds.
  */
 
 import * as v from 'valibot';
-import type { Value } from '../../../base/value.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
-import type { MapChange } from '../../coordination/primitives/atoms/atoms.ts';
+import { keyPart } from '../../sharing/entry-keys.ts';
 import { keepWatching } from '../agreed/lasting-watch.ts';
 import { variableName } from '../definition.ts';
-import { trialsKey } from '../entries.ts';
-import { TrialLog, type TrialLogTools } from './trial-log.ts';
-import { readTrials } from './trials.ts';
+import { baseCopyKey } from './replication/base-copy.ts';
+import { variableOfSegment } from './replication/segment-relay.ts';
+import { type FormerEntries, TrialLog, type TrialLogTools } from './trial-log.ts';
 
-export const trialsMap = 'quorate/trials';
+export const sumsMap = 'quorate/sums';
 /** As many as a node has variables. Another node may have written any number of names. */
-const maxRestored = 1_000;
+export const maxRestored = 1_000;
 
 export class TrialLogs {
   readonly #tools: TrialLogTools;
   readonly #logs = new Map<string, TrialLog>();
-  /** The map's entries for which no log is open. A log whose own read fails would otherwise never get its entry. */
-  readonly #unclaimed = new Map<string, MapChange<Value>>();
+  /** The same logs, by the first part of their keys in the map. */
+  readonly #byKeyPart = new Map<string | undefined, TrialLog>();
+  /** The entries of variables whose log is not open yet. */
+  readonly #former = new Map<string, FormerEntries>();
   readonly #stopping = new AbortController();
 
   constructor(tools: TrialLogTools) {
@@ -31,22 +33,22 @@ export class TrialLogs {
   of(name: string): TrialLog {
     const open = this.#logs.get(name);
     if (open !== undefined) return open;
-    const log = new TrialLog(name, this.#tools);
+    const log = new TrialLog(name, this.#tools, this.#former.get(name));
+    this.#former.delete(name);
     this.#logs.set(name, log);
+    this.#byKeyPart.set(keyPart(name), log);
     if (this.#logs.size === 1) this.#watch();
-    const known = this.#unclaimed.get(name);
-    this.#unclaimed.delete(name);
-    if (known !== undefined) this.#onChange(known);
     return log;
   }
 
-  /** Takes the trials that were in the feeds when this node last ran, because the validators may not have them. */
+  /** Takes what the feeds held when this node last ran, and opens the logs of trials that the validators may lack. */
   restore(former: readonly FormerFeed[]): void {
-    const { prefix } = trialsKey;
     for (const [key, value] of former.flatMap(({ store, entries }) => (store === 'variables' ? [...entries] : []))) {
-      const name = key.slice(prefix.length);
-      const trials = key.startsWith(prefix) && v.is(variableName, name) ? readTrials(value) : undefined;
-      if (trials !== undefined && this.#logs.size < maxRestored) this.of(name).take(trials);
+      this.#formerOf(variableOfSegment(key))?.segments.push(value);
+      if (key.startsWith(baseCopyKey.prefix)) this.#formerOf(key.slice(baseCopyKey.prefix.length))?.bases.push(value);
+    }
+    for (const [name, { segments }] of this.#former) {
+      if (segments.length > 0 && this.#logs.size < maxRestored) this.of(name);
     }
   }
 
@@ -55,23 +57,23 @@ export class TrialLogs {
     await Promise.all([...this.#logs.values()].map((log) => log.stop()));
   }
 
+  #formerOf(name: string | undefined): FormerEntries | undefined {
+    if (name === undefined || !v.is(variableName, name)) return undefined;
+    return getOrInsert(this.#former, name, () => ({ segments: [], bases: [] }));
+  }
+
   #watch(): void {
-    const { map, clock, onError } = this.#tools;
+    const { entries, map, clock, onError } = this.#tools;
+    const unsubscribe = entries.onAnyKey((key) => {
+      const name = variableOfSegment(key);
+      if (name !== undefined) this.#logs.get(name)?.relay.onKey(key);
+    });
+    this.#stopping.signal.addEventListener('abort', unsubscribe);
     void keepWatching(map, {
       clock,
       signal: this.#stopping.signal,
-      onChange: (change) => this.#onChange(change),
+      onChange: (change) => this.#byKeyPart.get(change.key.split('/')[0])?.storage.onChange(change),
       onError: (error) => onError(error, 'trials of variables'),
     });
-  }
-
-  #onChange(change: MapChange<Value>): void {
-    const { key, version, deleted, value } = change;
-    const log = this.#logs.get(key);
-    if (deleted) {
-      this.#unclaimed.delete(key);
-      log?.onDeleted(version);
-    } else if (log !== undefined) log.onStored(version, value);
-    else if (this.#unclaimed.has(key) || this.#unclaimed.size < maxRestored) this.#unclaimed.set(key, change);
   }
 }

@@ -1,7 +1,7 @@
 /** The merge rule of trials, and their encoding. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { type Rng, seededRng } from '../../../../src/base/runtime/clock.ts';
+import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
 import {
   maxTrials,
   maxTrialsOfAgent,
@@ -9,7 +9,7 @@ import {
   readTrials,
   type Trial,
   writeTrials,
-} from '../../../../src/protocols/variables/learning/trials.ts';
+} from '../../src/migrate/format-8/trials.ts';
 
 /** Stamps and keys collide often, and agent 0 reports half of all trials, so that every cap is reached. */
 function someTrials(rng: Rng): Trial[] {

@@ -1,13 +1,10 @@
 /**
- * The trials that a variable learns from, their merge rule and their encoding. None of it depends on the variable's
- * definition, so nodes with different bounds share one set.
+ * The list in which release 9a22271f keeps a variable's trials, with its merge rule and its encoding.
  *
  * A merge keeps the latest trials of the union, within two caps: one in all, and one for each agent. Nested caps form a
  * matroid, of which this is the greedy basis. So the merge is commutative, associative and idempotent: a trial counts
  * once however often and by whichever path it arrives, and nothing is kept about nodes, or about agents of the past.
  */
-
-import { hash } from 'node:crypto';
 
 export interface Trial {
   /** The hybrid logical time of the report. */
@@ -21,16 +18,10 @@ export interface Trial {
   readonly score: number;
 }
 
-/**
- * The latest trials that a variable learns from. Older ones are dropped, and one agent has at most a quarter.
- * @limit Settings
- */
+/** Older trials are dropped, and one agent has at most a quarter. */
 export const maxTrials = 512;
 export const maxTrialsOfAgent = maxTrials / 4;
 const trialBytes = 28;
-
-/** Returns a 32-bit hash. A collision only makes two agents share a cap, or two of an agent's trials count as one. */
-export const hashOf = (text: string): number => Number.parseInt(hash('sha256', text, 'hex').slice(0, 8), 16);
 
 const newestFirst = (a: Trial, b: Trial): number =>
   b.at - a.at || b.by - a.by || b.id - a.id || b.value - a.value || b.score - a.score;
