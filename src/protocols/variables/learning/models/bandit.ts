@@ -1,13 +1,17 @@
 /**
  * The model of one setting of choices: a multi-armed bandit with Thompson sampling (Thompson, 1933). A draw samples the
  * mean reward of each choice from its posterior, and returns the highest.
+ *
+ * Plain Thompson sampling explores more than it needs to, so the posteriors are narrowed (Chapelle and Li, 2011). That
+ * alone would sometimes starve the best choice after a bad start, so a choice also gets a bonus that grows as its share
+ * of the trials falls (Lai, 1987).
  */
 
 import { sum } from '../../../../base/collections/weighted.ts';
 import type { Dimension, Model, Point, Problem, Standing } from '../evidence.ts';
 import { posteriorOf } from './beliefs.ts';
 import { type Belief, chancesOf } from './chances.ts';
-import { type Moments, none } from './moments.ts';
+import { joinAll, type Moments, none } from './moments.ts';
 import { normal } from './normal.ts';
 import type { Observation, Weighed } from './weigh.ts';
 
@@ -15,18 +19,21 @@ type Choice = string | boolean;
 
 interface Arm extends Belief {
   readonly seen: Observation;
+  /** In deviations. */
+  readonly bonus: number;
   /** The odds that its scores have changed unnoticed. */
   readonly suspicion: number;
   /** Whether this model has drawn it. */
   isDrawn: boolean;
 }
 
-/** Sampling from a narrower posterior lowers the regret (posterior reshaping: Chapelle and Li, 2011). */
-const sharpening = 0.7;
+/** The factors of the posterior's deviation and of Lai's bonus. In simulations, regret is flat around these values. */
+const narrowing = 0.3;
+const optimism = 0.4;
 /** The prior odds that some choice has changed. Retrying the losers then takes about the square root of all trials. */
-const changeOdds = 0.2;
-/** A challenger must lead the incumbent by this many standard errors. */
-const margin = 1;
+const changeOdds = 0.03;
+/** A challenger must lead the incumbent by this many standard errors, which makes it better with a chance of 90%. */
+const margin = 1.28;
 /** A choice has gone silent when this many of its ratings are overdue. */
 const mostOverdue = 10;
 /** The half-width of an interval of 95%, in deviations. */
@@ -47,16 +54,17 @@ export class Bandit implements Model {
     const observations = new Map(weighed.observations.map((seen) => [seen.point[name], seen]));
     this.#name = name;
     this.#toScore = weighed.toScore;
-    this.#posterior = posteriorOf(
-      problem.goal,
-      weighed.observations.filter(({ weight }) => weight > 0),
-    );
+    const samples = weighed.observations.filter(({ weight }) => weight > 0);
+    const all = joinAll(samples);
+    this.#posterior = posteriorOf(problem.goal, samples);
     this.#byChoice = new Map(
       choices.map((choice) => {
         const seen: Observation = observations.get(choice) ?? { point: { [name]: choice }, ...untried };
         const { mean, deviation } = this.#posterior(seen);
-        const suspicion = sum(seen.suspicions.map(({ odds }) => odds));
-        return [choice, { seen, mean, deviation, suspicion, isDrawn: false }];
+        const bonus = optimism * Math.sqrt(2 * Math.log((all.weight + 2) / (seen.weight + 1)));
+        // A choice that costs many times the usual is retried that much less often.
+        const suspicion = sum(seen.suspicions.map(({ odds }) => odds)) / Math.max(1, all.mean - mean) ** 2;
+        return [choice, { seen, mean, deviation, bonus, suspicion, isDrawn: false }];
       }),
     );
     this.#arms = [...this.#byChoice.values()];
@@ -86,7 +94,7 @@ export class Bandit implements Model {
     return highest(arms, (arm) => {
       const change = arm === suspect ? pick(arm.seen.suspicions, ({ odds }) => odds, 0, random) : undefined;
       const { mean, deviation } = change === undefined ? arm : this.#posterior(change.since);
-      return mean + sharpening * deviation * normal(random);
+      return mean + deviation * (arm.bonus + narrowing * normal(random));
     });
   }
 

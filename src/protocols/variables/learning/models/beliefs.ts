@@ -3,21 +3,27 @@
  * choices (empirical Bayes), so it fits rare conversions as well as latencies.
  */
 
-import { medianOf } from '../../../../base/collections/weighted.ts';
+import { medianOf, sum } from '../../../../base/collections/weighted.ts';
 import type { Problem } from '../evidence.ts';
+import { heterogeneityOf } from './borrow.ts';
 import type { Belief } from './chances.ts';
-import { join, joinAll, leastVariance, type Moments, withWeight } from './moments.ts';
+import { join, joinAll, leastVariance, type Moments, none, withWeight } from './moments.ts';
 
-/** The prior weighs as much as this many trials, as the uniform prior of a rate does. */
-const priorWeight = 2;
+/** The prior weighs at most this many trials, so that one good choice among many equal ones is still found. */
+const mostPriorWeight = 8;
+/** The variance of scores until a choice has been tried twice: a deviation of a tenth of their range. */
+const assumedNoise = 0.01;
 /** A choice's variance is moderated by this many trials of the typical one (Smyth, 2004). */
 const varianceWeight = 10;
 
+const coin: Moments = { weight: 1, mean: 0.5, variance: 0.25 };
+
 /** Returns the function from a choice's rewards to its belief. `samples` are the rewards of the choices that have some. */
 export function posteriorOf(goal: Problem['goal'], samples: readonly Moments[]): (rewards: Moments) => Belief {
-  const prior = priorOf(goal, samples);
+  const prior = samples.length === 0 ? coin : goal === 'score' ? priorOfScores(samples) : priorOfCosts(samples);
+  const extremes = goal === 'score' ? extremesOf(joinAll(samples)) : none;
   return (rewards) => {
-    const { weight, mean, variance } = join(rewards, prior);
+    const { weight, mean, variance } = join(join(rewards, prior), extremes);
     // A sample that lacks a rare outcome looks steadier than it is, so moderation only ever raises a variance.
     const moderated = (weight * variance + varianceWeight * prior.variance) / (weight + varianceWeight);
     const floor = leastVariance * (1 + mean * mean);
@@ -25,14 +31,37 @@ export function posteriorOf(goal: Problem['goal'], samples: readonly Moments[]):
   };
 }
 
-function priorOf(goal: Problem['goal'], samples: readonly Moments[]): Moments {
-  if (samples.length === 0) return { weight: priorWeight, mean: 0, variance: 1 };
-  // The leader has most of the trials, but is only one of the choices.
-  const all = joinAll(samples.map((sample) => withWeight(sample, Math.sqrt(sample.weight))));
-  if (goal === 'score') return withWeight(all, priorWeight);
-  // Costs can differ by orders of magnitude, so the worst choices must not set the scale.
+/**
+ * One imagined success and one failure (Laplace's rule), without which a choice with rare successes is given up too
+ * soon. Their weight falls quickly if scores lie between 0 and 1.
+ */
+function extremesOf({ mean, variance }: Moments): Moments {
+  const dispersion = (variance + leastVariance) / (Math.max(variance, mean * (1 - mean)) + leastVariance);
+  return withWeight(coin, 2 * dispersion ** 4);
+}
+
+/** The more choices there are, and the more alike they are, the more they say about each other. */
+function priorOfScores(samples: readonly Moments[]): Moments {
+  const votes = samples.map((sample) => withWeight(sample, voteOf(sample)));
+  const all = joinAll(votes);
+  const noise = sum(votes.map(({ weight, variance }) => weight * variance)) / all.weight;
+  const repeats = sum(samples.map(({ weight }) => Math.max(0, weight - 1)));
+  return {
+    weight: Math.max(1, Math.min(1 / heterogeneityOf(samples), samples.length / 2, mostPriorWeight)),
+    mean: all.mean,
+    variance: noise + assumedNoise / (1 + repeats),
+  };
+}
+
+/** The leader has most of the trials, but is only one of the choices. */
+function voteOf({ weight }: Moments): number {
+  return Math.sqrt(weight);
+}
+
+/** Costs can differ by orders of magnitude, so medians keep the worst choices from setting the scale. */
+function priorOfCosts(samples: readonly Moments[]): Moments {
   const median = (of: (sample: Moments) => number): number =>
-    medianOf(samples.map((sample) => ({ value: of(sample), weight: Math.sqrt(sample.weight) }))).value;
+    medianOf(samples.map((sample) => ({ value: of(sample), weight: voteOf(sample) }))).value;
   const mean = median((sample) => sample.mean);
-  return { weight: priorWeight, mean, variance: median((sample) => sample.variance + (sample.mean - mean) ** 2) };
+  return { weight: 1, mean, variance: median((sample) => sample.variance + (sample.mean - mean) ** 2) };
 }

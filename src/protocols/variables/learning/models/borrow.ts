@@ -4,7 +4,7 @@
  */
 
 import { sum } from '../../../../base/collections/weighted.ts';
-import { join, joinAll, leastVariance, type Moments, pooledVariance, withWeight } from './moments.ts';
+import { contrast, join, joinAll, leastVariance, type Moments, pooledVariance, withWeight } from './moments.ts';
 
 /** Until samples can be compared, the variance of their true means is taken to be this share of the noise. */
 const priorHeterogeneity = 1 / 4;
@@ -14,17 +14,25 @@ export function borrow(own: Moments, related: readonly Moments[]): Moments {
   const others = related.filter(({ weight }) => weight > 0);
   if (others.length === 0) return own;
   const heterogeneity = heterogeneityOf(own.weight > 0 ? [own, ...others] : others);
-  const discount = (sample: Moments): Moments =>
-    withWeight(sample, sample.weight / (1 + sample.weight * heterogeneity));
-  // Each of the others deviates from their common mean, and so does this sample.
-  return join(own, discount(joinAll(others.map(discount))));
+  const common = joinAll(others.map((sample) => discount(sample, heterogeneity)));
+  // Each of the others deviates from their common mean, and so does this sample, which may be an exception.
+  return join(own, discount(common, Math.max(heterogeneity, conflictOf(own, common))));
+}
+
+function discount(sample: Moments, heterogeneity: number): Moments {
+  return withWeight(sample, sample.weight / (1 + sample.weight * heterogeneity));
+}
+
+/** The part of the squared gap between two means that chance does not explain, as a share of the noise. */
+function conflictOf(a: Moments, b: Moments): number {
+  return a.weight === 0 ? 0 : (contrast(a, b) - 1) * (1 / a.weight + 1 / b.weight);
 }
 
 /**
  * The variance of the true means, as a share of the noise (DerSimonian and Laird, 1986). The prior weighs about one
  * standard error of Cochran's Q, so that agreement by chance does not pool the samples completely.
  */
-function heterogeneityOf(samples: readonly Moments[]): number {
+export function heterogeneityOf(samples: readonly Moments[]): number {
   const all = joinAll(samples);
   const noise = (pooledVariance(samples) ?? all.variance) + all.variance / all.weight + leastVariance;
   const freedom = samples.length - 1;

@@ -23,32 +23,22 @@ export interface Suspicion {
   readonly since: Moments;
 }
 
-/** A period has at least this share of the number of later trials, so a million trials make about 50 periods. */
-const growth = 0.25;
 /** The surprise of a clear change: p is about 0.00003 for each period. */
 const clearChange = 8;
 
-/** Puts the cells of all writers on one time line, each by its midpoint. */
+/** Orders the periods by their midpoints, since those of a site that was offline can overlap the others. */
 export function* periodsOf(cells: readonly Cell[]): Generator<void, Periods> {
   const timeOf = ({ from, until }: Cell): number => (from + until) / 2;
   const counts = new Map<number, number>();
   yield* inSlices(cells, (cell) => {
     counts.set(timeOf(cell), (counts.get(timeOf(cell)) ?? 0) + cell.rated + cell.failed);
   });
-  const indexes = new Map<number, number>();
-  const sizes: number[] = [];
-  let later = 0;
-  let size = 0;
-  yield* inSlices([...Float64Array.from(counts.keys()).sort().reverse()], (time) => {
-    if (size > growth * later) {
-      sizes.push(size);
-      later += size;
-      size = 0;
-    }
-    indexes.set(time, sizes.length);
-    size += counts.get(time) as number;
-  });
-  return { sizes: [...sizes, size], indexOf: (cell) => indexes.get(timeOf(cell)) as number };
+  const times = [...counts.keys()].sort((a, b) => b - a);
+  const indexes = new Map(times.map((time, at) => [time, at]));
+  return {
+    sizes: times.map((time) => counts.get(time) as number),
+    indexOf: (cell) => indexes.get(timeOf(cell)) as number,
+  };
 }
 
 /** Returns how many of the newest `count` periods followed the last clear change, by binary segmentation. */

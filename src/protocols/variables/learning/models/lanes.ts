@@ -1,8 +1,10 @@
 /**
- * Finds loud reporters that the others contradict. Volume alone is harmless, since one server often makes most reports,
- * so a loud lane counts fully while it agrees with the rest ("test then pool", Viele et al., 2014).
+ * Keeps one loud reporter from deciding. Its lane gets at most a third of the weight, and none if the other lanes
+ * contradict it ("test then pool", Viele et al., 2014). Where one server makes nearly all reports, the cap would stop
+ * learning, so only the test applies.
  */
 
+import { sum } from '../../../../base/collections/weighted.ts';
 import { type Cell, laneCount } from '../evidence.ts';
 import { Comparison, join, type Moments, none } from './moments.ts';
 import { inSlices } from './slices.ts';
@@ -12,6 +14,9 @@ export interface Report {
   readonly cell: Cell;
   readonly rewards: Moments;
 }
+
+/** What one trial of a loud lane weighs, by the lane's bit. */
+export type Discounts = ReadonlyMap<number, number>;
 
 interface Lane {
   readonly bit: number;
@@ -23,28 +28,38 @@ interface Lane {
 
 /** A lane is loud with this many times the trials of the median of the others. */
 const loudness = 2;
+/** A lane may always weigh this many trials. */
+const leastCap = 10;
+/** A lane with more than this many times the trials of all others is not capped. */
+const monopoly = 10;
 /** The surprise that counts as a contradiction: p is about 0.01. A false alarm only leaves some trials out for a while. */
 const contradiction = 3;
 /** A lane has left once it has been silent for as long as it was active, within these bounds. */
 const patienceMs = { least: 10_000, most: 86_400_000 };
 
 /**
- * Returns the bits of the lanes to leave out. Each series holds the reports of one point in one context. The contradiction must
- * also hold without the loudest witness, so that no single reporter can silence another. Lanes that have left are not
- * witnesses, because the scores may have changed since.
+ * Each series holds the reports of one point in one context. A contradiction must also hold without the loudest
+ * witness, so that no single reporter can silence another. Lanes that have left are not witnesses, because the scores
+ * may have changed since.
  */
-export function* outvotedLanes(series: readonly (readonly Report[])[]): Generator<void, ReadonlySet<number>> {
+export function* discountsOf(series: readonly (readonly Report[])[]): Generator<void, Discounts> {
   const lanes = yield* lanesOf(series);
   const now = Math.max(...lanes.map(({ latest }) => latest));
-  const outvoted = new Set<number>();
+  const discounts = new Map<number, number>();
   for (const lane of lanes) {
-    const witnesses = lanes.filter((other) => other !== lane && !outvoted.has(other.bit) && isPresent(other, now));
+    const witnesses = lanes.filter((one) => one !== lane && discounts.get(one.bit) !== 0 && isPresent(one, now));
     if (witnesses.length < 2) continue;
     if (lane.weight < loudness * (witnesses[witnesses.length >> 1] as Lane).weight) continue;
-    if (!(yield* isContradicted(series, lane, witnesses))) continue;
-    if (yield* isContradicted(series, lane, witnesses.slice(1))) outvoted.add(lane.bit);
+    const isOutvoted =
+      (yield* isContradicted(series, lane, witnesses)) && (yield* isContradicted(series, lane, witnesses.slice(1)));
+    discounts.set(lane.bit, isOutvoted ? 0 : Math.min(1, capOf(lane, witnesses) / lane.weight));
   }
-  return outvoted;
+  return discounts;
+}
+
+function capOf(lane: Lane, witnesses: readonly Lane[]): number {
+  const others = sum(witnesses.map(({ weight }) => weight));
+  return lane.weight > monopoly * others ? Infinity : Math.max(leastCap, others / 2);
 }
 
 /** Returns the loudest first. */

@@ -3,6 +3,9 @@
 import type { Problem, Sums } from '../evidence.ts';
 import { join, type Moments, none } from './moments.ts';
 
+/** Keeps the squares of rewards finite. */
+const largestReward = 1e100;
+
 export interface Scale {
   /** The rewards of the rated and the failed trials. */
   rewardsOf(sums: Sums): Moments;
@@ -22,7 +25,8 @@ export function scaleOf(goal: Problem['goal'], totals: readonly Sums[]): Scale {
   }
   const means = totals.filter(({ rated }) => rated > 0).map(({ sum, rated }) => sum / rated);
   const sizes = Float64Array.from(means.filter((mean) => mean !== 0).map(Math.abs)).sort();
-  const unit = (sizes[(sizes.length - 1) >> 1] ?? 1) * (goal === 'lowest' ? -1 : 1);
+  const largest = totals.reduce((most, { squares }) => Math.max(most, Math.sqrt(squares)), 0);
+  const unit = Math.max(sizes[(sizes.length - 1) >> 1] ?? 1, largest / largestReward) * (goal === 'lowest' ? -1 : 1);
   const rewards = Float64Array.from(means, (mean) => mean / unit).sort();
   const worst = rewards[0] ?? 0;
   const failure = worst - Math.max(1, Math.abs(worst), (rewards.at(-1) ?? 0) - worst);

@@ -1,15 +1,15 @@
 /**
- * Turns cells into one observation of each point, for both models. It leaves out loud reporters that the others
- * contradict, finds the last change of the scores, and lets the trials since then borrow from earlier ones and from
- * other contexts. Age alone takes no weight from a trial.
+ * Turns cells into one observation of each point, for both models. It discounts loud reporters, finds the last change
+ * of the scores, and lets the trials since then borrow from earlier ones and from other contexts. Age alone takes no
+ * weight from a trial.
  */
 
 import { sum } from '../../../../base/collections/weighted.ts';
 import type { Cell, Point, Problem, Sums } from '../evidence.ts';
 import { borrow } from './borrow.ts';
 import { type History, type Periods, periodsOf, periodsSinceChange, type Suspicion, suspicionsOf } from './changes.ts';
-import { outvotedLanes, type Report } from './lanes.ts';
-import { join, joinAll, keyOf, type Moments, none, pooledVariance } from './moments.ts';
+import { type Discounts, discountsOf, type Report } from './lanes.ts';
+import { join, joinAll, keyOf, type Moments, none, pooledVariance, withWeight } from './moments.ts';
 import { overdueCounter } from './overdue.ts';
 import { scaleOf } from './rewards.ts';
 import { inSlices } from './slices.ts';
@@ -61,7 +61,7 @@ export function* weigh(problem: Problem, cells: readonly Cell[], context: string
     }
   });
   const periods = yield* periodsOf(cells);
-  const { current, outvoted } = yield* screen(
+  const { current, discounts } = yield* screen(
     tried.flatMap(({ series }) => [...series.values()]),
     periods,
   );
@@ -76,7 +76,7 @@ export function* weigh(problem: Problem, cells: readonly Cell[], context: string
     let own: History = periods.sizes.map(() => none);
     const others: Moments[] = [];
     for (const [name, reports] of series) {
-      const history = historyOf(reports, periods, outvoted);
+      const history = historyOf(reports, periods, discounts);
       samples.push(joinAll(history.slice(0, current)));
       if (isOwn(name)) own = own.map((period, at) => join(period, history[at] as Moments));
       else others.push(presentOf(history, current));
@@ -100,26 +100,27 @@ export function* weigh(problem: Problem, cells: readonly Cell[], context: string
   return { observations, noise: pooledVariance(samples), toScore };
 }
 
-/** Returns how many periods followed the last change, and the lanes that are outvoted in those. */
+/** Returns how many periods followed the last change, and the discounts of loud lanes in those. */
 function* screen(
   series: readonly (readonly Report[])[],
   periods: Periods,
-): Generator<void, { readonly current: number; readonly outvoted: ReadonlySet<number> }> {
-  const outvoted = yield* outvotedLanes(series);
+): Generator<void, { readonly current: number; readonly discounts: Discounts }> {
+  const discounts = yield* discountsOf(series);
   const histories: History[] = [];
-  yield* inSlices(series, (reports) => histories.push(historyOf(reports, periods, outvoted)));
+  yield* inSlices(series, (reports) => histories.push(historyOf(reports, periods, discounts)));
   const current = yield* periodsSinceChange(histories, periods.sizes.length);
-  if (current === periods.sizes.length) return { current, outvoted };
+  if (current === periods.sizes.length) return { current, discounts };
   // Lanes that were busy on different sides of the change only seemed to disagree.
   const recent = series.map((reports) => reports.filter(({ cell }) => periods.indexOf(cell) < current));
-  return { current, outvoted: yield* outvotedLanes(recent) };
+  return { current, discounts: yield* discountsOf(recent) };
 }
 
-function historyOf(reports: readonly Report[], periods: Periods, outvoted: ReadonlySet<number>): History {
+function historyOf(reports: readonly Report[], periods: Periods, discounts: Discounts): History {
   const history = periods.sizes.map(() => none);
   for (const { cell, rewards } of reports) {
     const at = periods.indexOf(cell);
-    if (!outvoted.has(cell.lanes)) history[at] = join(history[at] as Moments, rewards);
+    const weight = rewards.weight * (discounts.get(cell.lanes) ?? 1);
+    history[at] = join(history[at] as Moments, withWeight(rewards, weight));
   }
   return history;
 }
