@@ -5,7 +5,6 @@ import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { defineAgent, type Mesh, type Variable } from '../../../src/index.ts';
 import { Ledger } from '../../../src/protocols/variables/learning/sums/ledger.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
-import { peakAt } from '../../protocols/variables/learning/tuner.ts';
 
 const terms = { min: 0, max: 2, default: 1.8, learn: true } as const;
 const define = (mesh: Mesh): Variable<number> => mesh.variables.float('temperature', terms);
@@ -28,14 +27,16 @@ async function restartAll(sim: SimulatedMesh, end: (node: Mesh) => unknown): Pro
 
 describe('in runs', () => {
   it('agents find the best value together, and a replay of each call reads the same', async () => {
-    const [score, rng] = [peakAt(0.6), seededRng(1)];
+    const rng = seededRng(1);
+    /** A peak of 0.9 at 0.6 over a floor of 0.2, with noise of ±0.2. */
+    const score = (value: number): number => 0.7 * Math.exp(-(((value - 0.6) / 0.5) ** 2)) + rng.float() * 0.4;
     const writer = defineAgent({
       name: 'writer',
       actions: {
         async write({ flow }) {
           const temperature = flow.variable<number>('temperature');
           const value = await temperature.suggest();
-          await temperature.report(await flow.step('grade', () => Math.min(1, score(value, rng))), { value });
+          await temperature.report(await flow.step('grade', () => Math.min(1, score(value))), { value });
           return [value, await temperature.get()];
         },
       },

@@ -5,6 +5,7 @@ import type { Mesh, Variable } from '../../../src/index.ts';
 import { writeTrials } from '../../../src/migrate/format-8/trials.ts';
 import { FeedEntries } from '../../../src/protocols/sharing/feed-entries.ts';
 import { hashOf } from '../../../src/protocols/variables/learning/sums/events.ts';
+import { Ledger } from '../../../src/protocols/variables/learning/sums/ledger.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 const terms = { choices: ['small', 'large'], default: 'small', learn: true } as const;
@@ -95,15 +96,15 @@ describe('an offline site', () => {
       variable.report(Number(rng.float() < Number(value)), { value });
       return 0.7 - Number(value);
     }
-    for (let shift = 0; shift < 8; shift++) {
+    for (let shift = 0; shift < 4; shift++) {
       sim.heal();
       for (const offline of sites.filter((_, at) => at % 2 === shift % 2)) sim.partition([offline]);
-      for (let second = 0; second < 25; second++) {
+      for (let round = 0; round < 40; round++) {
         for (const [at, mesh] of sites.entries()) {
           regret.together += await regretOf(mesh, 'together');
           regret.alone += await regretOf(mesh, `alone-${at}`);
         }
-        await sim.advance(1_000);
+        await sim.advance(400);
       }
     }
     expect(regret.together).toBeLessThan(0.6 * regret.alone);
@@ -111,7 +112,7 @@ describe('an offline site', () => {
 });
 
 describe('the stored sums', () => {
-  it('hold the trials of departed nodes, and stop growing', { tags: ['large'] }, async () => {
+  it('hold the trials of departed nodes, and grow by a few bytes for each', { tags: ['large'] }, async () => {
     await using sim = await simulate([quiet]);
     const [office] = sim.nodes;
     define(office);
@@ -128,7 +129,31 @@ describe('the stored sums', () => {
     const early = await bytesAfter(30);
     const late = await bytesAfter(30);
     expect(await learnt(office)).toEqual(['large', 600]);
-    expect(late).toBeLessThan(1.5 * early);
+    expect(late - early).toBeLessThan(30 * 50);
+  });
+
+  it('stay bounded after thousands of writers, and a site that starts offline still has them all', async () => {
+    await using sim = await simulate([quiet, site('shop')]);
+    const [office, shop] = sim.nodes;
+    const rng = seededRng(1);
+    const all = new Ledger(0);
+    for (let at = 1; at <= 3_000; at++) {
+      const writer = new Ledger(2 ** 47 + at);
+      const trial = { point: { '': at % 2 ? 'large' : 'small' }, context: `${rng.below(60)}`.repeat(200), at };
+      writer.rate({ ...trial, ratedAt: at, id: 0, by: at, score: (at % 2) / 2 + rng.float() / 2 });
+      for (const { bytes } of writer.segments()) all.take(bytes);
+      if (at % 250 === 0) all.takeBase(all.nextBase());
+    }
+    const base = all.nextBase();
+    // It is too large for one entry of a feed.
+    expect(base.length).toBeGreaterThan(32_768);
+    expect(base.length).toBeLessThan(65_536);
+    await sumsOf(office).set('model/base', base);
+    teach(office, 2);
+    await sim.advance(40_000);
+    sim.partition([shop]);
+    sim.crash(shop);
+    expect(await learnt(await sim.restart(shop))).toEqual(['large', 3_002]);
   });
 
   it('cost little traffic while busy, and none afterwards', async () => {

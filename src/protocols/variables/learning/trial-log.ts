@@ -4,6 +4,7 @@
  */
 
 import type { HybridClock } from '../../../base/runtime/hlc.ts';
+import type { Sliced } from '../../../base/runtime/slices.ts';
 import type { Value } from '../../../base/value.ts';
 import type { StrongMap } from '../../coordination/primitives/atoms/atoms.ts';
 import { keyPart } from '../../sharing/entry-keys.ts';
@@ -12,7 +13,7 @@ import type { Cell, Dimension } from './evidence.ts';
 import type { ImportedTrials } from './imported-trials.ts';
 import { BaseCopy } from './replication/base-copy.ts';
 import { SegmentRelay } from './replication/segment-relay.ts';
-import { type StorageTools, StoredEntries } from './replication/stored-entries.ts';
+import { type StorageTools, StoredEntries, type Write } from './replication/stored-entries.ts';
 import type { Rating, Trial } from './sums/events.ts';
 import { Ledger } from './sums/ledger.ts';
 import { pageSlots } from './sums/receipts.ts';
@@ -60,6 +61,7 @@ export class TrialLog {
       range: { prefix: this.#prefix, limit: pageSlots + 1 },
       take: (key, entry) => this.#takeStored(key, entry),
       needsSave: () => ledger.needsSave || ledger.nextPage() !== undefined,
+      prepare: () => this.prepare(),
       writes: () => this.#writes(),
       onRead: () => {
         // A feed may have had the copy of a base that is deleted.
@@ -90,8 +92,8 @@ export class TrialLog {
   }
 
   /** Does most of the work of the next `cells` in short steps. */
-  prepare(): Generator<void, void> {
-    return this.#ledger.prepare();
+  prepare(): Sliced<void> {
+    return this.#ledger.prepare() as Sliced<void>;
   }
 
   /** Calls the listener after each change, except those of `issue` and `rate`. Returns a function that unsubscribes. */
@@ -125,7 +127,7 @@ export class TrialLog {
   async stop(): Promise<void> {
     this.relay.publish();
     await this.storage.stop();
-    this.relay.publish();
+    this.relay.stop();
     this.#copy.stop();
   }
 
@@ -159,7 +161,7 @@ export class TrialLog {
     }
   }
 
-  *#writes(): Generator<[key: string, value: Value]> {
+  *#writes(): Generator<Write> {
     const ledger = this.#ledger;
     if (ledger.needsSave) yield [this.#baseKey, ledger.nextBase()];
     for (let page = ledger.nextPage(); page !== undefined; page = ledger.nextPage()) {

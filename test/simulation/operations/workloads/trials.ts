@@ -46,7 +46,7 @@ export function trials(record: Record): Workload {
       const value = choices[reports.size] as string;
       const times: number[] = [];
       reports.set(value, times);
-      client.repeat(50, async () => {
+      client.repeat(150, async () => {
         // Only trials with a key leave a receipt.
         const key = times.length % 2 === 0 ? `${value}/${times.length}` : undefined;
         variableOf(client).report(client.rng.float(), { value, key });

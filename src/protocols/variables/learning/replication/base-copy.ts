@@ -9,6 +9,7 @@ import { Alarm } from '../../../../base/runtime/alarm.ts';
 import type { Value } from '../../../../base/value.ts';
 import { entryKeys, type KeyFamily } from '../../../sharing/entry-keys.ts';
 import { SharedFold, type SharedFoldTools } from '../../../sharing/shared-fold.ts';
+import { baseCodec, fitted, segmentCodec } from '../sums/codec.ts';
 
 export const baseCopyKey: KeyFamily = entryKeys.trialBase;
 /** The copy is at most this much older than the base. A guess: it costs a busy variable 1 KB a second at most. */
@@ -82,6 +83,14 @@ export class BaseCopy {
     this.#published = due;
     this.#refreshFrom = clock.now() + refreshMs;
     if (due === undefined) this.#feeds.withdraw();
-    else this.#feeds.tryWrite(due);
+    else this.#feeds.tryWrite([due[0], shrunk(due[1])]);
   }
+}
+
+/** Compacts a base that is too large for a feed entry. */
+function shrunk(bytes: Uint8Array): Uint8Array {
+  const { maxBytes } = segmentCodec;
+  if (bytes.length <= maxBytes) return bytes;
+  const base = baseCodec.decode(bytes);
+  return base === undefined ? new Uint8Array() : fitted({ ...baseCodec, maxBytes }, base).bytes;
 }

@@ -65,6 +65,11 @@ export class SegmentRelay {
     this.#publishing.setBy(this.#publishFrom);
   }
 
+  stop(): void {
+    this.publish();
+    this.#publishFrom = Number.POSITIVE_INFINITY;
+  }
+
   publish(): void {
     const due = new Map<EntryKey, Uint8Array>();
     for (const segment of this.#segments.list()) {

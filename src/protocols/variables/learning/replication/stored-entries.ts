@@ -5,6 +5,7 @@
 
 import { Alarm } from '../../../../base/runtime/alarm.ts';
 import type { Clock, Rng } from '../../../../base/runtime/clock.ts';
+import { inSlices, type Sliced } from '../../../../base/runtime/slices.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { MapChange, StrongMap } from '../../../coordination/primitives/atoms/atoms.ts';
 import { isExpected } from '../../../store/store.ts';
@@ -22,6 +23,8 @@ export interface StorageTools {
   readonly onError: (error: unknown, where: string) => void;
 }
 
+export type Write = readonly [key: string, value: Value];
+
 export interface StoredState {
   readonly variable: string;
   readonly map: StrongMap<Value>;
@@ -30,8 +33,10 @@ export interface StoredState {
   /** Takes an entry, which is undefined if it was deleted. Any member can write the map. */
   take(key: string, value: Value): void;
   needsSave(): boolean;
+  /** Does most of the work of `writes` in short steps. */
+  prepare?(): Sliced<void>;
   /** Yields the entries of one save. Each is stored and taken before the next is asked for. */
-  writes(): Iterable<readonly [key: string, value: Value]>;
+  writes(): Iterable<Write>;
   /** Called once, when all entries have been read. */
   onRead?(): void;
 }
@@ -137,8 +142,10 @@ export class StoredEntries {
 
   async #write(): Promise<void> {
     if (!this.#hasRead) await this.#read();
+    if (this.#state.prepare !== undefined) await inSlices(this.#tools.clock, this.#state.prepare());
     for (const [key, value] of this.#state.writes()) {
       if (this.#hasStopped) return;
+      // Nothing is awaited between making the value and reading the version that it builds on.
       const expected = this.versionOf(key);
       const swap = await this.#state.map.compareAndSet(key, expected, value, { timeoutMs: validatorsWaitMs });
       this.#hasReportedFailure = false;
