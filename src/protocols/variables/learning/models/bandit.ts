@@ -10,18 +10,22 @@
 import { sum } from '../../../../base/collections/weighted.ts';
 import type { Dimension, Model, Point, Problem, Standing } from '../evidence.ts';
 import { posteriorOf } from './beliefs.ts';
-import { type Belief, chancesOf } from './chances.ts';
+import { chancesOf, type Gaussian, margin } from './chances.ts';
 import { joinAll, type Moments, none } from './moments.ts';
-import { normal } from './normal.ts';
+import { normal, z95 } from './normal.ts';
+import { mostOverdue } from './overdue.ts';
 import type { Observation, Weighed } from './weigh.ts';
 
 type Choice = string | boolean;
 
-interface Arm extends Belief {
+/** Its mean and deviation are those of the likeliest hypothesis, which may be a suspicion. */
+interface Arm extends Gaussian {
   readonly seen: Observation;
+  /** The posterior if all its rewards apply. */
+  readonly steady: Gaussian;
   /** In deviations. */
   readonly bonus: number;
-  /** The odds that its scores have changed unnoticed. */
+  /** The odds of all its suspicions. */
   readonly suspicion: number;
   /** Whether this model has drawn it. */
   isDrawn: boolean;
@@ -30,24 +34,15 @@ interface Arm extends Belief {
 /** The factors of the posterior's deviation and of Lai's bonus. In simulations, regret is flat around these values. */
 const narrowing = 0.3;
 const optimism = 0.4;
-/** The prior odds that some choice has changed. Retrying the losers then takes about the square root of all trials. */
-const changeOdds = 0.03;
-/** A challenger must lead the incumbent by this many standard errors, which makes it better with a chance of 90%. */
-const margin = 1.28;
-/** A choice has gone silent when this many of its ratings are overdue. */
-const mostOverdue = 10;
-/** The half-width of an interval of 95%, in deviations. */
-const z95 = 1.96;
 
-const untried = { ...none, own: none, trials: 0, pending: 0, failed: 0, overdue: 0, suspicions: [] };
+const untried = { ...none, own: none, overall: none, trials: 0, pending: 0, failed: 0, overdue: 0, suspicions: [] };
 
 export class Bandit implements Model {
   readonly best: Point;
   readonly #name: string;
   readonly #byChoice: ReadonlyMap<Choice, Arm>;
   readonly #arms: readonly Arm[];
-  readonly #incumbent: Arm;
-  readonly #posterior: (rewards: Moments) => Belief;
+  readonly #posterior: (rewards: Moments) => Gaussian;
   readonly #toScore: (reward: number) => number;
 
   constructor(problem: Problem, { name, choices }: Extract<Dimension, { choices: unknown }>, weighed: Weighed) {
@@ -60,16 +55,17 @@ export class Bandit implements Model {
     this.#byChoice = new Map(
       choices.map((choice) => {
         const seen: Observation = observations.get(choice) ?? { point: { [name]: choice }, ...untried };
-        const { mean, deviation } = this.#posterior(seen);
+        const steady = this.#posterior(seen);
         const bonus = optimism * Math.sqrt(2 * Math.log((all.weight + 2) / (seen.weight + 1)));
         // A choice that costs many times the usual is retried that much less often.
-        const suspicion = sum(seen.suspicions.map(({ odds }) => odds)) / Math.max(1, all.mean - mean) ** 2;
-        return [choice, { seen, mean, deviation, bonus, suspicion, isDrawn: false }];
+        const suspicion = sum(seen.suspicions.map(({ odds }) => odds)) / Math.max(1, all.mean - steady.mean) ** 2;
+        const { mean, deviation } = suspicion > choices.length ? this.#posterior(likeliestOf(seen)) : steady;
+        return [choice, { seen, steady, mean, deviation, bonus, suspicion, isDrawn: false }];
       }),
     );
     this.#arms = [...this.#byChoice.values()];
-    this.#incumbent = this.#byChoice.get(problem.incumbent[name] as Choice) as Arm;
-    this.best = bestOf(this.#arms, this.#incumbent, problem.goal).seen.point;
+    const incumbent = this.#byChoice.get(problem.incumbent[name] as Choice) as Arm;
+    this.best = bestOf(this.#arms, incumbent, problem.goal).seen.point;
   }
 
   standings(): readonly Standing[] {
@@ -88,12 +84,12 @@ export class Bandit implements Model {
     return arm.seen.point;
   }
 
-  /** Now and then one arm is assumed to have changed, and is judged only by its trials since then. */
+  /** First samples which suspicion is true, if any, and then the means. */
   #sample(arms: readonly Arm[], random: () => number): Arm {
-    const suspect = pick(arms, (arm) => arm.suspicion, arms.length / changeOdds, random);
+    const suspect = pick(arms, (arm) => arm.suspicion, arms.length, random);
     return highest(arms, (arm) => {
-      const change = arm === suspect ? pick(arm.seen.suspicions, ({ odds }) => odds, 0, random) : undefined;
-      const { mean, deviation } = change === undefined ? arm : this.#posterior(change.since);
+      const assumed = arm === suspect ? pick(arm.seen.suspicions, ({ odds }) => odds, 0, random) : undefined;
+      const { mean, deviation } = assumed === undefined ? arm.steady : this.#posterior(assumed.rewards);
       return mean + deviation * (arm.bonus + narrowing * normal(random));
     });
   }
@@ -136,9 +132,13 @@ function bestOf(arms: readonly Arm[], incumbent: Arm, goal: Problem['goal']): Ar
   return hasSucceeded && !isAwaited ? challenger : incumbent;
 }
 
-function highest(arms: readonly Arm[], rate: (arm: Arm) => number): Arm {
-  const values = arms.map(rate);
-  return arms[values.indexOf(Math.max(...values))] as Arm;
+function likeliestOf({ suspicions }: Observation): Moments {
+  return highest(suspicions, ({ odds }) => odds).rewards;
+}
+
+function highest<T>(items: readonly T[], rate: (item: T) => number): T {
+  const values = items.map(rate);
+  return items[values.indexOf(Math.max(...values))] as T;
 }
 
 /** Picks an item in proportion to its weight, or none with the weight `rest`. */

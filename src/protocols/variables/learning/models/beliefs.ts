@@ -6,7 +6,7 @@
 import { medianOf, sum } from '../../../../base/collections/weighted.ts';
 import type { Problem } from '../evidence.ts';
 import { heterogeneityOf } from './borrow.ts';
-import type { Belief } from './chances.ts';
+import type { Gaussian } from './chances.ts';
 import { join, joinAll, leastVariance, type Moments, none, withWeight } from './moments.ts';
 
 /** The prior weighs at most this many trials, so that one good choice among many equal ones is still found. */
@@ -19,7 +19,7 @@ const varianceWeight = 10;
 const coin: Moments = { weight: 1, mean: 0.5, variance: 0.25 };
 
 /** Returns the function from a choice's rewards to its belief. `samples` are the rewards of the choices that have some. */
-export function posteriorOf(goal: Problem['goal'], samples: readonly Moments[]): (rewards: Moments) => Belief {
+export function posteriorOf(goal: Problem['goal'], samples: readonly Moments[]): (rewards: Moments) => Gaussian {
   const prior = samples.length === 0 ? coin : goal === 'score' ? priorOfScores(samples) : priorOfCosts(samples);
   const extremes = goal === 'score' ? extremesOf(joinAll(samples)) : none;
   return (rewards) => {

@@ -4,10 +4,24 @@
  */
 
 import { sum } from '../../../../base/collections/weighted.ts';
-import { contrast, join, joinAll, leastVariance, type Moments, pooledVariance, withWeight } from './moments.ts';
+import {
+  bayesFactor,
+  contrast,
+  join,
+  joinAll,
+  leastVariance,
+  type Moments,
+  pooledVariance,
+  type Suspicion,
+  withWeight,
+} from './moments.ts';
 
 /** Until samples can be compared, the variance of their true means is taken to be this share of the noise. */
 const priorHeterogeneity = 1 / 4;
+/** The prior odds that some point is an exception in a context. */
+const exceptionOdds = 0.5;
+/** With a higher Bayes factor, a sample borrows next to nothing anyway. */
+const mostEvidence = 3;
 
 /** Returns `own` together with what it borrows. */
 export function borrow(own: Moments, related: readonly Moments[]): Moments {
@@ -17,6 +31,14 @@ export function borrow(own: Moments, related: readonly Moments[]): Moments {
   const common = joinAll(others.map((sample) => discount(sample, heterogeneity)));
   // Each of the others deviates from their common mean, and so does this sample, which may be an exception.
   return join(own, discount(common, Math.max(heterogeneity, conflictOf(own, common))));
+}
+
+/** The hypothesis that a context is an exception. Without it, a point that is poor elsewhere would never be tried there. */
+export function exceptionsOf(own: Moments, related: readonly Moments[]): Suspicion[] {
+  const others = joinAll(related);
+  return others.weight === 0
+    ? []
+    : [{ odds: exceptionOdds * Math.min(mostEvidence, bayesFactor(own, others)), rewards: own }];
 }
 
 function discount(sample: Moments, heterogeneity: number): Moments {

@@ -3,12 +3,15 @@
 import { sum } from '../../../../base/collections/weighted.ts';
 import { normalCdf } from './normal.ts';
 
-export interface Belief {
+export interface Gaussian {
   readonly mean: number;
   readonly deviation: number;
 }
 
-const steps = 48;
+/** A challenger must lead the incumbent by this many standard errors, which makes it better with a chance of 90%. */
+export const margin = 1.28;
+
+const steps = 32;
 /** Values beyond this many deviations are neglected. */
 const reach = 4.5;
 
@@ -16,20 +19,25 @@ const reach = 4.5;
  * Integrates over the value of the maximum, whose distribution function is the product of all. Each step's probability
  * is divided by how much each factor grew. The first steps are the shortest, since narrow beliefs matter only there.
  */
-export function chancesOf(beliefs: readonly Belief[]): number[] {
+export function chancesOf(beliefs: readonly Gaussian[]): number[] {
   const low = Math.max(...beliefs.map(({ mean, deviation }) => mean - reach * deviation));
   const high = Math.max(...beliefs.map(({ mean, deviation }) => mean + reach * deviation));
-  const logsAt = (value: number): number[] =>
-    beliefs.map(({ mean, deviation }) => Math.log(normalCdf((value - mean) / deviation)));
-  let chances = beliefs.map(() => 0);
-  let below = logsAt(low);
-  for (let step = 1; step <= steps; step++) {
-    const above = logsAt(low + (high - low) * (step / steps) ** 3);
-    const [from, to] = [sum(below), sum(above)];
+  const factors = beliefs.map(({ mean, deviation }) => ({ mean, deviation, log: 0, growth: 0, chance: 0 }));
+  let from = -Infinity;
+  for (let step = 0; step <= steps; step++) {
+    const value = low + (high - low) * (step / steps) ** 3;
+    let to = 0;
+    for (const factor of factors) {
+      const z = (value - factor.mean) / factor.deviation;
+      const log = z > reach ? 0 : Math.log(normalCdf(z));
+      factor.growth = log - factor.log;
+      factor.log = log;
+      to += log;
+    }
     const rate = to > from ? (Math.exp(to) - Math.exp(from)) / (to - from) : 0;
-    chances = chances.map((chance, at) => chance + rate * ((above[at] as number) - (below[at] as number)));
-    below = above;
+    for (const factor of factors) factor.chance += rate * factor.growth;
+    from = to;
   }
-  const total = sum(chances);
-  return chances.map((chance) => chance / total);
+  const total = sum(factors.map(({ chance }) => chance));
+  return factors.map(({ chance }) => chance / total);
 }

@@ -4,8 +4,8 @@
  */
 
 import type { Cell } from '../evidence.ts';
-import { Comparison, contrast, join, type Moments, none } from './moments.ts';
-import { inSlices } from './slices.ts';
+import { bayesFactor, Comparison, join, type Moments, none, type Suspicion } from './moments.ts';
+import { visitAll } from './visit.ts';
 
 /** The rewards of each period, the newest first. */
 export type History = readonly Moments[];
@@ -16,13 +16,8 @@ export interface Periods {
   indexOf(cell: Cell): number;
 }
 
-/** The hypothesis that the scores of a point changed at some time. */
-export interface Suspicion {
-  /** The Bayes factor against no change, times the share of all trials that were made at that time. */
-  readonly odds: number;
-  readonly since: Moments;
-}
-
+/** The prior odds that some point has changed. Retrying the losers then takes about the square root of all trials. */
+const changeOdds = 0.03;
 /** The surprise of a clear change: p is about 0.00003 for each period. */
 const clearChange = 8;
 
@@ -30,7 +25,7 @@ const clearChange = 8;
 export function* periodsOf(cells: readonly Cell[]): Generator<void, Periods> {
   const timeOf = ({ from, until }: Cell): number => (from + until) / 2;
   const counts = new Map<number, number>();
-  yield* inSlices(cells, (cell) => {
+  yield* visitAll(cells, (cell) => {
     counts.set(timeOf(cell), (counts.get(timeOf(cell)) ?? 0) + cell.rated + cell.failed);
   });
   const times = [...counts.keys()].sort((a, b) => b - a);
@@ -44,7 +39,7 @@ export function* periodsOf(cells: readonly Cell[]): Generator<void, Periods> {
 /** Returns how many of the newest `count` periods followed the last clear change, by binary segmentation. */
 export function* periodsSinceChange(histories: readonly History[], count: number): Generator<void, number> {
   const comparisons = Array.from({ length: count }, () => new Comparison());
-  yield* inSlices(histories, (history) => {
+  yield* visitAll(histories, (history) => {
     forEachSplit(history.slice(0, count), (at, since, before) => comparisons[at]?.add(since, before));
   });
   const surprises = comparisons.map(({ surprise }) => surprise);
@@ -52,17 +47,15 @@ export function* periodsSinceChange(histories: readonly History[], count: number
   return most > clearChange ? yield* periodsSinceChange(histories, surprises.indexOf(most)) : count;
 }
 
-/** Lists the changes that a history may hide. The Bayes factors have a unit-information prior (Kass and Wasserman, 1995). */
+/** Lists the changes that a history may hide. `shares` has each period's share of all trials. */
 export function suspicionsOf(history: History, shares: readonly number[]): Suspicion[] {
   const suspicions: Suspicion[] = [];
   forEachSplit(history, (at, since, before) => {
     if (before.weight === 0) return;
-    const weight = (since.weight * before.weight) / (since.weight + before.weight);
-    const exponent = (contrast(since, before) * weight) / (weight + 1) / 2;
-    let odds = ((shares[at] as number) * Math.exp(Math.min(exponent, 2 * clearChange))) / Math.sqrt(weight + 1);
+    let odds = changeOdds * (shares[at] as number) * bayesFactor(since, before);
     // Splits with no trial between them are one hypothesis.
-    if (suspicions.at(-1)?.since === since) odds += (suspicions.pop() as Suspicion).odds;
-    suspicions.push({ odds, since });
+    if (suspicions.at(-1)?.rewards === since) odds += (suspicions.pop() as Suspicion).odds;
+    suspicions.push({ odds, rewards: since });
   });
   return suspicions;
 }

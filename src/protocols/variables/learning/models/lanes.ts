@@ -7,7 +7,7 @@
 import { sum } from '../../../../base/collections/weighted.ts';
 import { type Cell, laneCount } from '../evidence.ts';
 import { Comparison, join, type Moments, none } from './moments.ts';
-import { inSlices } from './slices.ts';
+import { visitAll } from './visit.ts';
 
 /** The rewards of a cell. */
 export interface Report {
@@ -65,14 +65,12 @@ function capOf(lane: Lane, witnesses: readonly Lane[]): number {
 /** Returns the loudest first. */
 function* lanesOf(series: readonly (readonly Report[])[]): Generator<void, Lane[]> {
   const lanes = Array.from({ length: laneCount }, (_, at) => ({ bit: 1 << at, weight: 0, from: Infinity, latest: 0 }));
-  yield* inSlices(series, (reports) => {
-    for (const { cell, rewards } of reports) {
-      const sharing = lanes.filter(({ bit }) => (cell.lanes & bit) !== 0);
-      for (const lane of sharing) {
-        lane.weight += rewards.weight / sharing.length;
-        lane.from = Math.min(lane.from, cell.from);
-        lane.latest = Math.max(lane.latest, cell.from);
-      }
+  yield* visitAll(series.flat(), ({ cell, rewards }) => {
+    const sharing = lanes.filter(({ bit }) => (cell.lanes & bit) !== 0);
+    for (const lane of sharing) {
+      lane.weight += rewards.weight / sharing.length;
+      lane.from = Math.min(lane.from, cell.from);
+      lane.latest = Math.max(lane.latest, cell.from);
     }
   });
   return lanes.filter(({ weight }) => weight > 0).sort((a, b) => b.weight - a.weight);
@@ -89,7 +87,7 @@ function* isContradicted(
 ): Generator<void, boolean> {
   const mask = witnesses.reduce((all, { bit }) => all | bit, 0);
   const comparison = new Comparison();
-  yield* inSlices(series, (reports) => {
+  yield* visitAll(series, (reports) => {
     let own = none;
     let others = none;
     for (const { cell, rewards } of reports) {

@@ -10,10 +10,19 @@ export interface Moments {
   readonly variance: number;
 }
 
+/** The hypothesis that only some of a point's rewards apply here and now. */
+export interface Suspicion {
+  /** The odds against all of them applying. The prior odds are those for all points together. */
+  readonly odds: number;
+  readonly rewards: Moments;
+}
+
 export const none: Moments = { weight: 0, mean: 0, variance: 0 };
 
 /** Rewards are of order 1, so a smaller variance is a rounding error. */
 export const leastVariance = 1e-14;
+/** Keeps odds finite. */
+const certainty = 1e12;
 
 /** Equal for equal points, in whatever order their settings are. */
 export function keyOf(point: Point): string {
@@ -65,6 +74,12 @@ export function contrast(a: Moments, b: Moments): number {
   const squaredGap = (a.mean - b.mean) ** 2;
   const variance = (a.variance + b.variance) / 2 + squaredGap / 4 + leastVariance;
   return ((squaredGap / variance) * a.weight * b.weight * (weight - 1)) / (weight * weight);
+}
+
+/** The Bayes factor for different means against equal ones, with a unit-information prior (Kass and Wasserman, 1995). */
+export function bayesFactor(a: Moments, b: Moments): number {
+  const weight = (a.weight * b.weight) / (a.weight + b.weight);
+  return Math.min(certainty, Math.exp((contrast(a, b) * weight) / (weight + 1) / 2) / Math.sqrt(weight + 1));
 }
 
 /** Tests whether pairs of samples differ: one pair by much, or many by a little. */

@@ -1,5 +1,8 @@
 /** The normal distribution. */
 
+/** The half-width of an interval of 95%, in deviations. */
+export const z95 = 1.96;
+
 /** Draws from the standard normal distribution, by the Box-Muller transform. `random` is uniform in [0, 1). */
 export function normal(random: () => number): number {
   return Math.sqrt(-2 * Math.log(1 - random())) * Math.cos(2 * Math.PI * random());

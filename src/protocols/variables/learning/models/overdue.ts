@@ -3,21 +3,25 @@
 import { sum } from '../../../../base/collections/weighted.ts';
 import type { Cell } from '../evidence.ts';
 import type { Periods } from './changes.ts';
-import { inSlices } from './slices.ts';
+import { visitAll } from './visit.ts';
+
+/** A point has gone silent when this many of its ratings are overdue. */
+export const mostOverdue = 10;
 
 /**
  * Returns a function of the cells of one point. It counts the ratings that the point would have had since its last one,
- * if its trials were rated as often as those of the other points in the same periods.
+ * if its trials were rated as often as those of the other points in the same periods, but no more often than usual.
  */
 export function* overdueCounter(
   cells: readonly Cell[],
   periods: Periods,
 ): Generator<void, (own: readonly Cell[]) => number> {
   const issued = periods.sizes.map(() => 0);
-  yield* inSlices(cells, (cell) => {
+  yield* visitAll(cells, (cell) => {
     (issued[periods.indexOf(cell)] as number) += cell.issued;
   });
   const newest = (counts: readonly number[], length: number): number => sum(counts.slice(0, length));
+  const usualRate = Math.min(1, sum(periods.sizes) / Math.max(1, sum(issued)));
   return (own) => {
     const silence = own
       .filter(({ rated, failed }) => rated + failed > 0)
@@ -25,6 +29,6 @@ export function* overdueCounter(
     const unanswered = sum(own.filter((cell) => periods.indexOf(cell) < silence).map((cell) => cell.issued));
     // One rating of another point may be luck.
     const answered = Math.max(0, newest(periods.sizes, silence) - 1);
-    return (unanswered * answered) / Math.max(1, answered, newest(issued, silence) - unanswered);
+    return unanswered * Math.min(usualRate, answered / Math.max(1, newest(issued, silence) - unanswered));
   };
 }

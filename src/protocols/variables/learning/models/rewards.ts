@@ -1,8 +1,10 @@
 /** Turns scores in the user's units into rewards, which are of order 1 and better when higher. */
 
-import type { Problem, Sums } from '../evidence.ts';
+import type { Cell, Problem, Sums } from '../evidence.ts';
 import { join, type Moments, none } from './moments.ts';
 
+/** A score is wild at this many times the size of a usual cell, which is far beyond the tail of a latency or a price. */
+const wildness = 10_000;
 /** Keeps the squares of rewards finite. */
 const largestReward = 1e100;
 
@@ -24,9 +26,9 @@ export function scaleOf(goal: Problem['goal'], totals: readonly Sums[]): Scale {
     };
   }
   const means = totals.filter(({ rated }) => rated > 0).map(({ sum, rated }) => sum / rated);
-  const sizes = Float64Array.from(means.filter((mean) => mean !== 0).map(Math.abs)).sort();
+  const size = lowerMedian(means.filter((mean) => mean !== 0).map(Math.abs)) ?? 1;
   const largest = totals.reduce((most, { squares }) => Math.max(most, Math.sqrt(squares)), 0);
-  const unit = Math.max(sizes[(sizes.length - 1) >> 1] ?? 1, largest / largestReward) * (goal === 'lowest' ? -1 : 1);
+  const unit = Math.max(size, largest / largestReward) * (goal === 'lowest' ? -1 : 1);
   const rewards = Float64Array.from(means, (mean) => mean / unit).sort();
   const worst = rewards[0] ?? 0;
   const failure = worst - Math.max(1, Math.abs(worst), (rewards.at(-1) ?? 0) - worst);
@@ -34,6 +36,21 @@ export function scaleOf(goal: Problem['goal'], totals: readonly Sums[]): Scale {
     rewardsOf: (sums) => rewardsOf(sums, unit, failure),
     toScore: (reward) => reward * unit,
   };
+}
+
+/**
+ * Returns the cells of one point, without the scores of those that a single wild rating dominates, such as a timestamp
+ * that was reported as a duration. No number of later trials would outweigh it, and sums cannot give up just one score.
+ */
+export function withoutWildScores(goal: Problem['goal'], cells: readonly Cell[]): readonly Cell[] {
+  if (goal === 'score') return cells;
+  const usual = lowerMedian(cells.map(({ squares }) => squares).filter((squares) => squares > 0)) ?? 0;
+  const isWild = ({ sum, squares }: Cell): boolean => squares > wildness ** 2 * usual && sum * sum < 3 * squares;
+  return cells.map((cell) => (isWild(cell) ? { ...cell, rated: 0, sum: 0, squares: 0 } : cell));
+}
+
+function lowerMedian(values: readonly number[]): number | undefined {
+  return Float64Array.from(values).sort()[(values.length - 1) >> 1];
 }
 
 function rewardsOf({ rated, failed, sum, squares }: Sums, unit: number, failure: number): Moments {

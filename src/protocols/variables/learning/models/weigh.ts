@@ -6,19 +6,21 @@
 
 import { sum } from '../../../../base/collections/weighted.ts';
 import type { Cell, Point, Problem, Sums } from '../evidence.ts';
-import { borrow } from './borrow.ts';
-import { type History, type Periods, periodsOf, periodsSinceChange, type Suspicion, suspicionsOf } from './changes.ts';
+import { borrow, exceptionsOf } from './borrow.ts';
+import { type History, type Periods, periodsOf, periodsSinceChange, suspicionsOf } from './changes.ts';
 import { type Discounts, discountsOf, type Report } from './lanes.ts';
-import { join, joinAll, keyOf, type Moments, none, pooledVariance, withWeight } from './moments.ts';
+import { join, joinAll, keyOf, type Moments, none, pooledVariance, type Suspicion, withWeight } from './moments.ts';
 import { overdueCounter } from './overdue.ts';
-import { scaleOf } from './rewards.ts';
-import { inSlices } from './slices.ts';
+import { scaleOf, withoutWildScores } from './rewards.ts';
+import { visitAll } from './visit.ts';
 
 /** The rewards of a point, with its failures as bad ones. Its weight is 0 while all its trials are pending. */
 export interface Observation extends Moments {
   readonly point: Point;
   /** The rewards in this context since the last change, without what is borrowed. */
   readonly own: Moments;
+  /** The rewards of all contexts together. */
+  readonly overall: Moments;
   /** Plain counts within the context. `trials` are those that were rated. */
   readonly trials: number;
   readonly pending: number;
@@ -49,10 +51,10 @@ export function* weigh(problem: Problem, cells: readonly Cell[], context: string
   const tried = yield* byPoint(cells);
   const { rewardsOf, toScore } = scaleOf(
     problem.goal,
-    tried.map((one) => totalOf(one.cells)),
+    tried.map((one) => totalOf(withoutWildScores(problem.goal, one.cells))),
   );
-  yield* inSlices(tried, (one) => {
-    for (const cell of one.cells) {
+  yield* visitAll(tried, (one) => {
+    for (const cell of withoutWildScores(problem.goal, one.cells)) {
       const rewards = rewardsOf(cell);
       if (rewards.weight === 0) continue;
       const reports = one.series.get(cell.context) ?? [];
@@ -72,7 +74,7 @@ export function* weigh(problem: Problem, cells: readonly Cell[], context: string
 
   const observations: Observation[] = [];
   const samples: Moments[] = [];
-  for (const { point, cells: all, series } of tried) {
+  yield* visitAll(tried, ({ point, cells: all, series }) => {
     let own: History = periods.sizes.map(() => none);
     const others: Moments[] = [];
     for (const [name, reports] of series) {
@@ -81,7 +83,8 @@ export function* weigh(problem: Problem, cells: readonly Cell[], context: string
       if (isOwn(name)) own = own.map((period, at) => join(period, history[at] as Moments));
       else others.push(presentOf(history, current));
     }
-    const { weight, mean, variance } = borrow(presentOf(own, current), others);
+    const present = presentOf(own, current);
+    const { weight, mean, variance } = borrow(present, others);
     const { issued, rated, failed } = totalOf(all.filter((cell) => isOwn(cell.context)));
     observations.push({
       point,
@@ -89,14 +92,14 @@ export function* weigh(problem: Problem, cells: readonly Cell[], context: string
       mean,
       variance,
       own: joinAll(own.slice(0, current)),
+      overall: joinAll([present, ...others]),
       trials: rated,
       pending: Math.max(0, issued - rated - failed),
       failed,
       overdue: overdueOf(all),
-      suspicions: suspicionsOf(own.slice(0, current), shares),
+      suspicions: [...suspicionsOf(own.slice(0, current), shares), ...exceptionsOf(present, others)],
     });
-    yield;
-  }
+  });
   return { observations, noise: pooledVariance(samples), toScore };
 }
 
@@ -107,7 +110,7 @@ function* screen(
 ): Generator<void, { readonly current: number; readonly discounts: Discounts }> {
   const discounts = yield* discountsOf(series);
   const histories: History[] = [];
-  yield* inSlices(series, (reports) => histories.push(historyOf(reports, periods, discounts)));
+  yield* visitAll(series, (reports) => histories.push(historyOf(reports, periods, discounts)));
   const current = yield* periodsSinceChange(histories, periods.sizes.length);
   if (current === periods.sizes.length) return { current, discounts };
   // Lanes that were busy on different sides of the change only seemed to disagree.
@@ -141,7 +144,7 @@ function* byPoint(cells: readonly Cell[]): Generator<void, Tried[]> {
     byObject.set(point, tried);
     return tried;
   };
-  yield* inSlices(cells, (cell) => (byObject.get(cell.point) ?? add(cell.point)).cells.push(cell));
+  yield* visitAll(cells, (cell) => (byObject.get(cell.point) ?? add(cell.point)).cells.push(cell));
   return [...byKey.keys()].sort().map((key) => byKey.get(key) as Tried);
 }
 

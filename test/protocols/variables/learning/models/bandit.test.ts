@@ -64,6 +64,11 @@ describe('trials without a rating', () => {
     expect(shareOf(modelOf(4, rated), 3)).toBeCloseTo(0.25, 1);
   });
 
+  it('leave the traffic with a winner if ratings are sparse', () => {
+    const cells = [...rated, pending(2, 30_000), pending(2, 200, atSecond(1)), thumbs(1, 2, 0.5, atSecond(1))];
+    expect(shareOf(modelOf(3, cells), 2)).toBeGreaterThan(0.9);
+  });
+
   it('take the traffic from a winner, but only if the others are still rated', () => {
     const silent = [...rated, pending(2, 500, atSecond(1))];
     expect(shareOf(modelOf(3, [...silent, pending(1, 10, atSecond(1))]), 2)).toBeGreaterThan(0.9);
@@ -101,6 +106,8 @@ it('a context follows the others until its own trials differ', () => {
     rates.map((rate, choice) => thumbs(choice, count, rate, { context }));
   const cells = ['de', 'en', 'fr'].flatMap((context) => inContext(context, 1_000, [0.3, 0.8, 0.5]));
   expect(bestOf(modelOf(3, cells, { context: 'ja' }))).toBe(1);
+  expect(bestOf(modelOf(3, cells.slice(0, 3), { context: 'ja' }))).toBe(1);
+  expect(shareOf(modelOf(3, cells, { context: 'ja' }), 0)).toBeGreaterThan(0);
   cells.push(...inContext('ja', 40, [0.3, 0.5, 0.9]));
   expect(['ja', 'en', ''].map((context) => bestOf(modelOf(3, cells, { context })))).toEqual([2, 1, 1]);
 });
@@ -109,6 +116,16 @@ it.each([1e-9, 1, 1e12])('tells close costs apart beside a huge one, in units of
   const cells = [110, 100, 1e6].flatMap((cost, at) => [0.9, 1.1].map((noise) => exact(at, 20, cost * noise * unit)));
   const model = modelOf(3, cells, { goal: 'lowest' });
   expect((model.standings()[0]?.mean as number) / unit).toBeCloseTo(100);
+  expect(shareOf(model, 1)).toBeGreaterThan(0.9);
+});
+
+it.each([
+  ['highest', 0, [100, 200]],
+  ['lowest', 1, [200, 100]],
+] as const)('ignores one wild rating, for the goal %s', (goal, victim, scores) => {
+  const cells = [...scores.map((score, choice) => exact(choice, 20, score)), exact(victim, 1, 1e15, atSecond(1))];
+  const model = modelOf(2, cells, { goal });
+  expect(bestOf(model)).toBe(1);
   expect(shareOf(model, 1)).toBeGreaterThan(0.9);
 });
 
