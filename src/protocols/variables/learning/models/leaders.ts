@@ -1,7 +1,7 @@
 /** Ranks the points that were tried on a surface, and decides whether one of them replaces the incumbent. */
 
 import { seededRng } from '../../../../base/runtime/clock.ts';
-import type { Model, Point, Standing } from '../evidence.ts';
+import type { Model, Point, Problem, Standing } from '../evidence.ts';
 import { keyOf } from './moments.ts';
 import { normal } from './normal.ts';
 import { Belief } from './regression/belief.ts';
@@ -24,14 +24,14 @@ interface Entry {
 
 const mostListed = 8;
 /** A point gives way to one that leads it by this many standard errors. */
-const margin = 1;
+const margin = 1.28;
 const samples = 500;
 
 export function* rank(
   space: Space,
   regression: Regression,
   observations: readonly Observation[],
-  incumbent: Point,
+  { incumbent, goal }: Problem,
   toScore: (value: number) => number,
 ): Generator<void, Leaders> {
   const predict = (point: Point): Prediction => regression.process.predict(space.positionOf(point));
@@ -50,7 +50,7 @@ export function* rank(
   };
   const ranked = entries.filter(isScored).sort((a, b) => quantile(b, -1) - quantile(a, -1));
   yield;
-  const best = bestOf(regression, ranked, holder);
+  const best = bestOf(regression, ranked, holder, goal);
   const listed = [...new Set([best, ...ranked.slice(0, mostListed - 1), holder])];
 
   function standings(): Standing[] {
@@ -84,16 +84,23 @@ function isScored({ observation }: Entry): boolean {
  * The incumbent stays until the settings are shown to matter and the leader is ahead of it. Its successor is the point
  * with the most trials among those that the leader is not ahead of, so that equal neighbours rarely trade places.
  */
-function bestOf(regression: Regression, ranked: readonly Entry[], holder: Entry): Entry {
+function bestOf(regression: Regression, ranked: readonly Entry[], holder: Entry, goal: Problem['goal']): Entry {
   const [leader] = ranked;
   if (leader === undefined) return holder;
   const lead = (entry: Entry): number => leadOf(regression, leader.prediction, entry.prediction);
   // Chance alone rarely separates any of the pairs by more (the universal threshold: Donoho and Johnstone 1994).
   const threshold = Math.sqrt(2 * Math.log(ranked.length ** 2));
   const matters = ranked.some((entry) => lead(entry) > threshold);
-  if (!matters || (isScored(holder) && lead(holder) <= margin)) return holder;
+  const isBeaten = matters && (!isScored(holder) || lead(holder) > margin);
+  // A program that picks its own values may never try the incumbent.
+  const isBypassed = holder.observation === undefined && hasSucceeded(leader.observation as Observation, goal);
+  if (!isBeaten && !isBypassed) return holder;
   const weightOf = ({ observation }: Entry): number => observation?.own.weight ?? 0;
-  return ranked.filter((entry) => lead(entry) <= margin / 2).reduce((a, b) => (weightOf(b) > weightOf(a) ? b : a));
+  return ranked.filter((entry) => lead(entry) <= margin / 3).reduce((a, b) => (weightOf(b) > weightOf(a) ? b : a));
+}
+
+function hasSucceeded({ mean, failed, trials }: Observation, goal: Problem['goal']): boolean {
+  return goal === 'score' ? mean > 0 : failed <= trials;
 }
 
 /** How far `a` is ahead of `b`, in standard errors. */

@@ -3,13 +3,17 @@
  * Karasuyama 2023), so that nodes with the same evidence try different points. A trial in flight lowers the variance as
  * its score will (GP-BUCB: Desautels, Krause and Burdick 2014). The bound is maximized ahead for a few widths, and a
  * draw only picks from that shortlist.
+ *
+ * A fitted process can be sure and wrong, and scores can rise at points that no longer get trials. So a falling share of
+ * the draws doubts it (compare the ε-greedy search of Bull 2011): half use a far wider bound, and half ignore it.
  */
 
 import { sum } from '../../../../base/collections/weighted.ts';
+import { seededRng } from '../../../../base/runtime/clock.ts';
 import type { Point } from '../evidence.ts';
 import { keyOf } from './moments.ts';
 import { Belief } from './regression/belief.ts';
-import { distance, GaussianProcess, type Position, type Prediction } from './regression/gaussian-process.ts';
+import { type Axis, distance, GaussianProcess, type Position, type Prediction } from './regression/gaussian-process.ts';
 import { mostSites } from './regression/pool.ts';
 import type { Regression } from './regression/regress.ts';
 import type { Space } from './space.ts';
@@ -29,6 +33,7 @@ const mostWaiting = 32;
 const mostOverdue = 10;
 /** How many candidates of each origin the shortlist takes. */
 const shortlisted = 8;
+const landmarkCount = 32;
 
 export class Search {
   readonly #regression: Regression;
@@ -36,13 +41,14 @@ export class Search {
   readonly #process: GaussianProcess;
   readonly #known: ReadonlySet<string>;
   readonly #waiting: readonly Observation[];
+  readonly #scored: readonly Position[];
   /** The positions that should have had a score by now. */
   readonly #overdue: readonly Position[];
   /** The share of trials that get a score. */
   readonly #response: number;
   /** The typical width of the bound, in deviations. It grows with the logarithm of the trials, as in GP-UCB. */
   readonly #width: number;
-  /** How often a draw that would repeat a trial uses a far wider bound instead. */
+  /** How often a draw that would repeat a trial doubts the process instead. */
   readonly #doubt: number;
 
   constructor(space: Space, regression: Regression, observations: readonly Observation[]) {
@@ -53,9 +59,10 @@ export class Search {
     const scored = observations.filter(({ trials, failed }) => trials + failed > 0);
     const answers = 1 + sum(scored.map(({ trials, failed }) => trials + failed));
     this.#response = answers / (answers + sum(scored.map(({ pending }) => pending)));
-    this.#doubt = 2 / Math.sqrt(16 + weight);
-    this.#width = Math.sqrt((0.8 * Math.log(2 + weight)) / axes.length ** 0.25);
+    this.#doubt = 1.25 / Math.sqrt(16 + weight);
+    this.#width = Math.sqrt((0.5 * Math.log(2 + weight)) / axes.length ** 0.25);
     this.#known = new Set(observations.map(({ point }) => keyOf(point)));
+    this.#scored = measurements.map(({ position }) => position);
     this.#waiting = inFlight.filter((one) => one.weight === 0).slice(0, mostWaiting);
     this.#overdue = inFlight
       .filter((one) => (one.weight === 0 ? one.pending * this.#response > 1 : one.overdue >= mostOverdue))
@@ -73,7 +80,11 @@ export class Search {
     const points = [...tried, ...this.#waiting.map(({ point }) => point)].filter((point) => space.allows(point));
     const known = yield* this.#leading(space, points);
     const isFull = this.#waiting.length === mostWaiting && this.#known.size - tried.length > tried.length;
-    if (isFull && known.length > 0) return this.#drawFrom(known);
+    if (isFull && known.length > 0)
+      return this.#drawFrom(
+        known,
+        known.map(({ point }) => point),
+      );
     const far = yield* this.#leading(space, space.scatter(2 * effort, random));
     const leader = [...known, ...far].reduce((a, b) => (b.prediction.mean > a.prediction.mean ? b : a));
     const neighbours = Array.from({ length: effort }, () => space.near(leader.point, random));
@@ -87,23 +98,39 @@ export class Search {
       }
       list.push(peak);
     }
-    return this.#drawFrom(list);
+    yield;
+    const landmarks = this.#landmarksOf(space);
+    yield;
+    return this.#drawFrom(list, landmarks);
   }
 
-  #drawFrom(list: readonly Candidate[]): Draw {
+  /** Returns points across the whole space, the remotest first. They are always the same, so their trials add up. */
+  #landmarksOf(space: Space): Point[] {
+    const visited = [...this.#scored, ...this.#waiting.map(({ point }) => space.positionOf(point))];
+    return space
+      .scatter(landmarkCount, seededRng(0).float)
+      .map((point) => ({ point, gap: gapOf(space.axes, space.positionOf(point), visited) }))
+      .sort((a, b) => b.gap - a.gap)
+      .map(({ point }) => point);
+  }
+
+  #drawFrom(list: readonly Candidate[], landmarks: readonly Point[]): Draw {
     const belief = new Belief(
       this.#process,
       list.map(({ prediction }) => prediction),
     );
     const drawn = [...list];
+    const unvisited = landmarks.filter((point) => !this.#known.has(keyOf(point)));
     const highest = (factor: number): number => {
       const bounds = drawn.map((one, index) => this.#bound(one, factor * this.#width, belief.variance(index)));
       return bounds.indexOf(Math.max(...bounds));
     };
     return (random) => {
       let index = highest(Math.sqrt(-Math.log(1 - random())));
-      // A fitted process can be sure and wrong (Bull 2011), and scores can rise where nobody looks any more.
-      if (!drawn[index]?.isNew && random() < this.#doubt) index = highest(2 / (1 - random()) ** 0.5);
+      if (!drawn[index]?.isNew && random() < this.#doubt) {
+        if (random() < 0.5) return unvisited.shift() ?? (landmarks[Math.floor(random() * landmarks.length)] as Point);
+        index = highest(2 / Math.sqrt(1 - random()));
+      }
       const candidate = drawn[index] as Candidate;
       drawn[index] = { ...candidate, isNew: false };
       belief.measure(index, this.#regression.noise / this.#response);
@@ -117,7 +144,7 @@ export class Search {
    */
   #bound({ prediction, isNew }: Candidate, width: number, variance: number = prediction.variance): number {
     const { amplitude, noise } = this.#regression;
-    const margin = isNew ? 1 * (this.#known.size / mostSites) * Math.sqrt(Math.min(variance, noise)) : 0;
+    const margin = isNew ? (this.#known.size / mostSites) * Math.sqrt(Math.min(variance, noise)) : 0;
     return prediction.mean + Math.sqrt(amplitude) * (width * Math.sqrt(variance) - margin);
   }
 
@@ -150,8 +177,12 @@ export class Search {
   #oddsOfSilence(position: Position): number {
     const { axes, measurements } = this.#regression;
     if (this.#overdue.length === 0 || measurements.length === 0) return 0;
-    const silent = Math.min(...this.#overdue.map((other) => distance(axes, position, other)));
-    const scored = Math.min(...measurements.map((other) => distance(axes, position, other.position)));
-    return silent === 0 ? Infinity : (scored / silent) ** 2;
+    const silent = gapOf(axes, position, this.#overdue);
+    return silent === 0 ? Infinity : (gapOf(axes, position, this.#scored) / silent) ** 2;
   }
+}
+
+/** The distance to the nearest of `others`. */
+function gapOf(axes: readonly Axis[], position: Position, others: readonly Position[]): number {
+  return others.reduce((least, other) => Math.min(least, distance(axes, position, other)), Number.MAX_VALUE);
 }

@@ -4,6 +4,7 @@
  */
 
 import { seededRng } from '../../../../base/runtime/clock.ts';
+import { atOnce } from '../../../../base/runtime/slices.ts';
 import type { Model, Point, Problem } from '../evidence.ts';
 import { rank } from './leaders.ts';
 import { joinAll, keyOf } from './moments.ts';
@@ -27,7 +28,7 @@ export function* fitSurface(problem: Problem, { observations, toScore }: Weighed
   const warp = new Warp(sites);
   const warped = sites.map((site) => warp.apply(site));
   const regression = yield* regress(space.axes, yield* pool(space.axes, warped));
-  const { best, tried, standings } = yield* rank(space, regression, observations, problem.incumbent, (value) =>
+  const { best, tried, standings } = yield* rank(space, regression, observations, problem, (value) =>
     toScore(warp.invert(value)),
   );
   yield;
@@ -41,7 +42,7 @@ export function* fitSurface(problem: Problem, { observations, toScore }: Weighed
   function drawAmong(among: Among): Draw {
     const key = JSON.stringify(among);
     const subset = new Space(problem.dimensions, among);
-    const draw = subsets.get(key) ?? finish(search.prepare(subset, tried, subsetEffort, seeded));
+    const draw = subsets.get(key) ?? atOnce(search.prepare(subset, tried, subsetEffort, seeded));
     if (subsets.size < mostSubsets) subsets.set(key, draw);
     return draw;
   }
@@ -81,16 +82,9 @@ function withBinomialNoise(sites: readonly Site[]): Site[] {
 
 /** Returns the points that are still to be tried before the regression can be trusted with the scale of the scores. */
 function openingOf(space: Space, { incumbent }: Problem, observations: readonly Observation[]): Point[] {
-  const size = 3 + 1 * space.axes.length;
+  const size = 3 + space.axes.length;
   const design = observations.length > size ? [] : space.scatter(size, seededRng(0).float);
   const points = new Map([incumbent, ...design].map((point) => [keyOf(point), point]));
   for (const { point } of observations) points.delete(keyOf(point));
   return [...points.values()];
-}
-
-function finish<T>(work: Generator<void, T>): T {
-  for (;;) {
-    const step = work.next();
-    if (step.done) return step.value;
-  }
 }

@@ -44,8 +44,6 @@ const steps = [0.8, 0.4];
 const mostMoves = 4;
 /** A guess at a variance counts as this many observations. */
 const priorWeight = 3;
-/** The error of a borrowed site, however many trials it has. */
-const borrowedNoise = 1;
 
 /** `axes` have the length scales that are likeliest before any trial. */
 export function* regress(axes: readonly Axis[], sites: readonly Site[]): Generator<void, Regression> {
@@ -99,6 +97,9 @@ function evaluate(
   }));
   const isNoisy = within > jitter * between;
   const noise = Math.exp(noiseOffset) * (isNoisy ? within / between : 0.01 / (1 + repeats) ** 4);
+  // Borrowed sites count less as the others grow in number, however many trials they have.
+  const own = sites.filter(({ isBorrowed }) => !isBorrowed).length;
+  const borrowedNoise = own / (own + priorWeight);
   const measurements = sites.map((site) => {
     // A site that varies more than the others is trusted less. One that varies less may just be lucky.
     const excess = isNoisy ? (squaresOf(site) / within + priorWeight) / (site.repeats + priorWeight) : 1;
