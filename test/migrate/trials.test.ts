@@ -9,7 +9,7 @@ import {
   readTrials,
   type Trial,
   writeTrials,
-} from '../../src/migrate/format-8/trials.ts';
+} from '../../src/migrate/trial-lists/trials.ts';
 
 /** Stamps and keys collide often, and agent 0 reports half of all trials, so that every cap is reached. */
 function someTrials(rng: Rng): Trial[] {

@@ -5,7 +5,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import { ReleasedLogs, releasedTrialsMap } from '../../migrate/format-8/released-logs.ts';
+import { ReleasedLogs, releasedTrialsMap } from '../../migrate/trial-lists/released-logs.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';

@@ -177,7 +177,9 @@ export async function backUp(deployment: Deployment, only?: Host): Promise<Backu
   if (only === undefined) await untilRedundant(deployment);
   const candidates = only === undefined ? validatingHosts(deployment) : [only];
   const host = candidates[deployment.rng.below(candidates.length)]!;
-  const dataDir = validatorIn(host).mesh!.status().dataDir!;
+  const { process, mesh } = validatorIn(host);
+  // Reading the status may start the fit of a variable, which needs the timers of its process.
+  const dataDir = deployment.world.running.run(process, () => mesh!.status().dataDir!);
   const at = deployment.world.now;
   const file = `/backup-${Math.floor(at)}`;
   await command(deployment, host, 'take a backup', () => admin.backupDataDir(dataDir, file));

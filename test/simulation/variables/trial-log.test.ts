@@ -2,7 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Mesh, Variable } from '../../../src/index.ts';
-import { writeTrials } from '../../../src/migrate/format-8/trials.ts';
+import { writeTrials } from '../../../src/migrate/trial-lists/trials.ts';
 import { FeedEntries } from '../../../src/protocols/sharing/feed-entries.ts';
 import { hashOf } from '../../../src/protocols/variables/learning/sums/events.ts';
 import { Ledger } from '../../../src/protocols/variables/learning/sums/ledger.ts';

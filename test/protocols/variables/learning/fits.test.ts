@@ -12,7 +12,7 @@ function open(length: number, clock: Clock) {
     counts.fits += 1;
     const { rated } = counts;
     const sums = { issued: rated, failed: 0, rated, sum: rated / 2, squares: rated / 2 };
-    return choices.map((choice) => ({ point: { '': choice }, context: '', lane: 0, from: 1, until: 2, ...sums }));
+    return choices.map((choice) => ({ point: { '': choice }, context: '', lanes: 1, from: 1, until: 2, ...sums }));
   };
   const problem = { dimensions: [{ name: '', choices }], incumbent: { '': 'p0' }, goal: 'score' } as const;
   return { counts, fits: new Fits(problem, { *prepare() {}, cells, revision: () => counts.rated * length }, clock) };
