@@ -56,6 +56,9 @@ const maxHeaderBytes = 32;
 /** Honest sums stay far below this, and the sum of all rows that a node can hold stays finite. */
 const maxSum = 1e250;
 
+export const hasLaterVersion = (bytes: unknown): boolean =>
+  bytes instanceof Uint8Array && new Reader(bytes).uint() > version;
+
 export const isSummary = (segment: Segment): boolean => segment.events.length < lengthOf(segment);
 
 /** Tells how many events fit into a segment or a page, without encoding them. */

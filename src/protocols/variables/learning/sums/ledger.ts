@@ -15,7 +15,16 @@
 
 import { memoized } from '../../../../base/collections/maps.ts';
 import type { Cell } from '../evidence.ts';
-import { type Base, baseCodec, Capacity, fitted, isSummary, pageCodec, segmentCodec } from './codec.ts';
+import {
+  type Base,
+  baseCodec,
+  Capacity,
+  fitted,
+  hasLaterVersion,
+  isSummary,
+  pageCodec,
+  segmentCodec,
+} from './codec.ts';
 import { compact, maxRows } from './compact.ts';
 import {
   eventOfRating,
@@ -60,6 +69,7 @@ export class Ledger {
   readonly #held = new Set<HeldSegment>();
   readonly #pointOf = memoized(maxRows, pointOfKey);
   #base = emptyBase;
+  #isOutdated = false;
   #since = 0;
   #recorded = 0;
   /** The segment that takes this writer's next event. */
@@ -76,8 +86,13 @@ export class Ledger {
     return this.#since;
   }
 
+  /** The stored base has a later format. This ledger then saves nothing, and leaves its segments to newer nodes. */
+  get isOutdated(): boolean {
+    return this.#isOutdated;
+  }
+
   get needsSave(): boolean {
-    return this.#held.size > 0 || this.#since > this.#base.since;
+    return !this.#isOutdated && (this.#held.size > 0 || this.#since > this.#base.since);
   }
 
   /** The hashes of the latest reporters. */
@@ -149,6 +164,8 @@ export class Ledger {
 
   /** Takes the base that is stored now. One that is absent or malformed counts as empty. */
   takeBase(bytes: unknown, isDue: IsDue = always): void {
+    this.#isOutdated = hasLaterVersion(bytes);
+    if (this.#isOutdated) return;
     const base = baseCodec.decode(bytes) ?? emptyBase;
     // A deleted entry must not be written again only for its stamp.
     if (bytes === undefined && this.#since === this.#base.since) this.#since = 0;
@@ -167,7 +184,7 @@ export class Ledger {
 
   /** Returns the next page of receipts to store, or undefined if all are stored. */
   nextPage(): { readonly slot: number; readonly bytes: Uint8Array } | undefined {
-    const page = this.#receipts.nextPage();
+    const page = this.#isOutdated ? undefined : this.#receipts.nextPage();
     return page && { slot: slotOf(page), bytes: pageCodec.encode(page) };
   }
 

@@ -4,6 +4,9 @@ import { nearest, type Place, placesOf } from './distance.ts';
 import { laneBitOf, type Rated } from './events.ts';
 import { addRows, type Row, type Tally, weightOf } from './tally.ts';
 
+/** A difference below this share of its operands may be only rounding. */
+const precision = 1e-12;
+
 export function retract(tally: Tally, ratings: readonly Rated[]): Tally {
   if (ratings.length === 0) return tally;
   const byPoint = Map.groupBy(tally.rows, ({ point }) => point);
@@ -44,12 +47,14 @@ function retractFrom(rows: readonly Row[], rating: Rated): Row[] {
 function subtract(row: Row, score: number | 'failed'): Row {
   if (score === 'failed') return { ...row, failed: row.failed - 1 };
   const rated = row.rated - 1;
-  if (rated === 0) return { ...row, rated, sum: 0, squares: 0 };
   const sum = row.sum - score;
+  // A huge score has rounded the others away. It is better to lose them than to count them as zeros.
+  const isLost = Math.max(1, Math.abs(sum)) < precision * Math.abs(score);
+  if (rated === 0 || isLost) return { ...row, rated: 0, sum: 0, squares: 0 };
   const squares = row.squares - score * score;
   const leastSquares = (sum / rated) * sum;
-  const rounding = 1e-9 * row.squares;
-  if (squares + rounding >= leastSquares) return { ...row, rated, sum, squares: Math.max(squares, leastSquares) };
+  if (Math.abs(squares - leastSquares) <= precision * row.squares) return { ...row, rated, sum, squares: leastSquares };
+  if (squares > leastSquares) return { ...row, rated, sum, squares };
   // The variance would be negative, so the score was folded into another row. An average rating goes in its place.
   const share = rated / row.rated;
   return { ...row, rated, sum: row.sum * share, squares: row.squares * share };

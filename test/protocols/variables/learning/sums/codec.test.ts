@@ -94,3 +94,45 @@ it('can still save after any damaged or extreme input', () => {
     { numRuns: 1_500 },
   );
 });
+
+it('writes only bases that it can read, whatever scores are corrected', () => {
+  const score = fc.oneof(
+    fc.double({ min: -maxScore, max: maxScore, noNaN: true }),
+    fc.constantFrom<number | 'failed'>(0, 0.1, 1e15, 'failed'),
+  );
+  fc.assert(
+    fc.property(fc.array(fc.tuple(fc.nat(8), score), { minLength: 30 }), (all) => {
+      const ledger = new Ledger(1);
+      for (const [ratedAt, [id, score]] of all.entries()) {
+        ledger.rate(rating(1, { id, score, ratedAt }));
+        const base = ledger.nextBase();
+        expect(baseCodec.decode(base)).toBeDefined();
+        ledger.takeBase(base);
+      }
+    }),
+    { numRuns: 50 },
+  );
+});
+
+it.each([1e3, 1e9, 1e15, -1e100])('leaves no trace of a stored score of %d once it is corrected', (score) => {
+  const ledger = new Ledger(1);
+  for (let id = 1; id <= 20; id++) ledger.rate(rating(1, { id, score: id === 9 ? score : 7.3 }));
+  new Store().save(ledger);
+  ledger.rate(rating(1, { id: 9, score: 7.3, ratedAt: 2 }));
+  const { rated, sum, squares } = totalOf(ledger.cells());
+  expect(sum / rated).toBeCloseTo(7.3, 4);
+  expect(squares / rated).toBeCloseTo(7.3 ** 2, 4);
+});
+
+it('goes on learning but saves nothing while the stored base has a later version', () => {
+  const ledger = new Ledger(1);
+  ledger.rate(rating(1));
+  const base = ledger.nextBase();
+  ledger.takeBase(base);
+  ledger.takeBase(base.with(0, 2));
+  ledger.rate(rating(2));
+  expect(totalOf(ledger.cells()).rated).toBe(2);
+  expect([ledger.isOutdated, ledger.needsSave, ledger.nextPage()]).toEqual([true, false, undefined]);
+  ledger.takeBase(base);
+  expect(ledger.needsSave).toBe(true);
+});
