@@ -29,3 +29,4 @@ export type {
   TakingPart,
 } from './client/client.ts';
 export { connect } from './client/connect.ts';
+export type { Rating, RatingResult, Trial } from './protocols/variables/learning-types.ts';

@@ -276,6 +276,7 @@ export type {
   InContext,
   Learnt,
   Rating,
+  RatingOptions,
   RatingResult,
   Standings,
   Trial,

@@ -27,6 +27,15 @@ import type {
 } from '../protocols/coordination/primitives/proposals/proposals.ts';
 import type { NewTask, TaskInfo } from '../protocols/coordination/primitives/tasks/tasks.ts';
 import type { Certificate } from '../protocols/store/certificates/certificate.ts';
+import type {
+  InContext,
+  Rating,
+  RatingOptions,
+  RatingResult,
+  Trial,
+  TrialRequest,
+} from '../protocols/variables/learning-types.ts';
+import type { VariableExplanation } from '../protocols/variables/variables.ts';
 import type { ReadStreamOptions, StreamEntry, StreamItem, StreamStatus } from '../work/streams/streams.ts';
 import type { RoundStatus } from '../work/workflows/rounds/round.ts';
 import type { RoundSummary } from '../work/workflows/rounds/rounds.ts';
@@ -190,11 +199,23 @@ export interface ClientMap<V = Value> {
 
 export interface ClientVariable<T = Value> {
   readonly name: string;
-  get(options?: RequestOptions): Promise<T>;
+  get(options?: RequestOptions & InContext): Promise<T>;
+  /** Tells how the value came about. For a variable that learns, `learnt` has the scores of each choice. */
+  explain(options?: RequestOptions & InContext): Promise<VariableExplanation<T>>;
+  /** Starts a trial that this subject can rate. It needs the verb `try`, or `manage` with a `subject`. */
+  trial(options?: RequestOptions & Omit<TrialRequest, 'by'>): Promise<Trial<T>>;
+  /**
+   * Rates a trial, or corrects its rating. It needs the verb `rate`. Without `manage`, it rejects with `NOT_PERMITTED`
+   * unless the trial was started by or for this subject.
+   */
+  rate(id: string, rating: Rating, options?: RequestOptions & RatingOptions): Promise<RatingResult>;
   /** Resolves with a value that is worth a trial, for a variable that learns. */
   suggest(options?: RequestOptions): Promise<T>;
-  /** Adds a trial of this subject, with a score from 0 to 1. Trials with the same `key` count once. */
-  report(score: number, trial: RequestOptions & { readonly value: T } & Some<{ key: string }>): Promise<void>;
+  /** Adds a trial of this subject, without a ticket. Of the trials with the same `key`, the latest counts. */
+  report(
+    score: number,
+    trial: RequestOptions & InContext & { readonly value: T } & Some<{ key: string }>,
+  ): Promise<void>;
   /** Unless the variable is strong, this is the contribution of the node that serves the client. */
   set(value: T, options?: WriteOptions): Promise<Versioned<T>>;
   /** Yields the value, and each change. */

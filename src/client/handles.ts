@@ -6,6 +6,8 @@ import { extraArgument, hasExtraArgument } from '../base/extra-argument.ts';
 import { warnOnce } from '../base/reporting/warn-once.ts';
 import { closable } from '../base/runtime/closable.ts';
 import type { MapChange, MapEntry } from '../protocols/coordination/primitives/atoms/atoms.ts';
+import type { Trial } from '../protocols/variables/learning-types.ts';
+import type { VariableExplanation } from '../protocols/variables/variables.ts';
 import type { StreamEntry } from '../work/streams/streams.ts';
 import type {
   Client,
@@ -206,14 +208,32 @@ export function mapOf<V>(requests: Requests, map: string): ClientMap<V> {
   };
 }
 
+/** For an operation without a timeout of its own, where only the client keeps the deadline. */
+const untimedFieldsOf = ({ timeoutMs: _, ...options }: ClientCallOptions = {}): object => fieldsOf(options);
+
 export function variableOf<T>(requests: Requests, name: string): ClientVariable<T> {
+  const explain: ClientVariable<T>['explain'] = async (options) => {
+    const input = { name, context: options?.context };
+    return (await requests.ask<{ explanation: VariableExplanation<T> }>('variables/get', input, options)).explanation;
+  };
   return {
     name,
-    get: async (options) =>
-      (await requests.ask<{ variable: { value: T } }>('variables/get', { name }, options)).variable.value,
+    get: async (options) => (await explain(options)).value,
+    explain,
+    async trial(options) {
+      const { id, value } = await requests.ask<Trial<T>>(
+        'variables/trial',
+        { name, ...untimedFieldsOf(options) },
+        options,
+      );
+      return { id, value };
+    },
+    // A correction must not overtake the rating that it corrects.
+    rate: (id, score, options) =>
+      requests.inOrder(`trial ${id}`, 'variables/rate', { name, id, score, ...untimedFieldsOf(options) }, options),
     suggest: async (options) => (await requests.ask<{ value: T }>('variables/suggest', { name }, options)).value,
     async report(score, trial) {
-      await requests.ask('variables/report', { name, score, ...fieldsOf(trial) }, trial);
+      await requests.ask('variables/report', { name, score, ...untimedFieldsOf(trial) }, trial);
     },
     set: (value, options) =>
       requests.inOrder(`variable ${name}`, 'variables/set', { name, value, ...fieldsOf(options) }, options),

@@ -42,6 +42,7 @@ import { tasks } from './operations/tasks.ts';
 import { top } from './operations/top.ts';
 import { validators } from './operations/validators.ts';
 import { defineVariable } from './operations/variable-definitions.ts';
+import { variableTrials } from './operations/variable-trials.ts';
 import { variables } from './operations/variables.ts';
 import { votes } from './operations/votes.ts';
 import { watch } from './operations/watch.ts';
@@ -68,6 +69,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...serving,
     watch,
     ...variables,
+    ...variableTrials,
     defineVariable,
     ...infrastructure,
     ...breakers,

@@ -306,6 +306,25 @@ const contribution = v.object({
   at: v.number(),
   share: v.number(),
 });
+const standing = v.object({
+  value,
+  trials: whole,
+  pending: whole,
+  failed: whole,
+  mean: v.optional(v.number()),
+  interval: v.optional(list(v.number())),
+  chance: v.number(),
+});
+const learnt = v.object({
+  score: v.number(),
+  trials: whole,
+  agents: whole,
+  goal: v.picklist(['highest', 'lowest']),
+  unit: maybeText,
+  choices: list(standing),
+  traffic: list(v.object({ from: time, until: time, trials: v.number(), shares: list(v.number()) })),
+  contexts: list(text),
+});
 export const explainedVariable = named(
   'ExplainedVariable',
   v.object({
@@ -316,7 +335,7 @@ export const explainedVariable = named(
       source: text,
       counted: list(contribution),
       ignored: list(v.object({ node: text, reason: text })),
-      learnt: v.optional(v.object({ score: v.number(), trials: whole, agents: whole })),
+      learnt: v.optional(learnt),
       summary: text,
     }),
   }),
@@ -346,4 +365,9 @@ export const variableWrite = named(
   }),
 );
 export const variableValue = named('VariableValue', v.object({ name: text, value }));
+export const variableTrial = named('VariableTrial', v.object({ name: text, id: text, value }));
+export const variableRating = named(
+  'VariableRating',
+  v.object({ counted: v.boolean(), reason: v.optional(v.picklist(['overruled', 'removed'])) }),
+);
 export const withdrawn = v.object({ name: text, withdrawn: v.boolean(), left: v.boolean() });

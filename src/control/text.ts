@@ -2,6 +2,7 @@
 import { stripVTControlCharacters, styleText } from 'node:util';
 import { byteSize } from '../base/reporting/byte-size.ts';
 import { duration } from '../base/reporting/duration.ts';
+import { figure } from '../base/reporting/figures.ts';
 import type { Mesh } from '../node/mesh.ts';
 
 const style =
@@ -101,8 +102,3 @@ export function seconds(ms: number): string {
 
 /** Formats the time until `at`, by this machine's clock. */
 export const until = (at: number): string => duration(Math.max(0, at - Date.now()));
-
-/** Formats a number with four significant digits. */
-export function figure(value: number): string {
-  return Number(value.toPrecision(4)).toLocaleString('en-US', { maximumFractionDigits: 6 });
-}

@@ -111,7 +111,19 @@ async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<strin
 }
 
 /** The fields with ids that the page sends back. Users choose keys, so two ids must never be shown alike. */
-const idFields = new Set(['id', 'key', 'after', 'agent', 'run', 'parent', 'child', 'behind', 'rerunOf', 'rerunAs']);
+const idFields = new Set([
+  'id',
+  'key',
+  'after',
+  'agent',
+  'run',
+  'parent',
+  'child',
+  'behind',
+  'rerunOf',
+  'rerunAs',
+  'context',
+]);
 
 /** A reviver for `JSON.parse`, which turns an id as it is shown into the id itself. */
 export function withTrueIds(field: string, value: unknown): unknown {
@@ -125,7 +137,7 @@ export function withTrueIds(field: string, value: unknown): unknown {
 function readable(value: unknown, key = ''): unknown {
   if (typeof value === 'string') return printable(idFields.has(key) ? value.replaceAll('\\u{', '\\u{5c}u{') : value);
   if (typeof value !== 'object' || value === null || key === 'input') return value;
-  if (Array.isArray(value)) return value.map((item) => readable(item));
+  if (Array.isArray(value)) return value.map((item) => readable(item, key === 'contexts' ? 'context' : ''));
   return Object.fromEntries(Object.entries(value).map(([name, item]) => [printable(name), readable(item, name)]));
 }
 

@@ -1,25 +1,12 @@
 /** The sections of the page. A section is shown only if the mesh uses its feature. */
 
+import { figure } from '../base/reporting/figures.ts';
 import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { AgentRow, Hold, Overview } from '../control/overview/overview.ts';
 import { absenceInWords, censusOf, toneOf } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Kind } from './keyed.tsx';
-import {
-  Ago,
-  count,
-  Dot,
-  Few,
-  figure,
-  Line,
-  linkTo,
-  ms,
-  NodeName,
-  plural,
-  Section,
-  State,
-  useMesh,
-} from './pieces.tsx';
+import { Ago, count, Dot, Few, Line, linkTo, ms, NodeName, plural, Section, State, useMesh } from './pieces.tsx';
 import { historyOf } from './state.ts';
 
 /** Lists the holders and waiters, with contended resources first. */

@@ -111,6 +111,40 @@ export function Few<Item>(props: {
   );
 }
 
+/** A table shows this many rows until it is unfolded. */
+export const firstRows = 20;
+
+interface TableProps<Row> {
+  readonly title: string;
+  readonly headings: readonly string[];
+  readonly rows: readonly Row[];
+  /** Returns the cells of a row. */
+  readonly children: (row: Row) => ComponentChildren;
+}
+
+export function Table<Row>({ title, headings, rows, children }: TableProps<Row>) {
+  return (
+    <Few of={rows} most={firstRows}>
+      {(some) => (
+        <table aria-label={title}>
+          <thead>
+            <tr>
+              {headings.map((heading) => (
+                <th key={heading}>{heading}</th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {some.map((row, index) => (
+              <tr key={index}>{children(row)}</tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </Few>
+  );
+}
+
 export const count = (number: number): string => number.toLocaleString('en-US');
 export const plural = (number: number, noun: string): string => `${count(number)} ${noun}${number === 1 ? '' : 's'}`;
 
@@ -139,9 +173,6 @@ export const ms = (value: number | undefined): string => {
   if (value >= 1_000) return `${(value / 1_000).toFixed(1)} s`;
   return value < 10 ? `${Math.round(value * 10) / 10} ms` : `${Math.round(value)} ms`;
 };
-
-export const figure = (value: number): string =>
-  Number(value.toPrecision(4)).toLocaleString('en-US', { maximumFractionDigits: 6 });
 
 const [width, height] = [120, 28];
 

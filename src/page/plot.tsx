@@ -1,5 +1,5 @@
 /** Plots the changes of a variable, as its node has kept them. A number has a scale, and each other value a row. */
-import { figure } from './pieces.tsx';
+import { figure } from '../base/reporting/figures.ts';
 
 export interface Change {
   readonly value: unknown;
@@ -12,6 +12,10 @@ const maxRows = 6;
 
 export const textOf = (value: unknown): string =>
   typeof value === 'number' ? figure(value) : typeof value === 'string' ? value : JSON.stringify(value);
+
+/** Formats a time, with its date unless it is recent. */
+export const momentOf = (at: number, now: number): string =>
+  now - at < 43_200_000 ? new Date(at).toLocaleTimeString() : new Date(at).toLocaleString();
 
 /** `now` is by the clock of the node, as the changes are. */
 export function Plot({
@@ -35,7 +39,6 @@ export function Plot({
   const x = (at: number): number => 5 + (95 * (at - first.at)) / Math.max(1, now - first.at);
   const y = (level = 0): number => (100 * (most - level)) / (most - least || 1);
   const steps = changes.map(({ at }, index) => `H${x(at).toFixed(2)}V${y(levels[index + 1]).toFixed(2)}`);
-  const began = new Date(first.at);
   return (
     <figure class="plot">
       <ul>
@@ -47,7 +50,7 @@ export function Plot({
         <path d={`M0 ${y(levels[0])}${steps.join('')}H100`} />
       </svg>
       <figcaption>
-        <time>{now - first.at < 43_200_000 ? began.toLocaleTimeString() : began.toLocaleString()}</time> now
+        <time>{momentOf(first.at, now)}</time> now
       </figcaption>
     </figure>
   );

@@ -1,12 +1,11 @@
 /** The page of one round: its outcomes with their reasons, and a table of the answers. */
-import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { OutcomeRow, RoundPage, SeatRow } from '../control/overview/round-table.ts';
 import { roundInWords, type Tone, toneOfRound } from '../control/overview/words.ts';
 import { Acts } from './acts.tsx';
 import { Unfolding, Values } from './excerpts.tsx';
 import { askForFile, withTrueIds } from './link.ts';
-import { count, Dot, Facts, Few, linkTo, Problem, plural, Title, timeOf, useMesh } from './pieces.tsx';
+import { count, Dot, Facts, firstRows, linkTo, Problem, plural, Table, Title, timeOf, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 
 const tones: Readonly<Record<SeatRow['state'], Tone>> = {
@@ -18,7 +17,6 @@ const tones: Readonly<Record<SeatRow['state'], Tone>> = {
   gone: 'bad',
   late: 'doubtful',
 };
-const firstRows = 20;
 
 export function RoundSheet({ id }: { readonly id: string }) {
   const { now } = useMesh();
@@ -141,37 +139,6 @@ function Seat(seat: SeatRow & { readonly round: string }) {
         {acts.length > 0 && <Acts acts={acts} />}
       </td>
     </>
-  );
-}
-
-interface TableProps<Row> {
-  readonly title: string;
-  readonly headings: readonly string[];
-  readonly rows: readonly Row[];
-  /** Returns the cells of a row. */
-  readonly children: (row: Row) => ComponentChildren;
-}
-
-function Table<Row>({ title, headings, rows, children }: TableProps<Row>) {
-  return (
-    <Few of={rows} most={firstRows}>
-      {(some) => (
-        <table aria-label={title}>
-          <thead>
-            <tr>
-              {headings.map((heading) => (
-                <th key={heading}>{heading}</th>
-              ))}
-            </tr>
-          </thead>
-          <tbody>
-            {some.map((row, index) => (
-              <tr key={index}>{children(row)}</tr>
-            ))}
-          </tbody>
-        </table>
-      )}
-    </Few>
   );
 }
 

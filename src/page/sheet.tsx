@@ -1,13 +1,14 @@
 /** The detail sheet for one item. While it is open, it polls the node for data that the overview does not include. */
 import { useEffect, useRef } from 'preact/hooks';
+import { figure } from '../base/reporting/figures.ts';
 import { AuctionSheet, VoteSheet } from './decisions.tsx';
 import { KeyedSheet, KindSheet } from './keyed.tsx';
-import { Ago, Command, Facts, figure, ms, NodeName, plural, State, Title, useMesh } from './pieces.tsx';
-import { type Change, Plot, textOf } from './plot.tsx';
+import { Ago, Command, Facts, ms, NodeName, plural, State, Title, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
 import { RoundSheet } from './round.tsx';
 import { RunSheet } from './run.tsx';
 import { ScheduleSheet } from './schedules.tsx';
+import { VariableSheet } from './variable.tsx';
 import { QueueSheet } from './work.tsx';
 
 const sheets = {
@@ -168,49 +169,6 @@ function RegisteredSheet({ id }: Of) {
         }}
       />
       <Command text={`quorate call ${/^[\w.:-]+$/.test(id) ? id : `'${id.replaceAll("'", "'\\''")}'`} '…'`} />
-    </>
-  );
-}
-
-interface Explained {
-  readonly history: readonly Change[];
-  readonly now: number;
-  readonly explanation: {
-    readonly summary: string;
-    readonly counted: readonly { readonly node: string; readonly value: unknown; readonly share: number }[];
-    readonly ignored: readonly { readonly node: string; readonly reason: string }[];
-  };
-}
-
-function VariableSheet({ id }: Of) {
-  const { mesh } = useMesh();
-  const variable = mesh.variables.find(({ name }) => name === id);
-  const { answer, problem } = useAnswer<Explained>('variables explain', { name: id });
-  if (variable === undefined) return <Title sort="variable">{`${id} is gone`}</Title>;
-  const { value, unit, rule } = variable;
-  return (
-    <>
-      <Title sort="variable">{id}</Title>
-      <p class="figure">
-        {textOf(value)} {unit}
-      </p>
-      {answer && <Plot name={id} history={answer.history} now={answer.now} />}
-      <p>{answer?.explanation.summary ?? problem}</p>
-      <ul class="shares">
-        {answer?.explanation.counted.map(({ node, value: given, share }) => (
-          <li key={node}>
-            <NodeName id={node} />
-            <meter min={0} max={1} value={share} aria-label="its share" />
-            <output>{textOf(given)}</output>
-          </li>
-        ))}
-        {answer?.explanation.ignored.map(({ node, reason }) => (
-          <li key={node}>
-            <NodeName id={node} /> does not count: {reason}
-          </li>
-        ))}
-      </ul>
-      <Facts of={{ Rule: rule }} />
     </>
   );
 }

@@ -34,7 +34,7 @@ async function worldOf(transport: Transport, users: string[]) {
   return { mesh, served, as, ada: await as('ada'), own: things.pop() as Things, things };
 }
 
-/** Leaves out what differs between any two meshes: times, counters, random ids, and how far a new run has come. */
+/** Leaves out what differs between any two meshes: times, counters, random ids, tickets, and how far a new run has come. */
 function essence({ status, body }: Answer): string {
   const varying = [
     'node',
@@ -51,7 +51,7 @@ function essence({ status, body }: Answer): string {
   const text = JSON.stringify(body ?? null, (field, value) =>
     varying.includes(field) || typeof value === 'number' ? 0 : value,
   );
-  return `${status} ${text.replace(/[\da-f-]{32,}|(?<=\/round-)\d+/g, '')}`;
+  return `${status} ${text.replace(/[\da-f-]{32,}|(?<=\/round-)\d+|[\w-]+\.[\w-]{8}\.[\w-]{22}/g, '')}`;
 }
 
 /** These would wait for Ada's own task, run or vote, or for those who are invited with her. */

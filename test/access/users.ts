@@ -9,6 +9,7 @@ export async function meshOfUsers(): Promise<Mesh> {
   const mesh = await createMesh({ logLevel: 'silent' });
   const ask = async (flow: Flow, text: string) => (await flow.approve('go', text)).by;
   mesh.workflows.define('shared', ask);
+  mesh.variables.float('shared', { min: 0, max: 9, default: 7, learn: true });
   mesh.workflows.define('poll', (flow, terms: AskRoundOptions) => flow.ask('poll', terms));
   mesh.agents.define('chat', ({ id }) => ({ ask: durable(ask), who: () => id }), {
     idleMs: 600_000,
@@ -26,7 +27,7 @@ export function grantOf(user: string): AccessGrant {
     limits: { requestsPerSecond: 1e6 },
     agents: [{ ...own, name: `chat/${user}` }],
     rateLimits: [own],
-    variables: [own, { ...own, name: `learns/${user}` }],
+    variables: [own, { ...own, name: `learns/${user}` }, { name: 'shared', can: ['try', 'rate'] }],
     workflows: [own, { ...own, name: 'shared' }],
     tasks: [own, { name: 'shared', can: ['add', 'read', 'cancel', 'approve'] }],
     ...{ streams: [own], maps: [own], counters: [own], documents: [own], locks: [own] },
@@ -77,7 +78,8 @@ export async function giveThings(mesh: Mesh, user: string, secret: string, ask: 
   const poll = await mesh.workflows.start('poll', { participants: invited, question: secret }, { id: `poll-${user}` });
   for await (const { delay } of poll.watch()) if (delay?.kind === 'round') break;
   const [round = expect.unreachable()] = await mesh.rounds.list({ run: poll.id });
-  return { user, name, agent, runs, task, lease, round };
+  const ticket: string = (await ask('variables/trial', { name: 'shared' })).id;
+  return { user, name, agent, runs, task, lease, round, ticket };
 }
 
 export function stateOf(
@@ -100,6 +102,7 @@ export function stateOf(
     workflows.list({ workflow: name }),
     variables.observe(name).value,
     variables.observe(`learns/${user}`).get(),
+    variables.observe('shared').explain().learnt?.trials,
     documents.open(name).then((doc) => doc.close().then(() => doc.getText().toString())),
   ]);
 }
@@ -115,6 +118,7 @@ const neutral: Record<string, unknown> = {
 const unused = [
   ...['certificate', 'rule', 'zones', 'deadlineMs', 'reason', 'onLost', 'minimum', 'mechanism', 'reserve', 'bidMs'],
   ...['revealMs', 'startPrice', 'increment', 'quietMs', 'hardEndMs', 'stepBy', 'stepMs'],
+  ...['context', 'among', 'user'],
   ...['tokens', 'burst', 'total', 'per'],
   ...['failureThreshold', 'failureRatio', 'windowMs', 'recoveryTimeMs', 'maxRecoveryTimeMs', 'slowCallMs'],
   // A step is looked up under the client's own subject (test/control/open-steps.test.ts).
@@ -154,7 +158,7 @@ const unused = [
 
 /** Returns every combination of the ways to name these things, and of leaving names out. */
 export function inputsFor(route: string, { input }: Operation, things: Things): object[] {
-  const { user, name, agent, runs, task, lease, round } = things;
+  const { user, name, agent, runs, task, lease, round, ticket } = things;
   const isOfStreams = route.startsWith('streams');
   const naming: Record<string, unknown[]> = {
     name: route === 'workflows/approve' ? ['go'] : isOfStreams ? [name, `${agent}/log`] : [name],
@@ -172,6 +176,8 @@ export function inputsFor(route: string, { input }: Operation, things: Things): 
     ...{ queue: [name, 'shared'], key: ['k', task], keys: [['k'], [task], []] },
     ...{ workflow: [name, 'shared'], id: runs, ids: [runs, []], as: runs },
     ...(route === 'variables/report' && { name: [`learns/${user}`] }),
+    ...(route === 'variables/trial' && { name: [`learns/${user}`, 'shared'], subject: [user] }),
+    ...(route === 'variables/rate' && { name: [`learns/${user}`, 'shared'], id: [ticket], subject: [user] }),
     ...(/^(votes|auction|barriers)\//.test(route) && { id: [name], as: [`subject:${user}`, agent] }),
     ...(route.startsWith('rounds/') && { id: [round.id], run: [round.run], as: [user] }),
     ...{ participants: [[{ subject: user }], [agent]], bidders: [[{ subject: user }], [agent]] },

@@ -38,6 +38,9 @@ beforeAll(async () => {
     .catch(() => undefined);
   await coordination.barrier({ id: evil, participants: [evil, 'b'] });
   variables.choice(evil, { choices: [evil, 'b'], default: evil });
+  variables
+    .choice('learns', { choices: [evil, 'b'], default: evil, learn: { goal: 'lowest', unit: evil.slice(0, 20) } })
+    .report(1, { value: evil, context: evil });
   infrastructure.circuitBreaker({ id: evil, agent: `${evil}2` }).trip({});
   infrastructure.rateLimiter({ id: evil, requestsPerSecond: 1 });
   const monitor = infrastructure.monitor({ id: evil, metric: evil, aggregation: 'max', thresholds: { warning: 1 } });
@@ -65,6 +68,8 @@ const commands: readonly (readonly [number, readonly string[]])[] = [
   [exitCodes.ok, ['variables']],
   [exitCodes.ok, ['variables', 'get', evil]],
   [exitCodes.ok, ['variables', 'explain', evil]],
+  [exitCodes.ok, ['variables', 'explain', 'learns', '--context', evil]],
+  [exitCodes.ok, ['variables', 'trial', 'learns', '--among', JSON.stringify([evil])]],
   [exitCodes.ok, ['breakers']],
   [exitCodes.ok, ['limits']],
   [exitCodes.ok, ['monitors']],

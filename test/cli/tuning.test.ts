@@ -121,6 +121,35 @@ describe('quorate variables', () => {
     expect(await run('variables', 'report', 'temperature', '1', '0.9')).toMatchObject({ code: exitCodes.usage });
   });
 
+  it('rates a ticket, and shows the choices of a context in their unit', async () => {
+    const learn = { goal: 'lowest', unit: 'ms' } as const;
+    using route = mesh.variables.choice('route', { choices: ['east', 'west'], default: 'east', learn });
+    for (let at = 0; at < 40; at++) {
+      route.report(300 + at, { value: 'east', context: 'us' });
+      route.report(100 + at, { value: 'west', context: 'us' });
+      route.report(10 + at, { value: 'east', context: 'eu' });
+      route.report(900 + at, { value: 'west', context: 'eu' });
+    }
+    const trial = await run('variables', 'trial', 'route', '--context', 'us', '--among', 'west');
+    const [ticket = '', value] = trial.out.trim().split(' ');
+    expect(value).toBe('west');
+    expect(await run('variables', 'rate', 'route', ticket, 'failed')).toMatchObject({ code: 0, out: 'counted\n' });
+    await run('variables', 'rate', 'route', ticket, '120');
+
+    const { out } = await run('variables', 'explain', 'route', '--context', 'us');
+    expect(out).toContain('route is west in the context us');
+    expect(out).toMatch(/^west +41 +0 +0 +1\d\d\S* ms +\S+ to \S+ ms +100 %$/m);
+    expect(out).toContain('The lowest mean is best. See one context with --context: eu, us');
+    expect((await run('variables', 'get', 'route', '--context', 'eu')).out).toBe('east\n');
+
+    expect(await run('variables', 'rate', 'route', ticket, 'good')).toMatchObject({ code: exitCodes.usage });
+    await route.coordinate({ value: 'east' });
+    expect(await run('variables', 'rate', 'route', ticket, '1')).toMatchObject({
+      code: 1,
+      out: expect.stringContaining('not counted: the trial began before'),
+    });
+  });
+
   it('watches until it is interrupted', async () => {
     const ctrlC = new AbortController();
     let changed: Promise<unknown> | undefined;

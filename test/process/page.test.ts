@@ -85,6 +85,39 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
     await mesh.agents.deleteAll('judge');
   });
 
+  it('shows the trials of each choice by context, with their share of the traffic', async () => {
+    const [markup, context] = ['<img src=x onerror=alert(1)>', '<b>fr</b>\u202e'];
+    const learn = { goal: 'lowest', unit: '<i>ms' } as const;
+    using model = mesh.variables.choice('model', { choices: ['small', markup], default: 'small', learn });
+    for (const score of [190, 200, 210]) model.report(score, { value: markup, context });
+    model.report(900, { value: 'small', context: 'en' });
+    model.report(300, { value: markup, context: 'en' });
+    await page.getByRole('link', { name: 'model' }).click();
+    const row = page.getByRole('table', { name: 'Trials' }).getByRole('row').filter({ hasText: markup });
+    await row.getByRole('cell', { name: '4', exact: true }).waitFor();
+    expect(await row.textContent()).toMatch(/<i>ms.+ to .+ <i>ms\d+ %$/);
+
+    await page.getByRole('combobox', { name: 'Context' }).selectOption('<b>fr</b>\\u{202e}');
+    await row.getByRole('cell', { name: '3', exact: true }).waitFor();
+    const traffic = await page.getByRole('img', { name: 'Share of traffic over time' }).textContent();
+    expect(traffic).toContain(`${markup}: 100 %`);
+    expect(traffic).not.toMatch(/small: [1-9]/);
+    expect(await page.evaluate("document.querySelector('dialog').scrollWidth")).toBe(375);
+    await page.close();
+  });
+
+  it('shows the settings that a joint variable has tried', async () => {
+    const rate = { min: 1e-9, max: 1, default: 2e-8, scale: 'log' } as const;
+    using tuner = mesh.variables.joint('tuner', { settings: { cache: { default: true }, rate } });
+    tuner.report(1, { value: tuner.value });
+    await page.getByRole('link', { name: 'tuner' }).click();
+    await page.getByRole('cell', { name: /rate=2e-8/ }).waitFor();
+    expect(await page.getByRole('img', { name: 'Share of traffic over time' }).textContent()).toContain(
+      '100 % of 1 trial',
+    );
+    await page.close();
+  });
+
   it('finds things by keyboard, fits a phone, and shows why a variable has its value', async () => {
     const options = { min: 0, max: 2, default: 0.7 };
     await mesh.variables.float('temperature', options).set(0.9);

@@ -32,8 +32,12 @@ export interface Verbs {
   streams: OfData;
   maps: OfData;
   counters: OfData;
-  /** `report` adds trials to a variable that learns. `write` sets a value, which deletes those. */
-  variables: OfData | 'report';
+  /**
+   * For a variable that learns, `rate` rates the subject's own trials, such as those that its actions have started.
+   * `try` starts such trials. `report` includes both, and scores any value without a ticket. Starting or rating the trials
+   * of others needs `manage`. `read` shows the scores of all contexts. `write` sets a value, which deletes the trials.
+   */
+  variables: OfData | 'rate' | 'try' | 'report';
   documents: OfData;
   /** Locks by name, and claims by path. */
   locks: 'hold' | 'read' | 'manage';

@@ -15,7 +15,7 @@ const verbs: { readonly [Of in Resource]: readonly Verbs[Of][] } = {
   streams: ofData,
   maps: ofData,
   counters: ofData,
-  variables: [...ofData, 'report'],
+  variables: [...ofData, 'rate', 'try', 'report'],
   documents: ofData,
   locks: ['hold', 'read', 'manage'],
   rateLimits: ['use', 'read', 'manage'],
@@ -43,6 +43,14 @@ const usualVerbs: readonly string[] = [
 ];
 /** `manage` does not include these. */
 const namedVerbs: readonly string[] = ['serve', 'invite'];
+/** `report` includes these, since it can score any value without them. */
+const ticketVerbs: readonly string[] = ['rate', 'try'];
+
+function includesVerb(can: readonly string[], verb: string): boolean {
+  if (can.includes(verb)) return true;
+  if (can.includes('manage')) return !namedVerbs.includes(verb);
+  return can.includes('report') && ticketVerbs.includes(verb);
+}
 
 export const defaultLimits: ClientLimits = {
   /**
@@ -118,7 +126,7 @@ function rulesFor(
   return permissions
     .map((given): Rule => (typeof given === 'string' ? { name: given } : given))
     .filter(({ name: exact = '', prefix, can = usualVerbs }) => {
-      if (!can.includes(verb) && (namedVerbs.includes(verb) || !can.includes('manage'))) return false;
+      if (!includesVerb(can, verb)) return false;
       return wanted === undefined || (prefix === undefined ? wanted === written(exact) : wanted.startsWith(prefix));
     });
 }

@@ -96,3 +96,6 @@ export const isNamedAfter = (name: string, subject: string): boolean =>
 export const answersMap = 'quorate/http/keys';
 
 export const isAnswersMap = (map: string): boolean => map.replace(/^zone\/[^/]+\//, '') === answersMap;
+
+/** Names a client as a reporter of trials. No subject can pass for an agent or a node, whose ids have no tab. */
+export const reporterOf = (subject: string | undefined): string | undefined => subject && `\t${subject}`;

@@ -1,6 +1,7 @@
 /** Renders the screen of `quorate top`, which has the same content as the dashboard page. Pure. */
 
 import { byteSize } from '../../base/reporting/byte-size.ts';
+import { figure } from '../../base/reporting/figures.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
@@ -21,7 +22,7 @@ import {
   toneOfRound,
   toneOfSchedule,
 } from '../../control/overview/words.ts';
-import { ago, figure, inUse, milliseconds, paint, plural } from '../../control/text.ts';
+import { ago, inUse, milliseconds, paint, plural } from '../../control/text.ts';
 import { beside, row, signOf, wrap } from './lines.ts';
 
 /** From this width on, the validators and recent events get a column of their own. */

@@ -4,9 +4,10 @@
  */
 
 import { duration } from '../../base/reporting/duration.ts';
+import { figure } from '../../base/reporting/figures.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { figure, usedOf } from '../text.ts';
+import { usedOf } from '../text.ts';
 
 type Status = ReturnType<Mesh['status']>;
 type Announced = ReturnType<Mesh['variables']['announced']>;

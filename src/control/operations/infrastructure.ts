@@ -3,10 +3,11 @@
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { figure } from '../../base/reporting/figures.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
-import { few, figure, paint, paintState, seconds, table, usedOf } from '../text.ts';
+import { few, paint, paintState, seconds, table, usedOf } from '../text.ts';
 
 type Infrastructure = ReturnType<Mesh['infrastructure']['status']>;
 type Limit = Infrastructure['limiters'][number] | Awaited<ReturnType<Mesh['infrastructure']['limits']>>[number];

@@ -1,12 +1,13 @@
 /** One screen about a node, its mesh, and the validators. */
 import { ignoring } from '../../base/catching.ts';
+import { figure } from '../../base/reporting/figures.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { founding } from '../diagnosis/agreement.ts';
 import { describeArchive } from '../diagnosis/archive.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { timeout } from '../field.ts';
 import { operation, type Reader } from '../operation.ts';
-import { ago, figure, inUse, milliseconds, paint, plural, seconds, usedOf } from '../text.ts';
+import { ago, inUse, milliseconds, paint, plural, seconds, usedOf } from '../text.ts';
 import { askValidators, describeValidators } from './validators.ts';
 
 type MeshStatus = ReturnType<Mesh['status']>;

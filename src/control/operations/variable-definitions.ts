@@ -9,12 +9,12 @@ import * as replies from '../replies.ts';
 /** The variable checks their values. `affects` is left out, since it would call agents outside the client's grant. */
 const options = [
   ...['default', 'scope', 'sync', 'resolve', 'learn', 'maxWeight', 'description', 'version'],
-  ...['min', 'max', 'step', 'unit', 'outOfRange', 'choices', 'threshold', 'cooldownMs'],
+  ...['min', 'max', 'step', 'scale', 'unit', 'outOfRange', 'choices', 'settings', 'threshold', 'cooldownMs'],
 ];
 
 const input = {
   name: argument('<name>', 'the name of the variable', text),
-  type: argument('<type>', 'what its values are', oneOf('float', 'integer', 'boolean', 'choice')),
+  type: argument('<type>', 'what its values are', oneOf('float', 'integer', 'boolean', 'choice', 'joint')),
   options: argument('<options>', 'as in mesh.variables, except for code and affects', {
     schema: v.strictObject(v.entriesFromList(options, v.exactOptional(v.any()))),
     parse: parseJson,

@@ -1,9 +1,11 @@
 /** Formats variables as text. */
 
+import { printable } from '../../base/reporting/printable.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { plainValue } from '../json.ts';
 import type { Reader } from '../operation.ts';
+import { type Learning, standingHeadings, standingRows, withUnit } from '../overview/standings.ts';
 import { few, paint, plural, table } from '../text.ts';
 
 type Variables = Mesh['variables'];
@@ -45,12 +47,10 @@ export interface WriteAnswer extends Write {
 }
 
 const maxNamed = 3;
+const maxContexts = 20;
 const maxValueLength = 60;
 
-function withUnit(value: unknown, { terms }: Pick<VariableRow, 'terms'>): string {
-  const { unit } = terms;
-  return `${plainValue(value)}${typeof unit === 'string' && unit !== '' ? ` ${unit}` : ''}`;
-}
+const shownValue = ({ value, terms }: VariableRow): string => withUnit(plainValue(value), terms['unit']);
 
 function short(text: string): string {
   return text.length <= maxValueLength ? text : `${text.slice(0, maxValueLength - 1)}…`;
@@ -69,7 +69,7 @@ export function describeVariables(rows: readonly VariableRow[], reader: Reader):
   const cells = rows.map((row) => [
     paint.bold(row.name),
     row.kind,
-    row.obstacle === undefined || row.here !== undefined ? short(withUnit(row.value, row)) : '–',
+    row.obstacle === undefined || row.here !== undefined ? short(shownValue(row)) : '–',
     short(row.sync === 'strong' ? 'strong' : row.rule),
     row.zone === undefined ? row.scope : `zone ${row.zone}`,
     row.ignored === 0 ? `${row.contributions}` : paint.yellow(`${row.contributions} (${row.ignored} ignored)`),
@@ -98,11 +98,17 @@ function remarks(row: VariableRow, { nameOf }: Reader): string {
 }
 
 /** Formats the value, and how it was computed. */
-export function describeExplanation({ variable, explanation }: VariableAnswer, reader: Reader): string {
+export function describeExplanation(
+  { variable, explanation }: VariableAnswer,
+  reader: Reader,
+  { context }: { readonly context?: string },
+): string {
   const { self, nameOf } = reader;
-  const head = `${paint.bold(variable.name)} is ${paint.bold(withUnit(variable.value, variable))}\n`;
+  const within = context === undefined ? '' : ` in the context ${printable(context)}`;
+  const head = `${paint.bold(variable.name)} is ${paint.bold(shownValue(variable))}${within}\n`;
   const named = (node: string): string => (node === self ? `${nameOf(node)} (this node)` : nameOf(node));
   const lines = [head, `${paint.dim(explanation.summary)}\n`];
+  if (explanation.learnt) lines.push(describeLearning(explanation.learnt, variable));
   if (explanation.counted.length > 0) {
     const rows = explanation.counted.map(({ node, value, weight, performance, share }) => [
       named(node),
@@ -117,6 +123,22 @@ export function describeExplanation({ variable, explanation }: VariableAnswer, r
     lines.push(`${paint.yellow(`ignored ${named(node)}: ${reason}`)}\n`);
   }
   return `${lines.join('')}${remarks(variable, reader)}`;
+}
+
+function describeLearning(learnt: Learning, { terms }: VariableRow): string {
+  const headings = standingHeadings.map((heading) => heading.toUpperCase());
+  const notes = [`The ${learnt.goal} mean is best.`];
+  if (learnt.contexts.length > 0) notes.push(`See one context with --context: ${few(learnt.contexts, maxContexts)}`);
+  return `${table(headings, standingRows(learnt, terms['unit']))}${paint.dim(notes.join(' '))}\n`;
+}
+
+const whyNotCounted = {
+  overruled: "the trial began before the latest 'variables coordinate'",
+  removed: 'the variable no longer allows its value',
+};
+
+export function describeRating(result: Awaited<ReturnType<Observed['rate']>>): string {
+  return `${result.counted ? 'counted' : paint.yellow(`not counted: ${whyNotCounted[result.reason]}`)}\n`;
 }
 
 export function describeWrite(answer: WriteAnswer): string {

@@ -3,15 +3,15 @@
  * defined makes the node adopt the other nodes' definition, until it is withdrawn or the node stops.
  */
 
-import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { argument, json, type Kind, numberFrom, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
+import { argument, numberFrom, option, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { listed, needs, type Operation, operation } from '../operation.ts';
 import * as replies from '../replies.ts';
 import { paint } from '../text.ts';
+import { context, name, parsedFor, valueOrWord } from './variable-fields.ts';
 import {
   describeChange,
   describeExplanation,
@@ -37,22 +37,6 @@ const atOnce = 100;
 /** The default of `historySize`. So many of the largest values still fit into a reply. */
 const maxPlotted = 100;
 
-const name = argument('<name>', 'the name of the variable', text);
-
-/** Far more than the largest value of a variable takes as JSON. */
-const maxWord = 256 * 1024;
-
-/** The command line sends its word, because only the kind of the variable says whether `1` is a number or a choice. */
-const valueOrWord: Kind<Exclude<Value, undefined>> = {
-  // The node parses the word, whose values were not counted with those of the request.
-  schema: v.pipe(
-    json.schema,
-    v.check((given) => typeof given !== 'string' || given.length <= maxWord, `must have ${maxWord} characters at most`),
-  ),
-  parse: text.parse,
-  piped: (all) => all.trim(),
-};
-
 const writing = {
   timeoutMs: timeout(),
   ifVersion: option('--if-version <n>', 'only if this is the latest agreed version (0: none)', wholeFrom(0)),
@@ -76,8 +60,8 @@ export const variables: readonly Operation[] = [
     reply: replies.explainedVariable,
     isReading: true,
     summary: 'print the value; with --json, all details',
-    input: { name },
-    run: (mesh, { name: wanted }, { signal }) => get(mesh, wanted, signal),
+    input: { name, context },
+    run: (mesh, input, { signal }) => get(mesh, input, signal),
     text: ({ variable }) => `${plainValue(variable.value)}\n`,
     json: ({ variable }) => [variable],
   }),
@@ -85,12 +69,12 @@ export const variables: readonly Operation[] = [
     name: 'variables explain',
     access: 'local',
     isReading: true,
-    summary: 'explain the value: the share of each contribution, and which ones are ignored',
-    input: { name },
-    async run(mesh, { name: wanted }, { signal }) {
-      const answer = await get(mesh, wanted, signal);
+    summary: 'explain the value: the share of each contribution, or the trials and scores of each choice',
+    input: { name, context },
+    async run(mesh, input, { signal }) {
+      const answer = await get(mesh, input, signal);
       // The dashboard plots the history.
-      using variable = mesh.variables.observe(wanted);
+      using variable = mesh.variables.observe(input.name);
       return { ...answer, history: variable.history(maxPlotted), now: Date.now() };
     },
     text: describeExplanation,
@@ -166,39 +150,6 @@ A variable that learns deletes its trials, and starts again from this value.`,
     outcome,
   }),
   operation({
-    name: 'variables suggest',
-    access: needs('read', 'variables', 'name'),
-    reply: replies.variableValue,
-    isReading: true,
-    summary: 'print a value that is worth a trial, for a variable that learns',
-    input: { name },
-    async run(mesh, { name: wanted }) {
-      using variable = mesh.variables.observe(wanted);
-      return { name: wanted, value: await variable.suggest() };
-    },
-    text: ({ value }) => `${plainValue(value)}\n`,
-  }),
-  operation({
-    name: 'variables report',
-    access: needs('report', 'variables', 'name'),
-    reply: replies.variableValue,
-    summary: 'add a trial to a variable that learns, and print the best value so far',
-    input: {
-      name,
-      value: argument('<value>', 'the value that was tried: JSON, or plain text', valueOrWord),
-      score: argument('<score>', 'how well it did, from 0 (worst) to 1 (best)', numberFrom(0)),
-      key: option('--key <key>', 'trials with the same key count once', text),
-    },
-    async run(mesh, { name: wanted, value, score, key }, { client }) {
-      using variable = mesh.variables.observe(wanted);
-      // No subject can pass for an agent or a node, whose ids have no tab.
-      const by = client && `\t${client.subject}`;
-      variable.report(score, { value: parsedFor(variable, value), by, key });
-      return { name: wanted, value: await variable.get() };
-    },
-    text: ({ value }) => `${plainValue(value)}\n`,
-  }),
-  operation({
     name: 'variables withdraw',
     access: needs('write', 'variables', 'name'),
     reply: replies.withdrawn,
@@ -238,11 +189,14 @@ function ofThisNodeAlone(mesh: Mesh, name: string): VariableDefinition | undefin
 }
 
 /** Returns the row of a variable; without `variable` the row has no value. */
-function rowOf(terms: VariableDefinition, variable: Observed | undefined): VariableRow {
-  const explanation = variable?.explain();
+function rowOf(
+  terms: VariableDefinition,
+  variable: Observed | undefined,
+  explanation = variable?.explain(),
+): VariableRow {
   return {
     ...terms,
-    value: variable?.value,
+    value: explanation?.value,
     source: explanation?.source,
     version: variable?.version ?? 0,
     agreed: variable?.agreed,
@@ -257,7 +211,7 @@ async function look<T>(
   mesh: Mesh,
   terms: VariableDefinition,
   signal: AbortSignal,
-  show: (variable: Observed) => T,
+  show: (variable: Observed) => T | Promise<T>,
 ): Promise<T> {
   using variable = mesh.variables.observe(terms.name);
   if (terms.rule === 'learning') await variable.get();
@@ -270,7 +224,7 @@ async function look<T>(
       await new Promise((resolve) => setTimeout(resolve, lookAgainMs));
     }
   }
-  return show(variable);
+  return await show(variable);
 }
 
 async function list(mesh: Mesh, signal: AbortSignal): Promise<VariableRow[]> {
@@ -302,13 +256,20 @@ async function shownRow(mesh: Mesh, terms: VariableDefinition, signal: AbortSign
   }
 }
 
-async function get(mesh: Mesh, wanted: string, signal: AbortSignal): Promise<VariableAnswer> {
+interface Reading {
+  readonly name: string;
+  readonly context?: string;
+}
+
+async function get(mesh: Mesh, { name: wanted, ...within }: Reading, signal: AbortSignal): Promise<VariableAnswer> {
   const terms = announcedHere(mesh, wanted);
   if (terms === undefined) mesh.variables.observe(wanted); // Throws an error with advice.
-  return look(mesh, terms as VariableDefinition, signal, (variable) => ({
-    variable: rowOf(terms as VariableDefinition, variable),
-    explanation: variable.explain(),
-  }));
+  return look(mesh, terms as VariableDefinition, signal, async (variable) => {
+    // `explain` shows the latest fit of a context, and `get` waits for a fresh one.
+    if (within.context !== undefined) await variable.get(within);
+    const explanation = variable.explain(within);
+    return { variable: rowOf(terms as VariableDefinition, variable, explanation), explanation };
+  });
 }
 
 /** Returns this node's variable, and adopts it if needed. Adopts it again if a newer version has been defined. */
@@ -325,10 +286,6 @@ interface Change {
   readonly name: string;
   readonly value?: Value;
 }
-
-/** The value of a choice stays a string even if it looks like a number. */
-const parsedFor = ({ kind }: Pick<Observed, 'kind'>, typed: Value): Value =>
-  kind === 'choice' || typeof typed !== 'string' ? typed : parseJson(typed);
 
 /** Parses the value and writes it with `write`. */
 async function change(

@@ -12,6 +12,7 @@ import type { Registry } from '../../protocols/registry/registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.ts';
 import { formerHints } from '../../protocols/variables/entries.ts';
+import { Seals, sealKeysMap } from '../../protocols/variables/learning/seals.ts';
 import { sumsMap, TrialLogs } from '../../protocols/variables/learning/trial-logs.ts';
 import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
 import { callerInRun } from '../../work/workflows/flow/flow-variable.ts';
@@ -44,6 +45,7 @@ export function variablesOver<Custom>(
   const imported = new ReleasedLogs({ ...logTools, map: coordination.map(releasedTrialsMap) }, former);
   const logs = new TrialLogs({ ...logTools, map: coordination.map(sumsMap), imported });
   logs.restore(former);
+  const seals = new Seals({ entries, clock, onError, map: coordination.map(sealKeysMap) }, former);
   const definedBy = clock.now() + definingMs;
   const variables = new MeshVariables({
     entries,
@@ -51,7 +53,7 @@ export function variablesOver<Custom>(
     clock,
     audience: { self, registry, messaging, clock, rng, stamp: () => hlc.now(), onError },
     agreements,
-    learning: { logs, rng, caller: callerInRun },
+    learning: { logs, seals, rng, caller: callerInRun },
     onError,
     onConflict: (name, error) => {
       options.logger.warn(error.message, { variable: name, code: error.code });
@@ -71,6 +73,7 @@ export function variablesOver<Custom>(
     async stop() {
       variables.stop();
       agreements.stop();
+      seals.stop();
       await Promise.all([logs.stop(), imported.stop()]);
     },
   };

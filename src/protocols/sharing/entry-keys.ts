@@ -61,4 +61,5 @@ export const entryKeys = {
   trials: family('t/'),
   trialSegment: family('s/'),
   trialBase: family('b/'),
+  sealKey: single('k/tickets'),
 } as const;

@@ -181,7 +181,7 @@ function observedOf(variable: Variable<Value>, onDispose: () => void): ObservedV
     },
     get: (options) => variable.get(options),
     trial: (request) => variable.trial(request),
-    rate: (id, rating) => variable.rate(id, rating),
+    rate: (id, rating, options) => variable.rate(id, rating, options),
     suggest: () => variable.suggest(),
     // Without a trial, the score would become this node's contribution.
     report: (score, trial) => variable.report(score, { ...trial }),

@@ -43,7 +43,9 @@ export interface TrialRequest extends InContext {
    * split evenly until then, which costs more score than trials without `user` do.
    */
   readonly user?: string | undefined;
-  /** Who will rate the trial. One who rates far more than the others is capped. Default: `user`, or as for `report`. */
+  /** The client that may rate the trial, with the verb `rate`. Default: in a run, the run's subject. */
+  readonly subject?: string | undefined;
+  /** Who will rate the trial. One who rates far more than the others is capped. Default: `user`, `subject`, or as for `report`. */
   readonly by?: string | undefined;
 }
 
@@ -57,10 +59,19 @@ export interface Trial<T> {
 /** A score from 0 (worst) to 1 (best), or with a `goal` any number. `'failed'` counts as a bad score. */
 export type Rating = number | 'failed';
 
+/** On whose behalf a trial is rated. */
+export interface RatingOptions {
+  /**
+   * The client that has sent the ticket. The call then throws `NOT_PERMITTED` unless the ticket was issued for this
+   * subject and is unchanged, or `NO_QUORUM` if only the validators could tell. Default: the ticket is trusted.
+   */
+  readonly subject?: string | undefined;
+}
+
 /**
  * Whether a rating has counted, as far as this node knows.
  * - `overruled`: the trial was issued before the latest `coordinate`.
- * - `removed`: the variable no longer allows the trial's value.
+ * - `removed`: this node's definition does not allow the trial's value. The rating still counts on nodes that allow it.
  */
 export type RatingResult =
   { readonly counted: true } | { readonly counted: false; readonly reason: 'overruled' | 'removed' };

@@ -15,7 +15,7 @@ import type { KindDefinition } from './kinds/kind.ts';
 import { numbers } from './kinds/number.ts';
 import { refuseReplayed } from './learning/caller.ts';
 import { addRating, checkRating } from './learning/rating.ts';
-import type { Rating, RatingResult } from './learning-types.ts';
+import type { Rating, RatingOptions, RatingResult } from './learning-types.ts';
 import { SharedVariable } from './shared-variable.ts';
 import type { VariablesTools } from './tools.ts';
 import type {
@@ -74,13 +74,14 @@ export class MeshVariables implements Variables {
     return variable as unknown as Variable<JointValue<S>>;
   }
 
-  async rate(id: string, rating: Rating): Promise<RatingResult> {
+  async rate(id: string, rating: Rating, options?: RatingOptions): Promise<RatingResult> {
     const { hlc, learning } = this.#tools;
     const ticket = checkRating(id, rating, hlc);
     using variable = attempt(() => this.observe(ticket.variable), 'NOT_FOUND');
-    if (variable !== undefined) return await variable.rate(id, rating);
+    if (variable !== undefined) return await variable.rate(id, rating, options);
     if (learning === undefined) throw invalid('The trial cannot be rated', { id: 'needs a node with coordination' });
     refuseReplayed(ticket.variable, learning.caller());
+    await learning.seals.check(id, options);
     const log = learning.logs.of(ticket.variable);
     await log.loaded;
     return addRating(log, ticket, rating, hlc);

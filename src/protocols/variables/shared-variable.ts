@@ -13,7 +13,15 @@ import { refuseReplayed } from './learning/caller.ts';
 import { Learner } from './learning/learner.ts';
 import { validatorsWaitMs } from './learning/replication/stored-entries.ts';
 import { contextText } from './learning/ticket.ts';
-import type { InContext, Rating, RatingResult, Trial, TrialOptions, TrialRequest } from './learning-types.ts';
+import type {
+  InContext,
+  Rating,
+  RatingOptions,
+  RatingResult,
+  Trial,
+  TrialOptions,
+  TrialRequest,
+} from './learning-types.ts';
 import { OwnDefinition } from './own-definition.ts';
 import { SharedAgreement } from './shared-agreement.ts';
 import { ShownValue } from './shown-value.ts';
@@ -128,8 +136,8 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     return this.#learnerFor('trial').trial(request);
   }
 
-  async rate(id: string, rating: Rating): Promise<RatingResult> {
-    return this.#learnerFor('rate').rate(id, rating);
+  async rate(id: string, rating: Rating, options?: RatingOptions): Promise<RatingResult> {
+    return this.#learnerFor('rate').rate(id, rating, options);
   }
 
   async set(value: T, options: SetOptions = {}): Promise<VariableWrite<T>> {

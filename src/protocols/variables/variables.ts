@@ -16,6 +16,7 @@ import type { OrderingOptions } from '../store/options.ts';
 import type {
   InContext,
   Rating,
+  RatingOptions,
   RatingResult,
   Standings,
   Trial,
@@ -157,7 +158,7 @@ export interface Variable<T> extends Disposable {
    */
   trial(request?: TrialRequest): Promise<Trial<T>>;
   /** Like `Variables.rate`, but refuses the tickets of other variables. */
-  rate(id: string, rating: Rating): Promise<RatingResult>;
+  rate(id: string, rating: Rating, options?: RatingOptions): Promise<RatingResult>;
   /**
    * Like `trial`, but without a ticket. Without `learn`, and for the first trial, it resolves with the current value.
    *
@@ -198,7 +199,7 @@ export interface Variable<T> extends Disposable {
   history(count?: number): readonly VariableChange<T>[];
   /** Returns the contributions that count, ordered by node id. */
   contributions(): readonly Contribution<T>[];
-  /** With `learn`, it may lag behind a burst of ratings. `await get(options)` first to include them. */
+  /** With `learn`, it may lag behind the latest ratings, by about a second under load. `get` waits for a due fit. */
   explain(options?: InContext): VariableExplanation<T>;
   /**
    * Sets one value for all nodes through the validators, as a compare-and-set if `ifVersion` is given.
@@ -327,10 +328,10 @@ export interface Variables {
   joint<const S extends JointSettings>(name: string, options: JointOptions<S>): Variable<JointValue<S>>;
   /**
    * Rates a trial by its ticket. Any node can do so, also offline and without the variable's definition. Rate it again
-   * to correct the rating: the latest one counts. Tickets are trusted, so do not take them from users unchecked.
+   * to correct the rating: the latest one counts. Pass `subject` for a ticket that a user has sent.
    * Throws `INVALID_ARGUMENT`, `STOPPED`, and `NOT_PERMITTED` in a run outside of a step.
    */
-  rate(id: string, rating: Rating): Promise<RatingResult>;
+  rate(id: string, rating: Rating, options?: RatingOptions): Promise<RatingResult>;
   /** Returns the variable with this name, if this process has defined or adopted it. */
   get(name: string): Variable<Value> | undefined;
   /** Returns the status of all variables in this process. */

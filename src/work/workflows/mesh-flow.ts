@@ -10,7 +10,14 @@ import type { SemaphoreOptions } from '../../protocols/coordination/primitives/l
 import type { Decision, ProposeOptions } from '../../protocols/coordination/primitives/proposals/proposals.ts';
 import type { Certificate } from '../../protocols/store/certificates/certificate.ts';
 import type { InScope } from '../../protocols/store/options.ts';
-import type { InContext, Rating, RatingResult, Trial, TrialRequest } from '../../protocols/variables/learning-types.ts';
+import type {
+  InContext,
+  Rating,
+  RatingOptions,
+  RatingResult,
+  Trial,
+  TrialRequest,
+} from '../../protocols/variables/learning-types.ts';
 import type { AllocateOptions, Allocation } from './allocation/allocation.ts';
 import type { Flow, WaitOptions } from './calls.ts';
 import type { Addressing } from './messages.ts';
@@ -199,7 +206,7 @@ export interface FlowVariable<T> {
    */
   trial(request?: TrialRequest): Promise<Trial<T>>;
   /** Rates a trial of this variable, whichever run has made it. The latest rating counts. */
-  rate(id: string, rating: Rating): Promise<RatingResult>;
+  rate(id: string, rating: Rating, options?: RatingOptions): Promise<RatingResult>;
   /** Like `trial`, but without a ticket. Without `learn`, that is the current value. */
   suggest(): Promise<T>;
   /** Adds a trial of this agent or run, with a score from 0 (worst) to 1 (best). It counts once. Needs `learn`. */

@@ -241,6 +241,25 @@ it('forwards a call to the client that serves the agent', async () => {
   await lines?.cancel();
 });
 
+it('defines a joint variable, and rates its trials by context', async () => {
+  const name = 'writer';
+  const settings = {
+    model: { choices: ['a', 'b'], default: 'a' },
+    rate: { min: 1e-6, max: 1, default: 1e-3, scale: 'log' },
+  };
+  const learn = { goal: 'lowest', unit: 'ms' };
+  await api.ok('variables/define', { name, type: 'joint', options: { settings, learn } }, {}, 1);
+  const { id, value } = await api.ok('variables/trial', { name, context: 'fr', among: { model: ['b'] } });
+  expect(value.model).toBe('b');
+  for (const score of ['failed', 250])
+    expect(await api.ok('variables/rate', { name, id, score })).toEqual({ counted: true });
+  await api.ok('variables/report', { name, value, score: -3, context: 'de' });
+  const { learnt } = (await api.ok('variables/get', { name, context: 'fr' })).explanation;
+  expect(learnt).toMatchObject({ ...learn, trials: 1, contexts: ['de', 'fr'] });
+  for (const wrong of [{ id: 'none' }, { score: 'good' }])
+    expect((await api.ask('variables/rate', { name, id, score: 1, ...wrong })).body.code).toBe('INVALID_ARGUMENT');
+});
+
 it('defines a variable and a breaker, and finds the home of an agent', async () => {
   await api.ok('variables/define', { name: 'bold', type: 'boolean', options: { default: true } }, {}, 1);
   expect(mesh.variables.get('bold')?.value).toBe(true);

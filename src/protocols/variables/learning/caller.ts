@@ -5,6 +5,8 @@ import { QuorateError } from '../../../base/errors.ts';
 interface Step {
   /** The agent or the run. */
   readonly by: string;
+  /** The client for which the run works. */
+  readonly subject: string | undefined;
   /** Returns a key for the next call, which is the same in every attempt of the step. */
   nextKey(): string;
 }

@@ -1,12 +1,22 @@
 /** Issues and rates the trials of one variable, and keeps its value up to date. */
 
 import * as v from 'valibot';
+import { subjectSchema } from '../../../base/access/grant.ts';
+import { reporterOf } from '../../../base/access/owned-ids.ts';
 import { checkCall, invalid, text } from '../../../base/checks/arguments.ts';
 import { getOrInsert, keepNewest } from '../../../base/collections/maps.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { AgreedValue } from '../decision.ts';
 import type { Definition } from '../definition.ts';
-import type { Rating, RatingResult, Standings, Trial, TrialOptions, TrialRequest } from '../learning-types.ts';
+import type {
+  Rating,
+  RatingOptions,
+  RatingResult,
+  Standings,
+  Trial,
+  TrialOptions,
+  TrialRequest,
+} from '../learning-types.ts';
 import type { LearningTools, VariablesTools } from '../tools.ts';
 import { refuseReplayed } from './caller.ts';
 import type { Fitted } from './fits.ts';
@@ -27,7 +37,12 @@ interface LearnerTools extends LearningTools, Pick<VariablesTools, 'entries' | '
 
 const optionalText = v.optional(text(4_096));
 const common = { context: v.optional(contextText), by: optionalText };
-const trialArguments = v.object({ ...common, among: v.optional(v.unknown()), user: optionalText });
+const trialArguments = v.object({
+  ...common,
+  among: v.optional(v.unknown()),
+  user: optionalText,
+  subject: v.optional(subjectSchema),
+});
 const reportArguments = v.object({ ...common, value: v.unknown(), key: optionalText });
 /** While nobody reads the value, it follows the ratings after this time. */
 const followMs = 100;
@@ -116,7 +131,10 @@ export class Learner<T> {
   }
 
   async trial(request: TrialRequest | undefined): Promise<Trial<T>> {
-    const { context = '', among, user, by = user } = checkCall('trial', trialArguments, request);
+    const step = this.#tools.caller();
+    refuseReplayed(this.#definition.name, step);
+    const options = checkCall('trial', trialArguments, request);
+    const { context = '', among, user, subject = step?.subject, by = user ?? reporterOf(subject) } = options;
     const { space } = this.#study;
     const allowed = among === undefined ? undefined : space.acceptAmong(among);
     if (user !== undefined && Object.keys(space.choices).length === 0)
@@ -127,19 +145,21 @@ export class Learner<T> {
     const { value, ...issued } = await this.#issue(context, choices);
     const variable = this.#definition.name;
     const nonce = 1 + this.#tools.rng.below(maxNonce);
-    return { id: writeTicket({ ...issued, variable, isBounded: this.#isBounded, by: reporter, nonce }), value };
+    const ticket = writeTicket({ ...issued, variable, isBounded: this.#isBounded, by: reporter, nonce });
+    return { id: subject === undefined ? ticket : await this.#tools.seals.seal(ticket, subject), value };
   }
 
-  async rate(id: string, rating: Rating): Promise<RatingResult> {
+  async rate(id: string, rating: Rating, options?: RatingOptions): Promise<RatingResult> {
     const { hlc, load } = this.#tools;
+    await this.#tools.seals.check(id, options);
     const ticket = checkRating(id, rating, hlc);
     if (ticket.variable !== this.#definition.name) throw this.#wrong('id', 'is the ticket of another variable');
     await load();
-    if (ticket.isBounded !== this.#isBounded || this.#study.space.fromStored(ticket.point) === undefined)
-      return { counted: false, reason: 'removed' };
+    if (ticket.isBounded !== this.#isBounded) return { counted: false, reason: 'removed' };
+    // During a deploy, other nodes may allow a value that this one does not. Each reader skips what it lacks.
     const result = addRating(this.log, ticket, rating, hlc);
     this.#onRated();
-    return result;
+    return this.#study.space.fromStored(ticket.point) === undefined ? { counted: false, reason: 'removed' } : result;
   }
 
   async suggest(): Promise<T> {

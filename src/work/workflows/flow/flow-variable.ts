@@ -42,7 +42,7 @@ export function flowVariable<T>(
   return {
     get: (options) => step('get', (variable) => variable.get(options)),
     trial: (request) => step('trial', (variable) => variable.trial(request)),
-    rate: (id, rating) => step('rate', (variable) => variable.rate(id, rating)),
+    rate: (id, rating, options) => step('rate', (variable) => variable.rate(id, rating, options)),
     suggest() {
       const suggesting = step<T>('suggest', (variable) => variable.suggest());
       ignorePromise(
@@ -75,8 +75,9 @@ export function callerInRun(): Caller {
   const { tenure, step } = place;
   // A timer that a run has started keeps its context after the run has ended.
   if (step === undefined) return tenure.over.aborted ? undefined : 'replayed';
-  const { id } = tenure.run;
+  const { id, subject } = tenure.run;
   return {
+    subject,
     by: (tenure.isOfAgent ? agentOfRun(id) : undefined) ?? id,
     nextKey() {
       const earlier = reported.get(step) ?? 0;

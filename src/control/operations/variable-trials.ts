@@ -1,0 +1,120 @@
+/** Operations on the trials of variables that learn. */
+
+import * as v from 'valibot';
+import type { Principal } from '../../base/access/access.ts';
+import { reporterOf } from '../../base/access/owned-ids.ts';
+import { argument, type Kind, names, option, parseJson, text } from '../field.ts';
+import { plainValue } from '../json.ts';
+import { type AccessRule, needs, type Operation, operation } from '../operation.ts';
+import * as replies from '../replies.ts';
+import { context, name, parsedFor, valueOrWord } from './variable-fields.ts';
+import { describeRating } from './variable-text.ts';
+
+const numberOrWord = (typed: string): unknown =>
+  typed.trim() === '' || Number.isNaN(Number(typed)) ? typed : Number(typed);
+
+const score: Kind<number> = { schema: v.number('must be a number'), parse: numberOrWord };
+const scoreHelp = 'from 0 (worst) to 1 (best), or any number if the variable has a goal';
+
+const notARating = "must be a number or 'failed'";
+const rating: Kind<number | 'failed'> = {
+  schema: v.union([v.number(notARating), v.literal('failed')], notARating),
+  parse: numberOrWord,
+};
+
+/** The variable checks the length of a ticket, which may exceed that of other texts. */
+const ticket: Kind<string> = { schema: v.string('must be text'), parse: text.parse };
+
+const choices = v.array(v.union([v.string(), v.boolean()]));
+const amongSchema = v.union([choices, v.record(v.string(), choices)], 'must list choices, or list them by setting');
+const among: Kind<v.InferOutput<typeof amongSchema>> = {
+  schema: amongSchema,
+  parse: (typed) => (/^\s*[[{]/.test(typed) ? parseJson(typed) : names.parse(typed)),
+};
+
+/** A client acts as its own subject. Naming a subject needs `manage`. */
+const forSubject = (verb: 'try' | 'rate'): AccessRule<{ readonly name: string; readonly subject?: string }> => ({
+  needs: (input) => needs(input.subject === undefined ? verb : 'manage', 'variables', 'name').needs(input),
+  help: `\`${verb}\` on \`variables\` for \`name\`, or \`manage\` if \`subject\` is given`,
+});
+
+/** Returns the subject to whose trials a caller is confined, unless it may act for everyone. */
+const confinedTo = (client: Principal | undefined, variable: string): string | undefined =>
+  client?.may({ verb: 'manage', resource: 'variables', name: variable }) ? undefined : client?.subject;
+
+export const variableTrials: readonly Operation[] = [
+  operation({
+    name: 'variables trial',
+    access: forSubject('try'),
+    reply: replies.variableTrial,
+    // A lost ticket only stays pending. Storing each reply would make trials depend on the validators.
+    repeatable: (input) => input,
+    summary: 'start a trial of a variable that learns, and print its ticket and the value to try',
+    input: {
+      name,
+      context,
+      among: option('--among <choices>', 'only these choices: a,b,c or JSON, by setting for a joint variable', among),
+      user: option('--user <user>', 'this user keeps one choice', text),
+      subject: option('--subject <subject>', 'the client that may rate the trial (default: the caller)', text),
+    },
+    async run(mesh, { name: wanted, subject: named, ...request }, { client }) {
+      using variable = mesh.variables.observe(wanted);
+      const subject = named ?? client?.subject;
+      // A confined client counts as one reporter, however many users it names.
+      const by = reporterOf(confinedTo(client, wanted));
+      return { name: wanted, ...(await variable.trial({ ...request, subject, by })) };
+    },
+    text: ({ id, value }) => `${id} ${plainValue(value)}\n`,
+  }),
+  operation({
+    name: 'variables rate',
+    access: forSubject('rate'),
+    reply: replies.variableRating,
+    repeatable: (input) => input,
+    summary: 'rate a trial, or correct its rating; exit code 1 if the rating does not count',
+    input: {
+      name,
+      id: argument('<ticket>', 'the id of the trial', ticket),
+      score: argument('<score>', `${scoreHelp}, or 'failed'`, rating),
+      subject: option('--subject <subject>', 'only if the trial was started by or for this client', text),
+    },
+    async run(mesh, { name: wanted, id, score: given, subject }, { client }) {
+      using variable = mesh.variables.observe(wanted);
+      return await variable.rate(id, given, { subject: confinedTo(client, wanted) ?? subject });
+    },
+    text: describeRating,
+    outcome: ({ counted }) => (counted ? undefined : 'failure'),
+  }),
+  operation({
+    name: 'variables suggest',
+    access: needs('read', 'variables', 'name'),
+    reply: replies.variableValue,
+    isReading: true,
+    summary: 'print a value that is worth a trial, for a variable that learns',
+    input: { name },
+    async run(mesh, { name: wanted }) {
+      using variable = mesh.variables.observe(wanted);
+      return { name: wanted, value: await variable.suggest() };
+    },
+    text: ({ value }) => `${plainValue(value)}\n`,
+  }),
+  operation({
+    name: 'variables report',
+    access: needs('report', 'variables', 'name'),
+    reply: replies.variableValue,
+    summary: 'add a trial to a variable that learns, and print the best value so far',
+    input: {
+      name,
+      value: argument('<value>', 'the value that was tried: JSON, or plain text', valueOrWord),
+      score: argument('<score>', scoreHelp, score),
+      key: option('--key <key>', 'of the trials with the same key, the latest counts', text),
+      context,
+    },
+    async run(mesh, { name: wanted, value, score: given, ...trial }, { client }) {
+      using variable = mesh.variables.observe(wanted);
+      variable.report(given, { ...trial, value: parsedFor(variable, value), by: reporterOf(client?.subject) });
+      return { name: wanted, value: await variable.get({ context: trial.context }) };
+    },
+    text: ({ value }) => `${plainValue(value)}\n`,
+  }),
+];

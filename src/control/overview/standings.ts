@@ -1,0 +1,31 @@
+/** The table of what a variable has learnt, which the command line and the dashboard share. */
+import { figure, percent } from '../../base/reporting/figures.ts';
+import type { Value } from '../../base/value.ts';
+import type { Mesh } from '../../node/mesh.ts';
+
+export type Learning = NonNullable<ReturnType<ReturnType<Mesh['variables']['observe']>['explain']>['learnt']>;
+
+export const standingHeadings = ['Value', 'Trials', 'Pending', 'Failed', 'Mean', '95 % interval', 'Chance best'];
+
+/** Formats a value that was tried: a choice, a number, or the settings of a joint variable. */
+export function labelOf(value: Value): string {
+  if (typeof value === 'number') return Number.isInteger(value) ? String(value) : figure(value);
+  if (typeof value !== 'object' || value === null) return String(value);
+  return Object.entries(value)
+    .map(([setting, one]) => `${setting}=${labelOf(one)}`)
+    .join(' ');
+}
+
+/** Returns the cells of each choice. `valueUnit` is the unit of the values, which need not be that of the scores. */
+export function standingRows({ choices, unit }: Learning, valueUnit: Value): string[][] {
+  return choices.map(({ value, trials, pending, failed, mean, interval, chance }) => [
+    withUnit(labelOf(value), valueUnit),
+    ...[trials, pending, failed].map((count) => Math.round(count).toLocaleString('en-US')),
+    typeof mean === 'number' ? withUnit(figure(mean), unit) : '–',
+    interval ? withUnit(interval.map(figure).join(' to '), unit) : '–',
+    percent(chance),
+  ]);
+}
+
+export const withUnit = (text: string, unit: Value): string =>
+  typeof unit === 'string' && unit !== '' ? `${text} ${unit}` : text;
