@@ -36,7 +36,8 @@ function declaredOn({ variables }: Mesh): Declared {
         const former = variables.get(name);
         if (former && variables.announced().some((one) => one.name === name && one.here === 'adopted'))
           former[Symbol.dispose]();
-        const thing: Disposable = variables[type](name, given as never);
+        const definers: Record<typeof type, (name: string, options: never) => Disposable> = variables;
+        const thing = definers[type](name, given as never);
         return { thing, isNew: thing !== former };
       },
     });

@@ -108,7 +108,7 @@ export function describeExplanation(
   const head = `${paint.bold(variable.name)} is ${paint.bold(shownValue(variable))}${within}\n`;
   const named = (node: string): string => (node === self ? `${nameOf(node)} (this node)` : nameOf(node));
   const lines = [head, `${paint.dim(explanation.summary)}\n`];
-  if (explanation.learnt) lines.push(describeLearning(explanation.learnt, variable));
+  if (explanation.learnt) lines.push(describeLearning(explanation.learnt, variable, context));
   if (explanation.counted.length > 0) {
     const rows = explanation.counted.map(({ node, value, weight, performance, share }) => [
       named(node),
@@ -125,16 +125,18 @@ export function describeExplanation(
   return `${lines.join('')}${remarks(variable, reader)}`;
 }
 
-function describeLearning(learnt: Learning, { terms }: VariableRow): string {
+function describeLearning(learnt: Learning, { terms }: VariableRow, context: string | undefined): string {
   const headings = standingHeadings.map((heading) => heading.toUpperCase());
   const notes = [`The ${learnt.goal} mean is best.`];
+  if (context !== undefined && !learnt.contexts.includes(context))
+    notes.push('This context has no ratings of its own, so the table shows all contexts.');
   if (learnt.contexts.length > 0) notes.push(`See one context with --context: ${few(learnt.contexts, maxContexts)}`);
   return `${table(headings, standingRows(learnt, terms['unit']))}${paint.dim(notes.join(' '))}\n`;
 }
 
 const whyNotCounted = {
   overruled: "the trial began before the latest 'variables coordinate'",
-  removed: 'the variable no longer allows its value',
+  removed: 'the definition on this node does not allow its value',
 };
 
 export function describeRating(result: Awaited<ReturnType<Observed['rate']>>): string {

@@ -32,8 +32,13 @@ const among: Kind<v.InferOutput<typeof amongSchema>> = {
   parse: (typed) => (/^\s*[[{]/.test(typed) ? parseJson(typed) : names.parse(typed)),
 };
 
+interface Named {
+  readonly name: string;
+  readonly subject?: string;
+}
+
 /** A client acts as its own subject. Naming a subject needs `manage`. */
-const forSubject = (verb: 'try' | 'rate'): AccessRule<{ readonly name: string; readonly subject?: string }> => ({
+const forSubject = (verb: 'try' | 'rate'): Pick<AccessRule<Named>, 'needs' | 'help'> => ({
   needs: (input) => needs(input.subject === undefined ? verb : 'manage', 'variables', 'name').needs(input),
   help: `\`${verb}\` on \`variables\` for \`name\`, or \`manage\` if \`subject\` is given`,
 });
