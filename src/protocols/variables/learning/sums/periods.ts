@@ -6,10 +6,13 @@
 
 import { getOrInsert } from '../../../../base/collections/maps.ts';
 import { laneCount } from '../evidence.ts';
+import { breaksOf } from './breaks.ts';
 import { addRows, outcomesOf, type Row, weightOf } from './tally.ts';
 
 const maxPeriods = 48;
 const leastShare = 1 / 8;
+/** Rows that do not fit with periods of this share are also merged across breaks. */
+const crowdedShare = 8;
 /** Added to every age, so that the newest periods hold a few trials each. */
 const leastAge = 16;
 /** A lane is loud if it has more than this share of a period's outcomes. */
@@ -29,9 +32,10 @@ export function intoPeriods(rows: readonly Row[], spare: number): Row[] {
   const series = numberSeries(rows);
   const budget = new Set(series).size + spare;
   const given = periodsOf(rows);
+  const breaks = breaksOf(rows, series);
   let share = leastShare;
   for (;;) {
-    const periods = coarsen(given, share);
+    const periods = coarsen(given, share, breaks);
     let excess = periods.length / maxPeriods;
     if (excess <= 1) {
       const cells = periods.map(({ start, end }) => numberCells(rows.slice(start, end), series.slice(start, end)));
@@ -70,14 +74,15 @@ function periodsOf(rows: readonly Row[]): Period[] {
   return periods;
 }
 
-function coarsen(given: readonly Period[], share: number): Period[] {
+function coarsen(given: readonly Period[], share: number, breaks: ReadonlySet<number>): Period[] {
   const periods: Period[] = [];
   let age = leastAge;
   for (const next of given) {
     const last = periods.at(-1);
     // A late rating should join the period of its trial, even if that one is full.
     const slack = last !== undefined && next.from >= last.from ? 2 : 1;
-    if (last !== undefined && last.weight + next.weight <= slack * share * age) {
+    const isBreak = share < crowdedShare && breaks.has(next.until) && next.until !== last?.until;
+    if (last !== undefined && !isBreak && last.weight + next.weight <= slack * share * age) {
       last.end = next.end;
       last.from = Math.min(last.from, next.from);
       last.weight += next.weight;
