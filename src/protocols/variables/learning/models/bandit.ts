@@ -127,7 +127,8 @@ function bestOf(arms: readonly Arm[], incumbent: Arm, goal: Problem['goal']): Ar
     const error = Math.hypot(challenger.deviation, incumbent.deviation);
     return challenger.mean - incumbent.mean > margin * error ? challenger : incumbent;
   }
-  const isAwaited = incumbent.seen.pending > 0 && incumbent.seen.overdue < mostOverdue;
+  // An incumbent without scores stays while more of its ratings are on their way than the challenger has.
+  const isAwaited = incumbent.seen.pending > challenger.seen.weight && incumbent.seen.overdue < mostOverdue;
   const hasSucceeded = goal === 'score' ? challenger.seen.mean > 0 : challenger.seen.failed <= challenger.seen.trials;
   return hasSucceeded && !isAwaited ? challenger : incumbent;
 }
