@@ -2,8 +2,9 @@
 
 import { seededRng } from '../../../../base/runtime/clock.ts';
 import type { Model, Point, Problem, Standing } from '../evidence.ts';
+import { margin } from './chances.ts';
 import { keyOf } from './moments.ts';
-import { normal } from './normal.ts';
+import { normal, z95 } from './normal.ts';
 import { Belief } from './regression/belief.ts';
 import { jitter, type Prediction } from './regression/gaussian-process.ts';
 import { mostSites } from './regression/pool.ts';
@@ -23,9 +24,7 @@ interface Entry {
 }
 
 const mostListed = 8;
-/** A point gives way to one that leads it by this many standard errors. */
-const margin = 1.28;
-const samples = 500;
+const samples = 400;
 
 export function* rank(
   space: Space,
@@ -39,9 +38,10 @@ export function* rank(
     prediction.mean + deviations * Math.sqrt(regression.amplitude * prediction.variance);
   const entries: Entry[] = [];
   for (const observation of observations) {
-    if (entries.length % 16 === 0) yield;
+    if (entries.length % 8 === 0) yield;
     entries.push({ point: observation.point, observation, prediction: predict(observation.point) });
   }
+  yield;
   const key = keyOf(incumbent);
   const holder = entries.find(({ point }) => keyOf(point) === key) ?? {
     point: incumbent,
@@ -54,13 +54,13 @@ export function* rank(
   const listed = [...new Set([best, ...ranked.slice(0, mostListed - 1), holder])];
 
   function standings(): Standing[] {
-    const chances = chancesOf(
+    const chances = jointChancesOf(
       regression,
       listed.map(({ prediction }) => prediction),
     );
     return listed.map((entry, index) => {
       const { trials = 0, pending = 0, failed = 0 } = entry.observation ?? {};
-      const ends = [-1.96, 1.96].map((deviations) => toScore(quantile(entry, deviations)));
+      const ends = [-z95, z95].map((deviations) => toScore(quantile(entry, deviations)));
       return {
         point: entry.point,
         trials,
@@ -82,7 +82,7 @@ function isScored({ observation }: Entry): boolean {
 
 /**
  * The incumbent stays until the settings are shown to matter and the leader is ahead of it. Its successor is the point
- * with the most trials among those that the leader is not ahead of, so that equal neighbours rarely trade places.
+ * with the most trials among those that are about level with the leader, so that equal neighbours rarely trade places.
  */
 function bestOf(regression: Regression, ranked: readonly Entry[], holder: Entry, goal: Problem['goal']): Entry {
   const [leader] = ranked;
@@ -110,7 +110,7 @@ function leadOf({ process, amplitude }: Regression, a: Prediction, b: Prediction
 }
 
 /** Counts how often each is the highest in joint samples. The seed is fixed, so all nodes show the same chances. */
-function chancesOf({ process, amplitude }: Regression, predictions: readonly Prediction[]): number[] {
+function jointChancesOf({ process, amplitude }: Regression, predictions: readonly Prediction[]): number[] {
   const random = seededRng(0).float;
   const belief = new Belief(process, predictions);
   const factor = predictions.map((_, index) => belief.measure(index, 0));

@@ -12,6 +12,7 @@ import { sum } from '../../../../base/collections/weighted.ts';
 import { seededRng } from '../../../../base/runtime/clock.ts';
 import type { Point } from '../evidence.ts';
 import { keyOf } from './moments.ts';
+import { mostOverdue } from './overdue.ts';
 import { Belief } from './regression/belief.ts';
 import { type Axis, distance, GaussianProcess, type Position, type Prediction } from './regression/gaussian-process.ts';
 import { mostSites } from './regression/pool.ts';
@@ -29,8 +30,6 @@ interface Candidate {
 
 /** With this many points waiting for their first score, trials go to known points. */
 const mostWaiting = 32;
-/** A point that had scores has gone silent when this many are overdue. */
-const mostOverdue = 10;
 /** How many candidates of each origin the shortlist takes. */
 const shortlisted = 8;
 const landmarkCount = 32;
@@ -38,7 +37,9 @@ const landmarkCount = 32;
 export class Search {
   readonly #regression: Regression;
   /** The process as it will be when the trials in flight score as expected. */
-  readonly #process: GaussianProcess;
+  #process: GaussianProcess;
+  /** The points with pending trials, the busiest first. */
+  readonly #inFlight: readonly Observation[];
   readonly #known: ReadonlySet<string>;
   readonly #waiting: readonly Observation[];
   readonly #scored: readonly Position[];
@@ -51,11 +52,19 @@ export class Search {
   /** How often a draw that would repeat a trial doubts the process instead. */
   readonly #doubt: number;
 
-  constructor(space: Space, regression: Regression, observations: readonly Observation[]) {
-    const { axes, measurements, process, noise } = regression;
+  static *of(space: Space, regression: Regression, observations: readonly Observation[]): Generator<void, Search> {
+    const search = new Search(space, regression, observations);
+    yield* search.#expectPending(space);
+    return search;
+  }
+
+  private constructor(space: Space, regression: Regression, observations: readonly Observation[]) {
+    const { axes, measurements, process } = regression;
     const weight = sum(observations.map(({ own }) => own.weight));
     const inFlight = observations.filter(({ pending }) => pending > 0).sort((a, b) => b.pending - a.pending);
     this.#regression = regression;
+    this.#process = process;
+    this.#inFlight = inFlight;
     const scored = observations.filter(({ trials, failed }) => trials + failed > 0);
     const answers = 1 + sum(scored.map(({ trials, failed }) => trials + failed));
     this.#response = answers / (answers + sum(scored.map(({ pending }) => pending)));
@@ -68,17 +77,25 @@ export class Search {
       .filter((one) => (one.weight === 0 ? one.pending * this.#response > 1 : one.overdue >= mostOverdue))
       .slice(0, mostWaiting)
       .map(({ point }) => space.positionOf(point));
-    const expected = inFlight.slice(0, mostWaiting).map(({ point, pending }) => {
-      const position = space.positionOf(point);
-      return { position, value: process.predict(position).mean, noise: noise / (pending * this.#response) };
-    });
-    this.#process = expected.length === 0 ? process : new GaussianProcess(axes, [...measurements, ...expected]);
   }
 
-  /** Prepares draws from `space`. It makes a prediction for each of `tried`, and about six for each unit of `effort`. */
+  *#expectPending(space: Space): Generator<void, void> {
+    if (this.#inFlight.length === 0) return;
+    const { axes, measurements, process, noise } = this.#regression;
+    const all = [...measurements];
+    for (const { point, pending } of this.#inFlight.slice(0, mostWaiting)) {
+      yield;
+      const position = space.positionOf(point);
+      all.push({ position, value: process.predict(position).mean, noise: noise / (pending * this.#response) });
+    }
+    this.#process = yield* GaussianProcess.of(axes, all);
+  }
+
+  /** Prepares draws from `space`. `tried` has the best points first. Each unit of `effort` costs eight predictions. */
   *prepare(space: Space, tried: readonly Point[], effort: number, random: () => number): Generator<void, Draw> {
     const points = [...tried, ...this.#waiting.map(({ point }) => point)].filter((point) => space.allows(point));
-    const known = yield* this.#leading(space, points);
+    const known = yield* this.#leading(space, points.slice(0, 2 * effort));
+    yield;
     const isFull = this.#waiting.length === mostWaiting && this.#known.size - tried.length > tried.length;
     if (isFull && known.length > 0)
       return this.#drawFrom(
@@ -86,6 +103,7 @@ export class Search {
         known.map(({ point }) => point),
       );
     const far = yield* this.#leading(space, space.scatter(2 * effort, random));
+    yield;
     const leader = [...known, ...far].reduce((a, b) => (b.prediction.mean > a.prediction.mean ? b : a));
     const neighbours = Array.from({ length: effort }, () => space.near(leader.point, random));
     const list = [...known, ...far, ...(yield* this.#leading(space, neighbours))];
@@ -93,7 +111,7 @@ export class Search {
       const higher = (a: Candidate, b: Candidate): Candidate => (this.#bound(b, width) > this.#bound(a, width) ? b : a);
       let peak = list.filter(({ isNew }) => isNew).reduce(higher, far[0] as Candidate);
       for (let step = 0; step < effort; step++) {
-        if (step % 16 === 0) yield;
+        if (step % 8 === 0) yield;
         peak = higher(peak, this.#candidate(space, space.near(peak.point, random)));
       }
       list.push(peak);
@@ -110,6 +128,7 @@ export class Search {
     return space
       .scatter(landmarkCount, seededRng(0).float)
       .map((point) => ({ point, gap: gapOf(space.axes, space.positionOf(point), visited) }))
+      .toArray()
       .sort((a, b) => b.gap - a.gap)
       .map(({ point }) => point);
   }
@@ -148,14 +167,18 @@ export class Search {
     return prediction.mean + Math.sqrt(amplitude) * (width * Math.sqrt(variance) - margin);
   }
 
-  *#leading(space: Space, points: readonly Point[]): Generator<void, Candidate[]> {
+  *#leading(space: Space, points: Iterable<Point>): Generator<void, Candidate[]> {
     const candidates: Candidate[] = [];
     for (const point of points) {
-      if (candidates.length % 16 === 0) yield;
+      if (candidates.length % 8 === 0) yield;
       candidates.push(this.#candidate(space, point));
     }
+    yield;
     const ranked = (width: number): Candidate[] =>
-      candidates.toSorted((a, b) => this.#bound(b, width) - this.#bound(a, width));
+      candidates
+        .map((candidate) => ({ candidate, bound: this.#bound(candidate, width) }))
+        .sort((a, b) => b.bound - a.bound)
+        .map(({ candidate }) => candidate);
     const extremes = [0, 3, 10].flatMap((factor) => ranked(factor * this.#width).slice(0, 2));
     return [...new Set([...ranked(this.#width).slice(0, shortlisted), ...extremes])];
   }

@@ -28,7 +28,7 @@ export class Space {
   }
 
   positionOf(point: Point): Position {
-    return this.#dimensions.map((one) =>
+    return Float64Array.from(this.#dimensions, (one) =>
       'choices' in one ? one.choices.indexOf(point[one.name] as string) : shareOf(one, point[one.name] as number),
     );
   }
@@ -37,16 +37,15 @@ export class Space {
     return this.#allowed.every((one) => !('choices' in one) || one.choices.includes(point[one.name] as string));
   }
 
-  /** Returns a Latin hypercube sample (McKay, Beckman and Conover 1979), which covers each setting evenly. */
-  scatter(count: number, random: () => number): Point[] {
+  /** Yields a Latin hypercube sample (McKay, Beckman and Conover 1979), which covers each setting evenly. */
+  *scatter(count: number, random: () => number): Generator<Point, void> {
     const unused = this.#allowed.map(() => [...Array(count).keys()]);
-    return Array.from({ length: count }, () =>
-      this.#pointWith((dimension, index) => {
+    for (let made = 0; made < count; made++)
+      yield this.#pointWith((dimension, index) => {
         const strata = unused[index] as number[];
         const [stratum = 0] = strata.splice(Math.floor(random() * strata.length), 1);
         return valueAt(dimension, (stratum + random()) / count);
-      }),
-    );
+      });
   }
 
   /** Changes about two settings, as dynamically dimensioned search does (Tolson and Shoemaker 2007), by any scale. */

@@ -17,8 +17,9 @@ import type { Observation, Weighed } from './weigh.ts';
 
 /** A model keeps the shortlists of this many subsets of the choices. */
 const mostSubsets = 64;
+const effortPerSetting = 12;
 /** The search of a subset runs within a draw, so it is short. */
-const subsetEffort = 16;
+const subsetEffort = 6;
 
 export function* fitSurface(problem: Problem, { observations, toScore }: Weighed): Generator<void, Model> {
   const space = new Space(problem.dimensions);
@@ -32,10 +33,10 @@ export function* fitSurface(problem: Problem, { observations, toScore }: Weighed
     toScore(warp.invert(value)),
   );
   yield;
-  const search = new Search(space, regression, observations);
+  const search = yield* Search.of(space, regression, observations);
   // The seed changes with every trial, so that each fit looks at other candidates.
   const seeded = seededRng(observations.reduce((seed, { trials, pending }) => seed + trials + pending, 0)).float;
-  const drawAny = yield* search.prepare(space, tried, 12 * (1 + space.axes.length), seeded);
+  const drawAny = yield* search.prepare(space, tried, effortPerSetting * (1 + space.axes.length), seeded);
   const opening = openingOf(space, problem, observations);
   const subsets = new Map<string, Draw>();
 

@@ -4,7 +4,7 @@
  */
 
 /** A coordinate from 0 to 1 for each number, and an index for each choice. */
-export type Position = readonly number[];
+export type Position = Float64Array;
 
 export interface Axis {
   readonly isChoice: boolean;
@@ -23,7 +23,15 @@ export interface Prediction {
   readonly mean: number;
   readonly variance: number;
   /** The whitened correlations with the measurements, from which covariances follow. */
-  readonly loadings: readonly number[];
+  readonly loadings: Float64Array;
+}
+
+/** A measurement's row of the Cholesky factor. The pivot is on the diagonal. */
+interface Row {
+  readonly position: Position;
+  readonly value: number;
+  readonly loadings: Float64Array;
+  readonly pivot: number;
 }
 
 /** Keeps the kernel matrix positive definite when measurements are exact. */
@@ -31,35 +39,38 @@ export const jitter = 1e-9;
 
 export class GaussianProcess {
   /** The two terms of the marginal likelihood. */
-  readonly logDeterminant: number = 0;
+  readonly logDeterminant: number;
   readonly misfit: number;
   readonly #axes: readonly Axis[];
-  readonly #positions: Position[] = [];
-  /** The rows of the Cholesky factor. */
-  readonly #factor: number[][] = [];
+  readonly #factor: readonly Row[];
   readonly #trend: number;
-  readonly #residuals: readonly number[];
+  readonly #residuals: Float64Array;
 
-  constructor(axes: readonly Axis[], measurements: readonly Measurement[]) {
-    this.#axes = axes;
-    for (const { position, noise } of measurements) {
-      const row = this.#loadingsAt(position);
-      const pivot = Math.max(0, 1 - dot(row, row)) + noise + jitter;
-      row.push(Math.sqrt(pivot));
-      this.#factor.push(row);
-      this.#positions.push(position);
-      this.logDeterminant += Math.log(pivot);
+  static *of(axes: readonly Axis[], measurements: readonly Measurement[]): Generator<void, GaussianProcess> {
+    const factor: Row[] = [];
+    for (const { position, value, noise } of measurements) {
+      if (factor.length % 16 === 15) yield;
+      const loadings = loadingsAt(axes, factor, position);
+      const pivot = Math.sqrt(Math.max(0, 1 - dot(loadings, loadings)) + noise + jitter);
+      factor.push({ position, value, loadings, pivot });
     }
+    return new GaussianProcess(axes, factor);
+  }
+
+  private constructor(axes: readonly Axis[], factor: readonly Row[]) {
+    this.#axes = axes;
+    this.#factor = factor;
     // Generalized least squares, so that a cluster of measurements counts about once.
-    const values = this.#whiten(measurements.map(({ value }) => value));
-    const ones = this.#whiten(measurements.map(() => 1));
-    this.#trend = measurements.length === 0 ? 0 : dot(ones, values) / dot(ones, ones);
-    this.#residuals = values.map((value, index) => value - this.#trend * (ones[index] as number));
+    const values = whiten(factor, ({ value }) => value);
+    const ones = whiten(factor, () => 1);
+    this.#trend = factor.length === 0 ? 0 : dot(ones, values) / dot(ones, ones);
+    this.#residuals = whiten(factor, ({ value }) => value - this.#trend);
+    this.logDeterminant = factor.reduce((total, { pivot }) => total + 2 * Math.log(pivot), 0);
     this.misfit = dot(this.#residuals, this.#residuals);
   }
 
   predict(position: Position): Prediction {
-    const loadings = this.#loadingsAt(position);
+    const loadings = loadingsAt(this.#axes, this.#factor, position);
     return {
       position,
       mean: this.#trend + dot(loadings, this.#residuals),
@@ -69,28 +80,27 @@ export class GaussianProcess {
   }
 
   covariance(a: Prediction, b: Prediction): number {
-    return this.#correlation(a.position, b.position) - dot(a.loadings, b.loadings);
+    return correlation(this.#axes, a.position, b.position) - dot(a.loadings, b.loadings);
   }
+}
 
-  #correlation(a: Position, b: Position): number {
-    const scaled = Math.sqrt(5) * distance(this.#axes, a, b);
-    return (1 + scaled + (scaled * scaled) / 3) * Math.exp(-scaled);
-  }
+function correlation(axes: readonly Axis[], a: Position, b: Position): number {
+  const scaled = Math.sqrt(5) * distance(axes, a, b);
+  return (1 + scaled + (scaled * scaled) / 3) * Math.exp(-scaled);
+}
 
-  #loadingsAt(position: Position): number[] {
-    const correlations: number[] = [];
-    for (const other of this.#positions) correlations.push(this.#correlation(position, other));
-    return this.#whiten(correlations);
-  }
+function loadingsAt(axes: readonly Axis[], factor: readonly Row[], position: Position): Float64Array {
+  return whiten(factor, (row) => correlation(axes, position, row.position));
+}
 
-  /** Forward substitution, in place. */
-  #whiten(vector: number[]): number[] {
-    for (let index = 0; index < vector.length; index++) {
-      const row = this.#factor[index] as number[];
-      vector[index] = ((vector[index] as number) - dot(row, vector, index)) / (row[index] as number);
-    }
-    return vector;
+/** Solves the triangular system by forward substitution. */
+function whiten(factor: readonly Row[], rightSide: (row: Row) => number): Float64Array {
+  const solution = new Float64Array(factor.length);
+  for (let index = 0; index < factor.length; index++) {
+    const row = factor[index] as Row;
+    solution[index] = (rightSide(row) - dot(row.loadings, solution)) / row.pivot;
   }
+  return solution;
 }
 
 /** The Euclidean distance in length scales. Any two choices are as far apart as the ends of a range. */
@@ -105,8 +115,9 @@ export function distance(axes: readonly Axis[], a: Position, b: Position): numbe
   return Math.sqrt(squares);
 }
 
-function dot(a: readonly number[], b: readonly number[], count: number = a.length): number {
+/** `b` may be longer than `a`. */
+function dot(a: Float64Array, b: Float64Array): number {
   let total = 0;
-  for (let index = 0; index < count; index++) total += (a[index] as number) * (b[index] as number);
+  for (let index = 0; index < a.length; index++) total += (a[index] as number) * (b[index] as number);
   return total;
 }

@@ -26,8 +26,13 @@ export function* pool(axes: readonly Axis[], sites: readonly Site[]): Generator<
       other.centre = centre;
     }
   }
-  const clusters = [...Map.groupBy(others, ({ centre }) => centre).values()];
-  return [...kept, ...clusters.map((cluster) => cluster.map(({ site }) => site)).map((all) => merge(axes, all))];
+  const pooled = [...kept];
+  for (const cluster of Map.groupBy(others, ({ centre }) => centre).values()) {
+    yield;
+    const members = cluster.map(({ site }) => site);
+    pooled.push(merge(axes, members));
+  }
+  return pooled;
 }
 
 function merge(axes: readonly Axis[], cluster: readonly Site[]): Site {

@@ -55,7 +55,7 @@ export function* regress(axes: readonly Axis[], sites: readonly Site[]): Generat
     ...(axes.length > 1 ? axes.map((_, axis) => along((_, index) => index === axis)) : []),
   ];
   let offsets = along(() => false);
-  let best = evaluate(axes, sample, offsets);
+  let best = yield* evaluate(axes, sample, offsets);
   for (const step of steps)
     for (const direction of directions)
       for (const signed of [step, -step]) {
@@ -63,7 +63,7 @@ export function* regress(axes: readonly Axis[], sites: readonly Site[]): Generat
         for (; moves < mostMoves; moves++) {
           yield;
           const moved = offsets.map((offset, index) => offset + signed * (direction[index] as number));
-          const next = evaluate(axes, sample, moved);
+          const next = yield* evaluate(axes, sample, moved);
           if (next.deviance >= best.deviance) break;
           offsets = moved;
           best = next;
@@ -86,11 +86,11 @@ export function sampleOf(sites: readonly Site[]): Sample {
 }
 
 /** The offsets are logarithms of factors on the first guesses. The deviance is −2 log of the posterior density. */
-function evaluate(
+function* evaluate(
   guesses: readonly Axis[],
   { sites, between, within, repeats }: Sample,
   [noiseOffset = 0, ...offsets]: readonly number[],
-): Regression & { readonly deviance: number } {
+): Generator<void, Regression & { readonly deviance: number }> {
   const axes = guesses.map(({ isChoice, length }, index) => ({
     isChoice,
     length: length * Math.exp(offsets[index] as number),
@@ -109,7 +109,7 @@ function evaluate(
       noise: (noise * Math.max(1, excess)) / site.weight + (site.isBorrowed ? borrowedNoise : 0),
     };
   });
-  const process = new GaussianProcess(axes, measurements);
+  const process = yield* GaussianProcess.of(axes, measurements);
   const freedom = isNoisy ? repeats : 0;
   const count = sites.length + freedom + priorWeight;
   const amplitude = (process.misfit + (freedom * within) / noise + priorWeight * 2 * between) / count;
