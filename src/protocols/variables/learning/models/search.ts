@@ -10,6 +10,7 @@
 
 import { sum } from '../../../../base/collections/weighted.ts';
 import { seededRng } from '../../../../base/runtime/clock.ts';
+import type { Sliced } from '../../../../base/runtime/slices.ts';
 import type { Point } from '../evidence.ts';
 import { keyOf } from './moments.ts';
 import { mostOverdue } from './overdue.ts';
@@ -92,7 +93,7 @@ export class Search {
   }
 
   /** Prepares draws from `space`. `tried` has the best points first. Each unit of `effort` costs eight predictions. */
-  *prepare(space: Space, tried: readonly Point[], effort: number, random: () => number): Generator<void, Draw> {
+  *prepare(space: Space, tried: readonly Point[], effort: number, random: () => number): Sliced<Draw> {
     const points = [...tried, ...this.#waiting.map(({ point }) => point)].filter((point) => space.allows(point));
     const known = yield* this.#leading(space, points.slice(0, 2 * effort));
     yield;
@@ -167,7 +168,7 @@ export class Search {
     return prediction.mean + Math.sqrt(amplitude) * (width * Math.sqrt(variance) - margin);
   }
 
-  *#leading(space: Space, points: Iterable<Point>): Generator<void, Candidate[]> {
+  *#leading(space: Space, points: Iterable<Point>): Sliced<Candidate[]> {
     const candidates: Candidate[] = [];
     for (const point of points) {
       if (candidates.length % 8 === 0) yield;

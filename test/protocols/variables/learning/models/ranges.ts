@@ -1,6 +1,6 @@
 /** Fits the model of numbers and joint settings to given cells, or runs it against a simulated objective. */
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
-import { atOnce } from '../../../../../src/base/runtime/slices.ts';
+import { atOnce, type Sliced } from '../../../../../src/base/runtime/slices.ts';
 import type {
   Cell,
   Dimension,
@@ -43,7 +43,7 @@ export function cellOf(point: Point, outcomes: readonly Outcome[], round = 0): C
 }
 
 export const modelOf = (problem: Problem, cells: readonly Cell[], context = ''): Model =>
-  atOnce(fitModel(problem, cells, context));
+  atOnce(fitModel(problem, cells, context) as Sliced<Model>);
 
 /** Fits once in each round. Returns the final best point, and the point of every trial. */
 export function study(problem: Problem, { seed, rounds, inFlight = 1, score }: Study): { best: Point; tried: Point[] } {
