@@ -27,6 +27,10 @@ export interface TrialLogTools extends SharedFoldTools, StorageTools {
 /** A variable's entries in the feeds that were on disk at the start. */
 export type FormerEntries = Readonly<Record<'segments' | 'bases', Value[]>>;
 
+const outdated =
+  'This node can neither read nor save the sums, because a later release has stored them. ' +
+  "Upgrade this node, or delete the variable's entries from the map 'quorate/sums'.";
+
 export class TrialLog {
   /** Rises with every change, except when this node issues a trial. */
   revision = 0;
@@ -40,6 +44,7 @@ export class TrialLog {
   readonly #prefix: string;
   readonly #baseKey: string;
   readonly #isDue: (stamp: number) => boolean;
+  readonly #reportOutdated: () => void;
   readonly #listeners = new Set<() => void>();
 
   constructor(variable: string, tools: TrialLogTools, former?: FormerEntries) {
@@ -49,6 +54,7 @@ export class TrialLog {
     this.#prefix = `${keyPart(variable)}/`;
     this.#baseKey = `${this.#prefix}base`;
     this.#isDue = (stamp) => hlc.observe(stamp);
+    this.#reportOutdated = () => tools.onError(new Error(outdated), `storing the trials of variable '${variable}'`);
     this.#copy = new BaseCopy(variable, tools, (base) => this.#takeBase(base));
     this.relay = new SegmentRelay(tools, {
       variable,
@@ -144,7 +150,9 @@ export class TrialLog {
   }
 
   #takeBase(base: Value): void {
+    const wasOutdated = this.#ledger.isOutdated;
     this.#ledger.takeBase(base, this.#isDue);
+    if (this.#ledger.isOutdated && !wasOutdated) this.#reportOutdated();
     this.#imported.forget(this.since);
     this.relay.publishSoon();
     this.#notify();
