@@ -51,6 +51,16 @@ describe('a ticket', () => {
     expect(model.explain().learnt?.trials).toBe(2);
   });
 
+  it('of a new choice counts although a node with the previous definition has rated it', async () => {
+    await using sim = await simulateTwo();
+    const old = define(sim.nodes[0]);
+    const next = sim.nodes[1].variables.choice<string>('model', { ...terms, choices: ['small', 'new'], version: 2 });
+    await old.rate((await next.trial({ among: ['new'] })).id, 1);
+    await sim.advance(2_000);
+    expect(standingOf(next, 'new')).toMatchObject({ trials: 1, pending: 0 });
+    expect(old.explain().source).toBe('default');
+  });
+
   it("cannot undo an operator's choice, and neither can a report that was on its way", async () => {
     await using sim = await simulateTwo();
     const model = define(sim.nodes[0]);

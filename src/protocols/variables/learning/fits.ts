@@ -47,7 +47,7 @@ const burstMs = 100;
 const leastCostMs = 1;
 const maxAgeMs = 1_000;
 const maxGrowth = 1 / 16;
-/** The first steps run at once, and a fit of few cells is one step. So `value` follows early reports synchronously. */
+/** The first steps run at once, and a short fit is one step. So `value` follows early reports synchronously. */
 const firstSteps = 4;
 const fewCells = 16;
 
@@ -121,7 +121,8 @@ export class Fits {
     const cells = this.#evidence.cells();
     const revision = this.#evidence.revision();
     const fitting = fitModel(this.problem, cells, context) as Sliced<Model>;
-    const model = cells.length <= fewCells ? atOnce(fitting) : yield* fitting;
+    const isShort = cells.length <= fewCells && this.problem.dimensions.length === 1;
+    const model = isShort ? atOnce(fitting) : yield* fitting;
     const ended = cells.filter(({ rated, failed }) => rated + failed > 0);
     let standings: readonly Standing[] | undefined;
     slot.fitted = {
