@@ -175,6 +175,15 @@ async def main(mesh: quorate.Mesh) -> None:
     heat = mesh.variables.float("heat", min=0, max=2, default=1, learn=True)
     await heat.report(0.5, value=await heat.suggest())
     await heat.set("hot")  # wrong
+    trial = await heat.trial(context="de")
+    await heat.rate(trial.id, "failed")
+    await heat.rate(trial.id, "good")  # wrong
+    len(trial.value)  # wrong
+    mesh.variables.float("rate", min=0.1, max=1, default=1, scale="log", learn={"goal": "lowest"})
+    mesh.variables.boolean("cache", learn={"goal": "least"})  # wrong
+    mesh.variables.joint("all", settings={"a": {"choices": ["x"], "default": "x"}, "b": {"default": True}})
+    mesh.variables.joint("all", settings={"a": {"min": 0, "max": 1, "default": 0.5}})
+    mesh.variables.joint("all", settings={"a": {"min": 0, "default": 0.5}})  # wrong
     mesh.variables.integer("size", min=0, max=9, default=1, lern=True)  # wrong
     await mesh.access.grant("ada", agents=["a", {"prefix": "b/", "can": ["call"]}], limits={"open_work": 1})
     await mesh.access.grant("ada", maps=[{"name": "a", "can": ["call"]}])  # wrong

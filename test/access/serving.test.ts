@@ -67,6 +67,8 @@ it('coordinates only within its grant, and as its own run', async () => {
     { type: 'lock', name: 'queue', options: { scope: 'home' } },
     ...['lock', 'semaphore'].map((type) => ({ type, name: 'gpu', options: {} })),
     ...['get', 'suggest', 'report'].map((type) => ({ type, name: 'heat', score: 1 })),
+    { type: 'trial', name: 'heat', options: {} },
+    { type: 'rate', name: 'heat', ticket: 'any', score: 1 },
   ];
   const errorOf = async (call: object) => {
     await worker.send({ type: 'turn', id, calls: [{ ...call, call: 0 }] });

@@ -33,6 +33,7 @@ from .errors import (
 )
 from .handles import Action, Query, StreamingQuery
 from .homes import Home, Homes
+from .learning import Learnt, RatingResult, TrafficPeriod, Trial, ValueStanding
 from .locks import Lock
 from .maps import Change, Entry, Map
 from .mesh import Mesh, connect
@@ -123,6 +124,7 @@ __all__ = [
     "Homes",
     "InvalidArgumentError",
     "KeyedAgent",
+    "Learnt",
     "LimitExceededError",
     "Limits",
     "Lock",
@@ -146,6 +148,7 @@ __all__ = [
     "QuorateError",
     "RateLimit",
     "RateLimitedError",
+    "RatingResult",
     "Recipient",
     "RejectedError",
     "RemoteError",
@@ -172,12 +175,15 @@ __all__ = [
     "TaskStatus",
     "Tick",
     "TimedOutError",
+    "TrafficPeriod",
+    "Trial",
     "TypedQueue",
     "Unanswered",
     "UnawardedLot",
     "UnknownOutcomeError",
     "UnsupportedValueError",
     "Usage",
+    "ValueStanding",
     "Variable",
     "VariableInfo",
     "Variables",

@@ -37,7 +37,7 @@ class Permissions(TypedDict, total=False):
     streams: Permitted[DataVerb]
     maps: Permitted[DataVerb]
     counters: Permitted[DataVerb]
-    variables: Permitted[Literal["report", DataVerb]]
+    variables: Permitted[Literal["try", "rate", "report", DataVerb]]
     documents: Permitted[DataVerb]
     locks: Permitted[Literal["hold", "read", "manage"]]
     rate_limits: Permitted[Literal["use", "read", "manage"]]

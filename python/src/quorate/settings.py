@@ -1,15 +1,17 @@
 """Variables and rate limits, which the whole mesh shares."""
 
 import builtins
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Any, Generic, Literal, TypedDict, TypeVar, Unpack
+from typing import Any, Generic, Literal, NotRequired, TypedDict, TypeVar, Unpack
 
 from ._declarations import Declaration, Declarations
 from ._fields import Duration, T, given, milliseconds, typed
 from ._records import fields_of, names_in, record
 from ._requests import Requests
+from .learning import Among, LearnOptions, Rating, RatingResult, Trial, learnt_of, trial_of
+from .learning import Learnt as Learnt
 
 Choice = TypeVar("Choice", bound=str)
 
@@ -17,12 +19,13 @@ Choice = TypeVar("Choice", bound=str)
 class VariableTerms(TypedDict, total=False):
     """How the value comes about.
 
-    With `learn`, it is the best one of the latest 512 trials. With `sync="strong"`, the validators store one value.
-    Both survive any restart. Otherwise `resolve` combines what is set through each live node. If several nodes have
-    the variable, raise `version` with each change of the definition.
+    With `learn`, it is the value that has done best in trials. `learn=True` takes scores from 0 to 1, and
+    `learn={"goal": "lowest"}` any numbers. With `sync="strong"`, the validators store one value. Both survive any
+    restart. Otherwise `resolve` combines what is set through each live node. If several nodes have the variable, raise
+    `version` with each change of the definition.
     """
 
-    learn: bool
+    learn: bool | LearnOptions
     sync: Literal["eventual", "strong"]
     resolve: Literal["weightedAverageByPerformance", "lastWriter", "max", "min", "median", "trimmedMean", "majority"]
     scope: Literal["cluster", "zone", "node"]
@@ -32,9 +35,10 @@ class VariableTerms(TypedDict, total=False):
 
 
 class NumberTerms(VariableTerms, total=False):
-    """`out_of_range` defaults to "clamp"."""
+    """`out_of_range` defaults to "clamp". With `learn`, `scale="log"` searches each order of magnitude equally."""
 
     step: float
+    scale: Literal["linear", "log"]
     unit: str
     out_of_range: Literal["clamp", "reject", "wrap"]
 
@@ -46,13 +50,36 @@ class ChoiceTerms(VariableTerms, total=False):
     cooldown: Duration
 
 
-@dataclass(frozen=True)
-class Learnt:
-    """The score that the value is expected to get, and how many trials of how many agents say so."""
+class JointTerms(TypedDict, total=False):
+    """A joint variable always learns, by default from scores of 0 to 1."""
 
-    score: float
-    trials: int
-    agents: int
+    learn: Literal[True] | LearnOptions
+    version: int
+    description: str
+
+
+class NumberSetting(TypedDict):
+    """A number in a joint variable. For whole numbers, give a `step` of 1."""
+
+    min: float
+    max: float
+    default: float
+    step: NotRequired[float]
+    scale: NotRequired[Literal["linear", "log"]]
+    unit: NotRequired[str]
+
+
+class ChoiceSetting(TypedDict):
+    """A choice in a joint variable."""
+
+    choices: Sequence[str]
+    default: str
+
+
+class BooleanSetting(TypedDict):
+    """A switch in a joint variable."""
+
+    default: bool
 
 
 @dataclass(frozen=True)
@@ -61,7 +88,7 @@ class Explanation(Generic[T]):
 
     value: T
     source: Literal["default", "contributions", "agreed"]
-    learnt: Learnt | None
+    learnt: Learnt[T] | None
     agreed_version: int
     summary: str
 
@@ -86,15 +113,16 @@ class Variable(Generic[T]):
         self._of = of
         self._declaration = declaration
 
-    async def get(self) -> T:
-        """Return the present value."""
-        return typed((await self._ask("variables/get"))["variable"].get("value"), self._of)
+    async def get(self, *, context: str | None = None) -> T:
+        """Return the present value. A variable that learns has a best value for each `context`."""
+        return typed((await self._ask("variables/get", **given(context=context)))["variable"].get("value"), self._of)
 
-    async def explain(self) -> Explanation[T]:
+    async def explain(self, *, context: str | None = None) -> Explanation[T]:
         """Return the value with its reasons."""
-        reply = await self._ask("variables/get")
+        reply = await self._ask("variables/get", **given(context=context))
         why, agreed = reply["explanation"], reply["variable"].get("agreed") or {"version": 0}
-        value, learnt = typed(why.get("value"), self._of), record(Learnt, why.get("learnt"))
+        value = typed(why.get("value"), self._of)
+        learnt = learnt_of(why["learnt"], self._of) if why.get("learnt") else None
         return Explanation(value, why["source"], learnt, agreed["version"], why["summary"])
 
     async def set(self, value: T, *, weight: float | None = None, if_version: int | None = None) -> None:
@@ -109,13 +137,42 @@ class Variable(Generic[T]):
         """Remove the contribution of this connection's node."""
         await self._ask("variables/withdraw", in_turn=True)
 
+    async def trial(
+        self,
+        *,
+        context: str | None = None,
+        among: Among | None = None,
+        user: str | None = None,
+        subject: str | None = None,
+    ) -> Trial[T]:
+        """Return a value to try, with its ticket. The likelier a value is the best, the more often it is tried.
+
+        `context` names a situation that may have its own best value, such as a language. `among` limits the choices.
+        A `user` keeps one choice until that is clearly worse than another. `subject` names another client that may
+        rate the trial, and needs `manage`.
+        """
+        options = given(context=context, among=among, user=user, subject=subject)
+        return trial_of(await self._ask("variables/trial", **options), self._of)
+
+    async def rate(self, id: str, rating: Rating, *, subject: str | None = None) -> RatingResult:
+        """Rate the trial with this ticket. To correct a rating, rate the trial again.
+
+        If a user has sent the ticket, pass that `subject`, which needs `manage`. Unless the ticket was issued for that
+        subject, this raises `NotPermittedError`.
+        """
+        if self._declaration:
+            await self._declaration.accepted()
+        fields = {"name": self.name, "id": id, "score": rating, **given(subject=subject)}
+        # The ratings of one trial take turns, so that a correction never overtakes what it corrects.
+        return record(RatingResult, await self._requests.ask("variables/rate", fields, lane=("trial", str(id))))
+
     async def suggest(self) -> T:
-        """Return a value worth trying, for a variable that learns: mostly near the best one, and sometimes another."""
+        """Like `trial`, but without a ticket. Pass the value to `report`."""
         return typed((await self._ask("variables/suggest")).get("value"), self._of)
 
-    async def report(self, score: float, *, value: T, key: str | None = None) -> None:
-        """Report a trial of `value`, with a score from 0 to 1. A `key` counts once."""
-        await self._ask("variables/report", value=value, **given(score=score, key=key))
+    async def report(self, score: float, *, value: T, key: str | None = None, context: str | None = None) -> None:
+        """Report the score of a `value` that was tried without a ticket. A `key` counts once."""
+        await self._ask("variables/report", value=value, **given(score=score, key=key, context=context))
 
     async def watch(self) -> AsyncGenerator[T, None]:
         """Yield the value, and each change."""
@@ -172,11 +229,22 @@ class Variables:
         options = fields_of("choice", terms, ChoiceTerms) | {"choices": names_in("choices", choices)}
         return self._define(name, "choice", type(default), default=default, **options)
 
+    def joint(
+        self,
+        name: str,
+        of: type[T] | None = None,
+        *,
+        settings: Mapping[str, NumberSetting | ChoiceSetting | BooleanSetting],
+        **terms: Unpack[JointTerms],
+    ) -> Variable[T]:
+        """Define settings that are learnt together. The value is a dict, or the dataclass or model `of`."""
+        return self._define(name, "joint", of, settings=settings, **fields_of("joint", terms, JointTerms))
+
     async def list(self) -> builtins.list[VariableInfo]:
         """Return the variables of all running nodes, by name."""
         return record(list[VariableInfo], await self._requests.ask("variables/list", {}))
 
-    def _define(self, name: str, kind: str, of: type[T], /, **options: object) -> Variable[T]:
+    def _define(self, name: str, kind: str, of: type[T] | None, /, **options: object) -> Variable[T]:
         terms = {"type": kind, "options": options}
         return Variable(self._requests, name, of, self._declarations.declare("variables/define", {"name": name}, terms))
 

@@ -18,11 +18,23 @@ from .barriers import BarrierStatus, BarrierTerms, Passage
 from .breakers import BreakerStatus, BreakerTerms
 from .handles import P, R
 from .homes import Home
+from .learning import Among, Rating, RatingResult, Trial
 from .maps import Change, Entry
 from .rounds import RoundStatus, RoundSummary
 from .runs import Input, RunState, RunStatus, Wait
 from .schedules import ScheduleStatus, ScheduleTerms
-from .settings import Choice, ChoiceTerms, Explanation, NumberTerms, VariableInfo, VariableTerms
+from .settings import (
+    BooleanSetting,
+    Choice,
+    ChoiceSetting,
+    ChoiceTerms,
+    Explanation,
+    JointTerms,
+    NumberSetting,
+    NumberTerms,
+    VariableInfo,
+    VariableTerms,
+)
 from .streams import StreamEntry, StreamInfo
 from .tasks import TaskStatus
 from .votes import Ballot, Decision, Participant, Proposal, Subject, VoteTerms
@@ -358,13 +370,22 @@ class TypedQueue(Queue[T], Generic[Input, T]):
 
 class Variable(Generic[T]):
     name: str
-    def get(self) -> T: ...
-    def explain(self) -> Explanation[T]: ...
+    def get(self, *, context: str | None = None) -> T: ...
+    def explain(self, *, context: str | None = None) -> Explanation[T]: ...
     def set(self, value: T, *, weight: float | None = None, if_version: int | None = None) -> None: ...
     def coordinate(self, value: T, *, if_version: int | None = None) -> None: ...
     def withdraw(self) -> None: ...
+    def trial(
+        self,
+        *,
+        context: str | None = None,
+        among: Among | None = None,
+        user: str | None = None,
+        subject: str | None = None,
+    ) -> Trial[T]: ...
+    def rate(self, id: str, rating: Rating, *, subject: str | None = None) -> RatingResult: ...
     def suggest(self) -> T: ...
-    def report(self, score: float, *, value: T, key: str | None = None) -> None: ...
+    def report(self, score: float, *, value: T, key: str | None = None, context: str | None = None) -> None: ...
     def watch(self) -> Generator[T]: ...
 
 class Variables:
@@ -384,6 +405,14 @@ class Variables:
     def choice(
         self, name: str, *, choices: Sequence[Choice], default: Choice, **terms: Unpack[ChoiceTerms]
     ) -> Variable[Choice]: ...
+    def joint(
+        self,
+        name: str,
+        of: type[T] | None = None,
+        *,
+        settings: Mapping[str, NumberSetting | ChoiceSetting | BooleanSetting],
+        **terms: Unpack[JointTerms],
+    ) -> Variable[T]: ...
     def list(self) -> builtins.list[VariableInfo]: ...
 
 class Workflows:

@@ -15,7 +15,7 @@ export type Withdrawable = <T>(call: number, wait: Promise<T>) => Promise<T | un
 /** A vote or auction without an id gets one that belongs to its run, and so needs no grant. */
 function needsOf(made: MeshCall, run: string): readonly Need[] {
   // The flow refuses the scope unless the run's id names a home.
-  const isInHome = 'options' in made && (made.options.scope === 'home' || made.options.scope === 'zone');
+  const isInHome = 'options' in made && 'scope' in made.options && ['home', 'zone'].includes(made.options.scope);
   const prefix = isInHome ? `zone/${run.split('/')[1]}/` : '';
   switch (made.type) {
     case 'find':
@@ -34,8 +34,15 @@ function needsOf(made: MeshCall, run: string): readonly Need[] {
       return [{ verb: 'hold', resource: 'locks', name: prefix + made.name }];
     case 'release':
       return [];
-    default:
-      return [{ verb: made.type === 'report' ? 'report' : 'read', resource: 'variables', name: made.name }];
+    case 'get':
+    case 'suggest':
+      return [{ verb: 'read', resource: 'variables', name: made.name }];
+    case 'trial':
+      return [{ verb: made.options.subject === undefined ? 'try' : 'manage', resource: 'variables', name: made.name }];
+    case 'rate':
+      return [{ verb: made.subject === undefined ? 'rate' : 'manage', resource: 'variables', name: made.name }];
+    case 'report':
+      return [{ verb: 'report', resource: 'variables', name: made.name }];
   }
 }
 
@@ -77,11 +84,26 @@ export class MeshCalls {
       case 'release':
         return this.#release(made.lock);
       case 'get':
+        return flow.variable(made.name).get({ context: made.context });
+      case 'trial':
+        return flow
+          .variable(made.name)
+          .trial({ ...made.options, subject: made.options.subject ?? this.#confinedTo(client, made.name) });
+      case 'rate':
+        return flow
+          .variable(made.name)
+          .rate(made.ticket, made.score, { subject: made.subject ?? this.#confinedTo(client, made.name) });
       case 'suggest':
-        return flow.variable(made.name)[made.type]();
+        return flow.variable(made.name).suggest();
       case 'report':
-        return flow.variable<unknown>(made.name).report(made.score, { value: made.value });
+        return flow.variable<unknown>(made.name).report(made.score, { value: made.value, context: made.context });
     }
+  }
+
+  /** Without `manage`, a host has only the trials of the run's subject, or its own if the run has no subject. */
+  #confinedTo(client: Principal | undefined, variable: string): string | undefined {
+    if (client === undefined || client.may({ verb: 'manage', resource: 'variables', name: variable })) return undefined;
+    return this.#flow.subject ?? client.subject;
   }
 
   #keep(call: number, lock: RunLock | undefined): number | undefined {

@@ -52,8 +52,23 @@ const meshCall = v.variant('type', [
     options: v.object(unchecked('permits', 'count', 'wait', 'timeoutMs', 'scope')),
   }),
   v.object({ type: v.literal('release'), call, lock: call }),
-  v.object({ type: v.picklist(['get', 'suggest']), call, name: v.string() }),
-  v.object({ type: v.literal('report'), call, name: v.string(), score: v.any(), value }),
+  v.object({ type: v.literal('get'), call, name: v.string(), ...unchecked('context') }),
+  v.object({ type: v.literal('suggest'), call, name: v.string() }),
+  v.object({ type: v.literal('report'), call, name: v.string(), score: v.any(), value, ...unchecked('context') }),
+  v.object({
+    type: v.literal('trial'),
+    call,
+    name: v.string(),
+    options: v.object(unchecked('context', 'among', 'user', 'subject')),
+  }),
+  v.object({
+    type: v.literal('rate'),
+    call,
+    name: v.string(),
+    ticket: v.any(),
+    score: v.any(),
+    ...unchecked('subject'),
+  }),
 ]);
 export type MeshCall = v.InferOutput<typeof meshCall>;
 

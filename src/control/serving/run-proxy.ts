@@ -83,6 +83,7 @@ class RunProxy {
       inStep: true,
       takesMessages: true,
       takesRounds: true,
+      takesTrials: true,
     };
     const scope = target.scope?.();
     this.#id = worker.begin(target.of, start, {

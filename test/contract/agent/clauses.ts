@@ -7,6 +7,7 @@ import { invitations } from './clauses/invitations.ts';
 import { messages } from './clauses/messages.ts';
 import { rounds } from './clauses/rounds.ts';
 import { search } from './clauses/search.ts';
+import { trials } from './clauses/trials.ts';
 import { turns } from './clauses/turns.ts';
 import type { Clauses } from './scene.ts';
 
@@ -20,4 +21,5 @@ export const clauses: Clauses = {
   ...deletion,
   ...messages,
   ...rounds,
+  ...trials,
 };

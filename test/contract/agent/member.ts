@@ -52,6 +52,10 @@ export type Move =
   /** Results in the value of each participant that has answered, and the state of each other. */
   | readonly ['ask', answers: Answers, terms?: Asking]
   | readonly ['find', team: string, terms?: Terms]
+  /** Results in the ticket and the value of a trial of the variable `model`. */
+  | readonly ['trial', among: readonly string[]]
+  /** Results in whether the rating has counted. */
+  | readonly ['rate', ticket: string, rating: number | 'failed']
   | readonly ['total']
   | Change;
 
@@ -155,6 +159,10 @@ async function make(player: Player, move: Move): Promise<unknown> {
       return ask(flow, move[1], move[2]);
     case 'find':
       return (await flow.find({ custom: { team: move[1] } }, move[2])).map(({ id }) => id);
+    case 'trial':
+      return flow.variable('model').trial({ among: move[1] });
+    case 'rate':
+      return (await flow.variable('model').rate(move[1], move[2])).counted;
     case 'total':
       return player.state?.total;
     default:
@@ -231,6 +239,9 @@ export const member = (name: string, options: Omit<HostOptions, 'replace'> & { r
   });
 
 export type Member = ReturnType<typeof member>;
+
+export const defineVariable = ({ variables }: Mesh): Disposable =>
+  variables.choice('model', { choices: ['small', 'large'], default: 'small', learn: true });
 
 /** The hosts of the kind define `chore`. Another node defines `errand`. */
 export const defineWorkflow = ({ workflows, agents }: Mesh, name: 'chore' | 'errand'): AsyncDisposable =>

@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { createMesh, type Logger, type Mesh } from '../../../src/index.ts';
 import { type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
 import type { KindOptions, Setting } from './differences.ts';
-import { defineWorkflow, type Member, member } from './member.ts';
+import { defineVariable, defineWorkflow, type Member, member } from './member.ts';
 import { eventually, type Stage } from './scene.ts';
 
 /** A running mesh in which the kind has its hosts. */
@@ -20,6 +20,7 @@ export type Placement = (logger: Logger, seed: number) => Promise<Venue>;
 export const idleMs = 200;
 
 function host(mesh: Mesh, kind: Member): readonly AsyncDisposable[] {
+  defineVariable(mesh);
   return [mesh.agents.host(kind), defineWorkflow(mesh, 'chore')];
 }
 

@@ -9,7 +9,7 @@ import { serveClients } from '../../../src/http.ts';
 import type { AccessGrant } from '../../../src/index.ts';
 import { type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
 import type { KindOptions } from './differences.ts';
-import { defineWorkflow, member } from './member.ts';
+import { defineVariable, defineWorkflow, member } from './member.ts';
 import { idleMs, type Placement } from './placements.ts';
 
 const folder = join(import.meta.dirname, '../../../python');
@@ -28,6 +28,7 @@ const grant: AccessGrant = {
   barriers: everything,
   votes: everything,
   auctions: everything,
+  variables: [{ name: 'model', can: ['try', 'rate'] }],
 };
 
 async function startHost(url: string, token: string, options: KindOptions): Promise<ChildProcess> {
@@ -54,6 +55,7 @@ const hostedByPython =
     const sim = await simulateMesh({ nodes: [{ logger }, { ...node, logger }], validators: 1, realTime: true, seed });
     const [caller, serving] = sim.nodes;
     defineWorkflow(caller, 'errand');
+    defineVariable(serving);
     const server = createServer();
     serveClients(serving, { server });
     await once(server.listen(0, '127.0.0.1'), 'listening');

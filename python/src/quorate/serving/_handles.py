@@ -3,9 +3,11 @@
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import Generic
+from typing import Any, Generic
 
 from .._fields import Duration, T, given, milliseconds, typed
+from .._records import record
+from ..learning import Among, Rating, RatingResult, Trial, trial_of
 from ._run import Run
 
 
@@ -36,14 +38,43 @@ class FlowVariable(Generic[T]):
         self._run = run
         self._of = of
 
-    async def get(self) -> T:
+    async def get(self, *, context: str | None = None) -> T:
         """Return the value. For a variable that learns, that is the best one so far."""
-        return typed(await self._run.call("get", name=self.name)[1], self._of)
+        return typed(await self._run.call("get", name=self.name, **self._in(context))[1], self._of)
+
+    async def trial(
+        self,
+        *,
+        context: str | None = None,
+        among: Among | None = None,
+        user: str | None = None,
+        subject: str | None = None,
+    ) -> Trial[T]:
+        """Return a value to try, with its ticket. The options are those of `Variable.trial`."""
+        self._run.require_of_node("takesTrials", "a trial")
+        options = given(context=context, among=among, user=user, subject=subject)
+        return trial_of(await self._run.call("trial", name=self.name, options=options)[1], self._of)
+
+    async def rate(self, id: str, rating: Rating, *, subject: str | None = None) -> RatingResult:
+        """Rate a trial of this variable, whichever run has made it. The latest rating counts.
+
+        With `subject`, the ticket must have been issued for that client. A host without `manage` on the variable cannot
+        name a subject, and rates only the trials of the run's subject, or its own if the run has none.
+        """
+        self._run.require_of_node("takesTrials", "a rating")
+        _, reply = self._run.call("rate", name=self.name, ticket=id, score=rating, **given(subject=subject))
+        return record(RatingResult, await reply)
 
     async def suggest(self) -> T:
-        """Return a value worth trying."""
+        """Like `trial`, but without a ticket. Pass the value to `report`."""
         return typed(await self._run.call("suggest", name=self.name)[1], self._of)
 
-    async def report(self, score: float, *, value: T) -> None:
-        """Add a trial of this agent or run, with a score from 0 to 1. It counts once."""
-        await self._run.call("report", name=self.name, score=score, value=value)[1]
+    async def report(self, score: float, *, value: T, context: str | None = None) -> None:
+        """Report the score of a `value` that was tried without a ticket. It counts once."""
+        await self._run.call("report", name=self.name, score=score, value=value, **self._in(context))[1]
+
+    def _in(self, context: str | None) -> dict[str, Any]:
+        """A node of an earlier release would ignore a context."""
+        if context is not None:
+            self._run.require_of_node("takesTrials", "a variable's context")
+        return given(context=context)

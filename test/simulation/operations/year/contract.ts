@@ -1,7 +1,7 @@
 /** The agent contract as a workload: its clauses run in the root, in zones and spread, and an event is their interlude. */
 import { clauses } from '../../../contract/agent/clauses.ts';
 import { differenceOf, type KindOptions } from '../../../contract/agent/differences.ts';
-import { defineWorkflow, member } from '../../../contract/agent/member.ts';
+import { defineVariable, defineWorkflow, member } from '../../../contract/agent/member.ts';
 import { Scene, type Stage } from '../../../contract/agent/scene.ts';
 import { lasting, patienceMs } from '../calm.ts';
 import type { Deployment } from '../deployment.ts';
@@ -49,6 +49,7 @@ export class Contract implements Workload {
     if (belongs?.mode !== 'hybrid') mesh.agents.host(kindOf('spread'));
     if (belongs === undefined) defineWorkflow(mesh, 'errand');
     defineWorkflow(mesh, 'chore');
+    defineVariable(mesh);
   }
 
   /** Begins scenes. Half of them start at once, and wait in their interlude. The others run into the event. */

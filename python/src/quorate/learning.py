@@ -1,0 +1,120 @@
+"""The trials of variables that learn, and what those variables know."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Generic, Literal, NotRequired, TypeAlias, TypedDict
+
+from ._fields import T, moment, typed
+
+Rating: TypeAlias = float | Literal["failed"]
+"""A score from 0 (worst) to 1 (best), or with a goal any number. "failed" counts as a bad score."""
+
+Among: TypeAlias = Sequence[str | bool] | Mapping[str, Sequence[str | bool]]
+"""Some of a variable's choices. If several settings of a joint variable have choices, list them by setting."""
+
+
+class LearnOptions(TypedDict):
+    """What a variable learns, if its scores are not from 0 to 1. `unit` is that of the scores."""
+
+    goal: Literal["highest", "lowest"]
+    unit: NotRequired[str]
+
+
+@dataclass(frozen=True)
+class Trial(Generic[T]):
+    """A value to try. `id` is the ticket for `rate`, and the trial is pending until then."""
+
+    id: str
+    value: T
+
+
+@dataclass(frozen=True)
+class RatingResult:
+    """Whether a rating has counted.
+
+    If not, the trial was issued before the latest `coordinate`, or the variable no longer allows its value.
+    """
+
+    counted: bool
+    reason: Literal["overruled", "removed"] | None = None
+
+
+@dataclass(frozen=True)
+class ValueStanding(Generic[T]):
+    """What is known of one value.
+
+    `mean` is its expected score, and `interval` the 95% credible interval of that. Both are None without evidence.
+    `chance` is the probability that it is the best of the listed values.
+    """
+
+    value: T
+    trials: int
+    pending: int
+    failed: int
+    mean: float | None
+    interval: tuple[float, float] | None
+    chance: float
+
+
+@dataclass(frozen=True)
+class TrafficPeriod:
+    """How the trials of one period were divided. `shares` are in the order of `Learnt.choices`."""
+
+    since: datetime
+    until: datetime
+    trials: int
+    shares: tuple[float, ...]
+
+
+@dataclass(frozen=True)
+class Learnt(Generic[T]):
+    """The score that the value is expected to get, and the trials that say so.
+
+    `choices` has every choice, or the leading values of a number or a joint variable, the best first. `traffic` begins
+    with the oldest period. `agents` is a lower bound, because agents are counted in a few groups.
+    """
+
+    score: float
+    trials: int
+    agents: int
+    goal: Literal["highest", "lowest"] = "highest"
+    unit: str | None = None
+    choices: tuple[ValueStanding[T], ...] = ()
+    traffic: tuple[TrafficPeriod, ...] = ()
+    contexts: tuple[str, ...] = ()
+
+
+def trial_of(reply: Any, of: type[T] | None) -> Trial[T]:
+    return Trial(reply["id"], typed(reply["value"], of))
+
+
+def learnt_of(reply: Any, of: type[T] | None) -> Learnt[T]:
+    """A node of an earlier release sends only the first three fields."""
+    return Learnt(
+        score=reply["score"],
+        trials=reply["trials"],
+        agents=reply["agents"],
+        goal=reply.get("goal", "highest"),
+        unit=reply.get("unit"),
+        choices=tuple(_standing_of(one, of) for one in reply.get("choices", ())),
+        traffic=tuple(map(_period_of, reply.get("traffic", ()))),
+        contexts=tuple(reply.get("contexts", ())),
+    )
+
+
+def _standing_of(reply: Any, of: type[T] | None) -> ValueStanding[T]:
+    interval = reply.get("interval")
+    return ValueStanding(
+        value=typed(reply["value"], of),
+        trials=reply["trials"],
+        pending=reply["pending"],
+        failed=reply["failed"],
+        mean=reply.get("mean"),
+        interval=(interval[0], interval[1]) if interval else None,
+        chance=reply["chance"],
+    )
+
+
+def _period_of(reply: Any) -> TrafficPeriod:
+    return TrafficPeriod(moment(reply["from"]), moment(reply["until"]), reply["trials"], tuple(reply["shares"]))

@@ -1,0 +1,170 @@
+"""Variables that learn, from a client and from a flow. `among` keeps luck out of the results."""
+
+import asyncio
+from dataclasses import dataclass
+from enum import StrEnum
+
+import pytest
+
+import quorate
+from quorate.learning import learnt_of
+
+
+class Model(StrEnum):
+    SMALL = "small"
+    LARGE = "large"
+
+
+@dataclass
+class Writer:
+    model: Model
+    max_tokens: int
+    cites: bool
+
+
+def choice(mesh, name, learn=True):
+    return mesh.variables.choice(name, choices=list(Model), default=Model.SMALL, learn=learn)
+
+
+async def standing(variable, value, **options):
+    return next(one for one in (await variable.explain(**options)).learnt.choices if one.value is value)
+
+
+async def test_a_trial_is_pending_until_it_is_rated_and_the_latest_rating_counts(mesh, name):
+    model = choice(mesh, name)
+    rated, failed, _pending = [await model.trial(among=[Model.LARGE]) for _ in range(3)]
+    assert rated.value is Model.LARGE
+    assert await model.rate(rated.id, 0) == quorate.RatingResult(counted=True)
+    await model.rate(failed.id, "failed")
+    before = await standing(model, Model.LARGE)
+    assert (before.pending, before.failed) == (1, 1)
+
+    await mesh.variable(name).rate(rated.id, 1)
+    after = await standing(model, Model.LARGE)
+    assert after.trials == before.trials
+    assert before.mean < after.mean
+    assert after.interval[0] < after.mean < after.interval[1]
+
+    await model.coordinate(Model.SMALL)
+    assert await model.rate(rated.id, 1) == quorate.RatingResult(counted=False, reason="overruled")
+
+
+async def test_each_context_learns_its_lowest_cost(mesh, name):
+    model = choice(mesh, name, learn={"goal": "lowest", "unit": "ms"})
+    fastest = {"de": Model.LARGE, "en": Model.SMALL}
+    for jitter in range(15):
+        for context, fast in fastest.items():
+            for value in Model:
+                await model.report((200 if value is fast else 900) + jitter, value=value, context=context)
+
+    assert {context: await model.get(context=context) for context in fastest} == fastest
+    learnt = (await model.explain(context="de")).learnt
+    assert (learnt.goal, learnt.unit, learnt.contexts) == ("lowest", "ms", ("de", "en"))
+    assert [one.value for one in learnt.choices] == [Model.LARGE, Model.SMALL]
+    assert learnt.traffic[0].since <= learnt.traffic[-1].until
+
+
+async def test_joint_settings_arrive_as_their_class(mesh, name):
+    settings = {
+        "model": {"choices": list(Model), "default": Model.SMALL},
+        "max_tokens": {"min": 16, "max": 4096, "default": 256, "step": 1, "scale": "log"},
+        "cites": {"default": False},
+    }
+    writer = mesh.variables.joint(name, Writer, settings=settings)
+    assert await writer.get() == Writer(Model.SMALL, 256, False)
+    assert await mesh.variable(name).get() == {"model": "small", "max_tokens": 256, "cites": False}
+
+    trial = await writer.trial(among={"model": [Model.LARGE], "cites": [True]})
+    assert (trial.value.model, trial.value.cites) == (Model.LARGE, True)
+    await writer.rate(trial.id, 1)
+    await writer.report(1, value=trial.value)
+    assert trial.value in [one.value for one in (await writer.explain()).learnt.choices]
+    await writer.coordinate(Writer(Model.LARGE, 100, False))
+    assert await writer.get() == Writer(Model.LARGE, 100, False)
+
+
+def test_a_user_keeps_a_choice_in_the_blocking_client(node, name):
+    with quorate.sync.connect(node.url, token=node.token) as mesh:
+        model = choice(mesh, name)
+        assert len({model.trial(user="ada").value for _ in range(20)}) == 1
+
+
+async def test_a_user_rates_only_her_own_trial(node, mesh, name):
+    model = choice(mesh, name)
+    own, other = [await model.trial(subject=subject) for subject in (name, "bob")]
+    token = await mesh.access.grant(name, variables=[{"name": name, "can": ["rate"]}])
+    async with node.connect(token=token) as page:
+        assert (await page.variable(name).rate(own.id, 1)).counted
+        with pytest.raises(quorate.NotPermittedError):
+            await page.variable(name).rate(other.id, 0)
+    assert (await model.rate(own.id, 0, subject=name)).counted
+    with pytest.raises(quorate.NotPermittedError):
+        await model.rate(other.id, 0, subject=name)
+
+
+async def test_a_host_without_manage_rates_no_trial_of_another_subject(node, mesh, name):
+    other = await choice(mesh, name).trial(subject="bob")
+
+    @quorate.workflow(name)
+    async def rate(flow: quorate.Flow) -> bool:
+        model = flow.variable(name)
+        for subject in (None, "bob"):
+            with pytest.raises(quorate.NotPermittedError):
+                await model.rate(other.id, 0, subject=subject)
+        with pytest.raises(quorate.NotPermittedError):
+            await model.trial(subject="bob")
+        return (await model.rate((await model.trial()).id, 1)).counted
+
+    token = await mesh.access.grant(name, workflows=[{"name": name, "can": ["serve"]}], variables=[name])
+    host = node.connect(token=token)
+    host.host(rate)
+    async with host, host.serving():
+        assert await (await mesh.workflows.start(rate)).result() is True
+
+
+async def test_mistakes_are_refused(mesh, name):
+    model = choice(mesh, name)
+    with pytest.raises(quorate.OutOfRangeError, match="huge"):
+        await model.trial(among=["huge"])
+    for among in ([], "small"):
+        with pytest.raises(quorate.InvalidArgumentError, match="among"):
+            await model.trial(among=among)
+    trial = await model.trial()
+    for ticket, rating in [("nonsense", 1), (trial, 1), (trial.id, 5), (trial.id, "good"), (trial.id, float("nan"))]:
+        with pytest.raises(quorate.InvalidArgumentError):
+            await model.rate(ticket, rating)
+    with pytest.raises(quorate.InvalidArgumentError, match="log"):
+        await mesh.variables.float(f"{name}/rate", min=0, max=1, default=1, scale="log", learn=True).get()
+
+
+async def test_a_flow_keeps_its_trial_on_another_host(node, mesh, name):
+    model = choice(mesh, name)
+    await model.get()
+    tried = asyncio.Queue()
+
+    @quorate.workflow(name)
+    async def write(flow: quorate.Flow, context: str) -> bool:
+        variable = flow.variable(name, Model)
+        trial = await variable.trial(context=context, among=[Model.LARGE], user="ada")
+        tried.put_nowait(trial)
+        await flow.event("graded")
+        await variable.report(1, value=await variable.get(context=context), context=context)
+        return (await variable.rate(trial.id, "failed")).counted
+
+    first = node.connect()
+    first.host(write)
+    async with first, first.serving(drain_timeout=0):
+        run = await mesh.workflows.start(write, "de")
+        trial = await tried.get()
+    mesh.host(write)
+    async with mesh.serving():
+        await run.signal("graded")
+        assert await run.result() is True
+    assert tried.get_nowait() == trial
+    large = await standing(model, Model.LARGE, context="de")
+    assert (large.pending, large.failed) == (0, 1)
+    assert (await standing(model, Model.SMALL, context="de")).trials == 1
+
+
+def test_the_explanation_of_an_earlier_node_is_read():
+    assert learnt_of({"score": 0.5, "trials": 3, "agents": 1}, Model) == quorate.Learnt(0.5, 3, 1)
