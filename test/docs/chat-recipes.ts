@@ -1,6 +1,6 @@
 // The recipes of docs/guide/chat-recipes.md. Each returns a definition for `mesh.agents.host`.
 import { createMCPClient } from '@ai-sdk/mcp';
-import { generateText, type LanguageModel, type ToolSet } from 'ai';
+import { generateText, type LanguageModel, type Provider, type ToolSet, type UIMessage } from 'ai';
 import * as z from 'zod';
 import { defineChat, durable, subAgent } from '../../src/ai-sdk.ts';
 import { defineAgent } from '../../src/index.ts';
@@ -63,6 +63,27 @@ export const withBudget = (model: LanguageModel) =>
       return left > 0 ? undefined : { refused: 'Your budget is spent.' };
     },
     afterTurn: ({ flow, key }, { usage }) => flow.call(account, userOf(key)).spend(usage.totalTokens),
+  });
+
+export const withThumbs = (provider: Pick<Provider, 'languageModel'>, tools: ToolSet = {}) =>
+  defineChat({
+    name: 'chat',
+    state: { ticket: '', model: 'small' },
+    async beforeTurn({ state, flow }, { isContinuation }) {
+      if (isContinuation) return; // After an approval, the same model finishes its answer.
+      const trial = await flow.variable<string>('model').trial();
+      state.ticket = trial.id;
+      state.model = trial.value;
+    },
+    settings: ({ state: { model, ticket } }) => ({
+      model: provider.languageModel(model),
+      tools,
+      ui: { messageMetadata: ({ part }) => (part.type === 'start' ? { ticket } : undefined) },
+    }),
+    async afterTurn({ flow }, { answer, outcome }) {
+      const ticket = (answer as UIMessage<{ ticket: string }>).metadata?.ticket;
+      if (ticket && outcome === 'failed') await flow.variable('model').rate(ticket, 'failed');
+    },
   });
 
 export const withMcp = (model: LanguageModel, url: string) =>

@@ -76,7 +76,7 @@ export async function takeTurn(chat: Conversation, call: Call, asked: Turn): Pro
     live,
     stop: chat.stopOf(flow.id),
     call: { ...call, subject: flow.subject ?? asked.subject },
-    turn: { id: asked.id, question, text },
+    turn: { id: asked.id, question, text, isContinuation: asked.kind === 'reply' },
   };
   const [answered, record] = await answerOf(current);
   const { ending, isRefused } = answered;

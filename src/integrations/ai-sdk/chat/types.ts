@@ -70,6 +70,8 @@ export interface ChatTurn {
   readonly question: UIMessage;
   /** The text of `question`. */
   readonly text: string;
+  /** True if the turn goes on with an earlier turn's answer, after the page has replied to a tool call. */
+  readonly isContinuation?: boolean;
 }
 
 export interface ChatUsage {
