@@ -5,7 +5,7 @@ import { durable, shared } from 'quorate/ai-sdk';
 import { z } from 'zod';
 
 export type Model = Exclude<LanguageModel, string>;
-type Draft = { summary: string; temperature: number };
+type Draft = { summary: string; temperature: number; ticket: string };
 
 /** Each reviewer judges a summary by one question. */
 const questions = {
@@ -44,12 +44,12 @@ function reviewerWith(model: Model) {
       // If this returns false or throws, the document goes to another reviewer.
       async award({ state, flow, send, key }, { lot: document, price }: Award): Promise<Draft | false> {
         if (price > creditsOf(state)) return false; // Other runs have spent them since the bid.
-        const temperature = await flow.variable<number>('temperature').suggest();
+        const { value: temperature, id: ticket } = await flow.variable<number>('temperature').trial();
         const prompt = `Document:\n${document}\n\nSummarize the document in one sentence.`;
         const { text } = await generateText(durable(flow, { model, prompt, temperature, maxOutputTokens: 100 }));
         state.spent += price;
         send(reviewer, key).refill(price, { delayMs: 3_600_000 });
-        return { summary: text, temperature };
+        return { summary: text, temperature, ticket };
       },
       refill({ state }, credits: number) {
         state.spent -= credits;
@@ -66,11 +66,12 @@ async function review(flow: MeshFlow, documents: string[]) {
     lots: documents,
     goal: 'lowestCost',
   });
-  const reviews = await flow.map(awards, async ({ lot: document, index, agent, result: { summary, temperature } }) => {
+  const reviews = await flow.map(awards, async ({ lot: document, index, agent, result }) => {
+    const { summary, temperature, ticket } = result;
     const round = await flow.ask('verdict', { participants: team, question: { document, summary }, schema: verdict });
     // A judge whose model fails counts for neither side, so there may be no winner.
     const { winner: accepted, reason } = round.decide(majorityVote<boolean>({ field: 'accept', quorum: 2 }));
-    if (accepted !== undefined) await flow.variable('temperature').report(accepted ? 1 : 0, { value: temperature });
+    if (accepted !== undefined) await flow.variable('temperature').rate(ticket, accepted ? 1 : 0);
     return { index, author: agent, summary, temperature, accepted, reason };
   });
   return { reviews, skipped: unawarded.map(({ index, reason }) => ({ index, reason })) };
