@@ -108,9 +108,10 @@ async def test_a_host_without_manage_rates_no_trial_of_another_subject(node, mes
     @quorate.workflow(name)
     async def rate(flow: quorate.Flow) -> bool:
         model = flow.variable(name)
-        for subject in (None, "bob"):
-            with pytest.raises(quorate.NotPermittedError):
-                await model.rate(other.id, 0, subject=subject)
+        with pytest.raises(quorate.HandlerFailedError, match="NOT_PERMITTED"):
+            await model.rate(other.id, 0)
+        with pytest.raises(quorate.NotPermittedError):
+            await model.rate(other.id, 0, subject="bob")
         with pytest.raises(quorate.NotPermittedError):
             await model.trial(subject="bob")
         return (await model.rate((await model.trial()).id, 1)).counted

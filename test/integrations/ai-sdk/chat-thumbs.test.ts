@@ -87,9 +87,8 @@ it('the ticket reaches the page with the answer, and only that user can rate it'
   using bob = connect(url, { token: await grant('bob') });
   const transport = chatTransport(ada, 'chat', 'ada/1');
   const messages: UIMessage[] = [{ id: 'q', role: 'user', parts: [{ type: 'text', text: 'a' }] }];
-  const chunks = await Array.fromAsync(
-    await transport.sendMessages({ messages, trigger: 'submit-message', messageId: undefined, abortSignal: undefined }),
-  );
+  const request = { messages, trigger: 'submit-message' };
+  const chunks = await Array.fromAsync(await transport.sendMessages(request));
   const answer = (await transport.messages<UIMessage>())[1]!;
   const ticket = ticketOf(answer);
   expect(chunks).toContainEqual({ type: 'message-metadata', messageMetadata: { ticket } });
