@@ -92,8 +92,10 @@ function bestOf(regression: Regression, ranked: readonly Entry[], holder: Entry,
   const threshold = Math.sqrt(2 * Math.log(ranked.length ** 2));
   const matters = ranked.some((entry) => lead(entry) > threshold);
   const isBeaten = matters && (!isScored(holder) || lead(holder) > margin);
-  // A program that picks its own values may never try the incumbent.
-  const isBypassed = holder.observation === undefined && hasSucceeded(leader.observation as Observation, goal);
+  // A program that picks its own values may never score the incumbent, even if that was suggested to it.
+  const leading = leader.observation as Observation;
+  const isAwaited = (holder.observation?.pending ?? 0) > leading.trials;
+  const isBypassed = !isScored(holder) && !isAwaited && hasSucceeded(leading, goal);
   if (!isBeaten && !isBypassed) return holder;
   const weightOf = ({ observation }: Entry): number => observation?.own.weight ?? 0;
   return ranked.filter((entry) => lead(entry) <= margin / 3).reduce((a, b) => (weightOf(b) > weightOf(a) ? b : a));
