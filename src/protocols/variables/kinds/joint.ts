@@ -5,7 +5,6 @@
 import * as v from 'valibot';
 import { checkOptions, custom, invalid, text } from '../../../base/checks/arguments.ts';
 import { isPlainObject } from '../../../crdt/registry/record.ts';
-import type { Point } from '../learning/evidence.ts';
 import type { JointOptions, JointSettings } from '../variable-options.ts';
 import { booleans, choices } from './choice.ts';
 import type { Checked, Facts, Kind, KindDefinition } from './kind.ts';
@@ -26,7 +25,7 @@ const settingsOption = custom((given) => {
   return 'must each be { choices, default }, { min, max, default } or { default: false }';
 });
 
-export const joints: KindDefinition<Point, JointOptions<JointSettings>> = {
+export const joints: KindDefinition<Values, JointOptions<JointSettings>> = {
   name: 'composite',
   label: 'joint',
   options: { settings: settingsOption, default: v.optional(v.never('belongs in each of the settings')) },
@@ -34,7 +33,8 @@ export const joints: KindDefinition<Point, JointOptions<JointSettings>> = {
   make: (variable, { settings }) => new JointKind(variable, settings),
 };
 
-type Scalar = Point[string];
+type Scalar = number | string | boolean;
+type Values = Readonly<Record<string, Scalar>>;
 
 interface Setting {
   readonly name: string;
@@ -43,10 +43,10 @@ interface Setting {
   readonly facts: Facts;
 }
 
-export class JointKind implements Kind<Point> {
+export class JointKind implements Kind<Values> {
   readonly name = 'composite';
   readonly facts: Facts;
-  readonly default: Point;
+  readonly default: Values;
   /** Sorted by name, so that all nodes fit the same model. */
   readonly settings: readonly Setting[];
   readonly #variable: string;
@@ -60,13 +60,13 @@ export class JointKind implements Kind<Point> {
     this.default = this.#map((setting) => setting.default);
   }
 
-  accept(value: unknown): Point {
+  accept(value: unknown): Values {
     if (this.#hasSettings(value)) return this.#map(({ name, kind }) => kind.accept(value[name]));
     const names = this.settings.map(({ name }) => name).join(', ');
     throw invalid(`Variable "${this.#variable}"`, { value: `must have exactly the settings ${names}` }, 'OUT_OF_RANGE');
   }
 
-  check(value: unknown): Checked<Point> {
+  check(value: unknown): Checked<Values> {
     if (!this.#hasSettings(value)) return { ok: false, reason: 'made of other settings' };
     for (const { name, kind } of this.settings) {
       const checked = kind.check(value[name]);
@@ -75,11 +75,11 @@ export class JointKind implements Kind<Point> {
     return { ok: true, value: this.#map(({ name }) => value[name] as Scalar) };
   }
 
-  fit(value: Point): Point {
+  fit(value: Values): Values {
     return this.#map(({ name, kind }) => kind.fit(value[name] as Scalar));
   }
 
-  keyOf(value: Point): string {
+  keyOf(value: Values): string {
     return JSON.stringify(this.settings.map(({ name }) => value[name]));
   }
 

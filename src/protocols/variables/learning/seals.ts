@@ -19,7 +19,7 @@ import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
 import type { StrongMap } from '../../coordination/primitives/atoms/atoms.ts';
 import { entryKeys } from '../../sharing/entry-keys.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
-import { isExpected } from '../../store/client/client.ts';
+import { isExpected } from '../../store/store.ts';
 import type { RatingOptions } from '../learning-types.ts';
 
 /** The ordered map of the keys, by id. */

@@ -50,7 +50,7 @@ export function isPoint(value: unknown): value is Point {
   );
 }
 
-export const compareTexts = (a: string, b: string): number => Number(a > b) - Number(a < b);
+const compareTexts = (a: string, b: string): number => Number(a > b) - Number(a < b);
 
 /** Orders the ratings of one id. The greatest counts. */
 export const compareRatings = (a: Rated, b: Rated): number =>
