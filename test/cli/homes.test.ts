@@ -44,7 +44,8 @@ it('show a home, change its validators, and say what to do when it is gone', asy
   expect(await out('validators add rome --home eu', 'paris')).toContain('decided');
   await expect.poll(() => out('validators --home eu')).toContain('2 of 2 validators answer');
   expect(await out('status', 'paris')).toContain('For the home eu');
-  expect(await out('doctor')).toContain('1 other home, without a problem');
+  // Other nodes see the home's periodic report, which may date from before rome answered.
+  await expect.poll(() => out('doctor')).toContain('1 other home, without a problem');
   expect(await out(`backup ${join(folder, 'backup')}`)).toContain('It has the state of the root, and lacks that of eu');
 
   await Promise.all([paris.stop(), rome.stop()]);

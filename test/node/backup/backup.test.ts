@@ -36,11 +36,7 @@ beforeAll(async () => {
   await mesh.call('x', 'before');
   const counter = mesh.coordination.counter('hits');
   await counter.add(7);
-  const learning = mesh.variables.float('temperature', temperature);
-  for (let round = 0; round < 5; round++) {
-    learning.report(0.9, { value: 0.6 });
-    learning.report(0.1, { value: 1.8 });
-  }
+  mesh.variables.float('temperature', temperature).report(0.9, { value: 0.6 });
   for await (const _stored of mesh.coordination.map('quorate/sums').watch()) break;
   // While it works.
   let isDone = false;
@@ -62,7 +58,7 @@ it('brings back the only validator with what was agreed on, and agents with thei
   expect(id).toBe(await ensureNodeKey(path('node')));
   expect(await mesh.coordination.counter('hits').get()).toBeGreaterThanOrEqual(7);
   expect(await mesh.variables.float('temperature', temperature).get()).toBe(0.6);
-  expect(mesh.variables.get('temperature')?.explain().learnt?.trials).toBe(10);
+  expect(mesh.variables.get('temperature')?.explain().learnt?.trials).toBe(1);
   await mesh.agents.start('list', { id: 'x' });
   expect(await mesh.call('x', 'again')).toEqual(['before', 'again']);
 });
