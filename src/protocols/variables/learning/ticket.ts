@@ -5,7 +5,7 @@ import { text, wholeFrom } from '../../../base/checks/arguments.ts';
 import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
 import { variableName } from '../definition.ts';
 import type { Point } from './evidence.ts';
-import { maxLabelBytes } from './sums/events.ts';
+import { maxSeriesBytes } from './sums/events.ts';
 
 export interface Ticket {
   readonly variable: string;
@@ -55,7 +55,7 @@ export function readTicket(id: unknown): Ticket | undefined {
   if (!decoded.ok || !v.is(fields, decoded.value)) return undefined;
   const [, variable, isBounded, settings, context, at, by, nonce] = decoded.value;
   if (settings.some(([name]) => name === '__proto__')) return undefined;
-  if (Buffer.byteLength(JSON.stringify([context, settings])) > maxLabelBytes) return undefined;
+  if (Buffer.byteLength(JSON.stringify([context, settings])) > maxSeriesBytes) return undefined;
   const ticket = { variable, isBounded, point: Object.fromEntries(settings), context, at, by, nonce };
   // The decoder of base64 skips stray characters.
   return writeTicket(ticket) === body ? ticket : undefined;

@@ -12,8 +12,8 @@ import {
   isRated,
   type Keyed,
   keyOfPoint,
-  maxLabelBytes,
   maxScore,
+  maxSeriesBytes,
   type Rated,
   type Trial,
   type TrialEvent,
@@ -146,7 +146,7 @@ const real: Field<number> = {
 const label: Field<string> = {
   write: (writer, value) => writer.bytes(Buffer.from(value)),
   read(reader) {
-    const bytes = reader.bytes(maxLabelBytes);
+    const bytes = reader.bytes(maxSeriesBytes);
     reader.failed ||= !isUtf8(bytes);
     return Buffer.from(bytes).toString();
   },

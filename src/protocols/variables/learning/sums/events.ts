@@ -27,7 +27,7 @@ export type TrialEvent = Keyed<Trial> | Rated;
 /** The largest magnitude of a score, which keeps sums of squares finite. */
 export const maxScore = 1e100;
 /** The most bytes of a point's JSON and its context together. */
-export const maxLabelBytes = 4_096;
+export const maxSeriesBytes = 4_096;
 
 const digestOf = (text: string, bytes: number): number => hash('sha256', text, 'buffer').readUIntBE(0, bytes);
 export const hashOf = (text: string): number => digestOf(text, 4);
@@ -67,8 +67,8 @@ const isUint = (value: number): boolean => Number.isSafeInteger(value) && value 
 export function eventOfTrial({ point, context, at }: Trial): Keyed<Trial> {
   const key = keyOfPoint(point);
   if (!isPoint(point) || !isUint(at)) throw new RangeError(`The trial of ${key} at ${at} has an invalid number.`);
-  if (Buffer.byteLength(key) + Buffer.byteLength(context) > maxLabelBytes) {
-    throw new RangeError(`The value and the context of a trial must have at most ${maxLabelBytes} bytes together.`);
+  if (Buffer.byteLength(key) + Buffer.byteLength(context) > maxSeriesBytes) {
+    throw new RangeError(`The value and the context of a trial must have at most ${maxSeriesBytes} bytes together.`);
   }
   return { point: key, context: context.toWellFormed(), at };
 }
