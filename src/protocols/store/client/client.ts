@@ -208,9 +208,10 @@ export class CommandClient {
     this.timeoutOf(options?.timeoutMs);
     const within = this.#mustWait(query) ? await this.#waitForFormat('query', options) : options;
     const answer = await this.#ask(query, within);
-    if (!this.#mayBeTooNew(answer)) return answer;
-    await this.#requireNewest(query, within);
-    return this.#ask(query, within);
+    if (this.#mayBeTooNew(answer)) await this.#requireNewest(query, within);
+    else if (!isMalformed(answer) || within?.consistency !== 'local') return answer;
+    // The group has the newest format, but a replica that is catching up may not have reached it.
+    return this.#ask(query, { ...within, consistency: 'linearizable' });
   }
 
   /** Returns true if the group is in this format or a later one. Only a true answer is remembered. Rejects like `query`. */
@@ -352,7 +353,7 @@ export class CommandClient {
 
   /** Returns true if the request may have been refused only because the group's format is too old for it. */
   #mayBeTooNew(answer: Answer): boolean {
-    return !answer.ok && answer.data['reason'] === 'malformed' && this.#knownFormat < newestFormat;
+    return isMalformed(answer) && this.#knownFormat < newestFormat;
   }
 
   /** Throws `WRONG_VERSION` unless the group has the newest format by now. */
@@ -401,6 +402,8 @@ function decodeAnswer(bytes: Uint8Array): Answer {
   const decoded = decodePayload(bytes);
   return answerIn(decoded.ok ? decoded.value : undefined);
 }
+
+const isMalformed = (answer: Answer): boolean => !answer.ok && answer.data['reason'] === 'malformed';
 
 /** Returns true for the requests that move a group to a later format. Every format answers them alike. */
 const suitsAnyFormat = ({ kind }: Sent): boolean => kind === 'tick' || kind === 'lost' || kind.startsWith('machines.');

@@ -10,7 +10,7 @@ import { ManualClock, settle } from '../local-store.ts';
 /** A client of a group that knows a request from the format that the request names. */
 function setUp(format: number) {
   const clock = new ManualClock();
-  const world = { group: { format }, hasQuorum: true, sent: [] as string[] };
+  const world = { group: { format }, replicaFormat: Infinity, hasQuorum: true, sent: [] as string[] };
   const answer = async (bytes: Uint8Array, { consistency }: ReadOptions = {}): Promise<Uint8Array> => {
     const { kind, format: since = 8 } = (decodePayload(bytes) as { value: unknown }).value as {
       kind: string;
@@ -19,7 +19,8 @@ function setUp(format: number) {
     if (!world.hasQuorum && consistency !== 'local') throw new QuorateError('NO_QUORUM', 'No quorum.');
     world.sent.push(kind);
     const value = kind === 'storage.ready' && world.group.format >= 9 ? world.group.format : kind;
-    return encodePayload(since <= world.group.format ? [value] : ['INVALID_ARGUMENT', { reason: 'malformed' }], 256);
+    const known = Math.min(world.group.format, consistency === 'local' ? world.replicaFormat : Infinity);
+    return encodePayload(since <= known ? [value] : ['INVALID_ARGUMENT', { reason: 'malformed' }], 256);
   };
   const ordering = { submit: answer, query: answer } as Ordering;
   const group = {
@@ -76,6 +77,14 @@ test('a local read needs no quorum, even as the first call', async () => {
   const { client, world } = setUp(8);
   world.hasQuorum = false;
   expect(await client.query({ kind: 'a' }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
+});
+
+test('the group answers a local read for which its replica is too far behind', async () => {
+  const { client, world } = setUp(9);
+  expect(await client.hasFormat(9)).toBe(true);
+  world.replicaFormat = 8;
+  expect(await client.query({ kind: 'a', format: 9 }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
+  expect(await client.query({ kind: 'a', format: 10 }, { consistency: 'local' })).toMatchObject({ ok: false });
 });
 
 test('a command that needs the newest format fails with advice in format 8', async () => {
