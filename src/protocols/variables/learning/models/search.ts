@@ -34,6 +34,8 @@ const mostWaiting = 32;
 /** How many candidates of each origin the shortlist takes. */
 const shortlisted = 8;
 const landmarkCount = 32;
+/** A share of the prior variance. */
+const negligibleNoise = 1e-4;
 
 export class Search {
   readonly #regression: Regression;
@@ -60,7 +62,7 @@ export class Search {
   }
 
   private constructor(space: Space, regression: Regression, observations: readonly Observation[]) {
-    const { axes, measurements, process } = regression;
+    const { axes, measurements, process, noise } = regression;
     const weight = sum(observations.map(({ own }) => own.weight));
     const inFlight = observations.filter(({ pending }) => pending > 0).sort((a, b) => b.pending - a.pending);
     this.#regression = regression;
@@ -69,7 +71,8 @@ export class Search {
     const scored = observations.filter(({ trials, failed }) => trials + failed > 0);
     const answers = 1 + sum(scored.map(({ trials, failed }) => trials + failed));
     this.#response = answers / (answers + sum(scored.map(({ pending }) => pending)));
-    this.#doubt = 1.25 / Math.sqrt(16 + weight);
+    // Repeating an exact score teaches nothing, so such a search looks for another peak more often.
+    this.#doubt = (noise < negligibleNoise ? 3.5 : 1.25) / Math.sqrt(16 + weight);
     this.#width = Math.sqrt((0.5 * Math.log(2 + weight)) / axes.length ** 0.25);
     this.#known = new Set(observations.map(({ point }) => keyOf(point)));
     this.#scored = measurements.map(({ position }) => position);
