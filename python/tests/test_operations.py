@@ -168,7 +168,7 @@ async def test_own_work_behind_a_breaker(mesh, name):
 
 
 @uses("""variables/define variables/list variables/get variables/watch variables/set variables/coordinate
-    variables/suggest variables/report variables/withdraw""")
+    variables/suggest variables/report variables/trial variables/rate variables/withdraw""")
 async def test_variables(mesh, name):
     size = mesh.variables.integer(name, min=0, max=9, default=1, out_of_range="reject")
     await size.set(4, weight=0.5)
@@ -187,6 +187,7 @@ async def test_variables(mesh, name):
     assert await prompt.suggest() == "1"
     await prompt.report(1, value='{"topic": TOPIC}')
     assert (await prompt.explain()).learnt.trials == 1
+    assert (await prompt.rate((await prompt.trial()).id, 0)).counted
 
 
 @uses("schedules/set schedules/show schedules/list schedules/pause schedules/resume schedules/trigger schedules/delete")

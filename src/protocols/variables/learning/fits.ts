@@ -50,6 +50,8 @@ const maxGrowth = 1 / 16;
 /** The first steps run at once, and a short fit is one step. So `value` follows early reports synchronously. */
 const firstSteps = 4;
 const fewCells = 16;
+/** Up to this many trials, a read includes every rating. That bounds the fits that reads can force. */
+const fewTrials = 512;
 
 export class Fits {
   readonly problem: Problem;
@@ -84,7 +86,10 @@ export class Fits {
   /** Starts a fit if one is due. Returns a promise if one is running. */
   refresh(context: string): Promise<void> | undefined {
     const slot = this.#slot(context);
-    if (slot.running !== undefined || !this.#isDue(slot)) return slot.running;
+    return slot.running !== undefined || !this.#isDue(slot) ? slot.running : this.#start(slot, context);
+  }
+
+  #start(slot: Slot, context: string): Promise<void> | undefined {
     const work = this.#fit(slot, context);
     const stepsAtOnce = this.#clock.bulk === undefined ? Number.POSITIVE_INFINITY : firstSteps;
     for (let step = 0; step < stepsAtOnce; step++) if (work.next().done === true) return undefined;
@@ -99,6 +104,16 @@ export class Fits {
     // A fit that is already running may lack the latest ratings.
     await this.#slots.get(context)?.running;
     await this.refresh(context);
+    return this.now(context);
+  }
+
+  /** Like `recent`, but ignores the pace while there are few trials, so that a program reads its own ratings. */
+  async read(context: string): Promise<Fitted> {
+    const { cells } = await this.recent(context);
+    if (this.isCurrent(context)) return this.now(context);
+    const trials = sum(cells.map(({ issued, rated, failed }) => Math.max(issued, rated + failed)));
+    const slot = this.#slot(context);
+    if (trials < fewTrials) await (slot.running ?? this.#start(slot, context));
     return this.now(context);
   }
 

@@ -112,7 +112,8 @@ export class Learner<T> {
   async best(context: string): Promise<T> {
     const study = this.#study;
     study.includePending();
-    const { model } = await study.fitted(context);
+    const overall = await study.fits.read('');
+    const { model } = context === '' ? overall : await study.fits.read(study.modelFor(context));
     if (study !== this.#study) return this.best(context);
     this.#show();
     return study.space.valueAt(model.best);

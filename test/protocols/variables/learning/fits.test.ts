@@ -31,6 +31,13 @@ it('a burst of ratings costs few fits, and the last ones are included soon after
   expect(await fits.recent('')).toBe(fitted);
 });
 
+it('a read includes every rating while there are few, and keeps the pace afterwards', async () => {
+  const { counts, fits } = open(2, { ...realClock, now: () => 0 });
+  for (; counts.rated <= 256; counts.rated++) expect((await fits.read('')).trials).toBe(2 * counts.rated);
+  for (; counts.rated < 20_000; counts.rated++) await fits.read('');
+  expect(counts.fits).toBeLessThan(400);
+});
+
 it('a long fit lets the event loop run, and those who ask meanwhile share the next one', async () => {
   let now = 0;
   const { counts, fits } = open(100, withBulkShare({ ...realClock, now: () => (now += 2) }));
