@@ -6,8 +6,8 @@ import { tablesOfRows, usesOfAgents, usesOfCoordination, usesOfWork } from '../l
 
 const hourMs = 3_600_000;
 
-/** Uses every part of a mesh under so many names, and returns the rows of each table 25 hours later. */
-async function rowsAfter(names: number): Promise<Map<string, string[]>> {
+/** Uses every part of a mesh under so many names, and returns the rows of each table some hours later. */
+async function rowsAfter(names: number, hours: number): Promise<Map<string, string[]>> {
   using applying = vi.spyOn(CoordinationMachine.prototype, 'apply');
   const mesh = await createMesh();
   const uses = Object.entries({ ...usesOfAgents(mesh), ...usesOfWork(mesh), ...usesOfCoordination(mesh) });
@@ -17,16 +17,23 @@ async function rowsAfter(names: number): Promise<Map<string, string[]>> {
   const machine = applying.mock.contexts.at(-1) as CoordinationMachine;
   const [, last] = applying.mock.lastCall as Parameters<CoordinationMachine['apply']>;
   let { seq } = last;
-  for (let time = last.time; time < last.time + 25 * hourMs; time += hourMs / 10)
+  for (let time = last.time; time < last.time + hours * hourMs; time += hourMs / 10)
     machine.apply(encodeValue({ kind: 'tick' }), { ...last, seq: ++seq, time });
   return Map.groupBy(tablesOfRows(machine.tree), (table) => table);
 }
 
-it('a day after its data has gone, a name has left only the marks that documents need, and bits in filters', async () => {
-  const few = await rowsAfter(1);
-  const more = await rowsAfter(3);
-  const grown = [...more]
-    .filter(([table, rows]) => rows.length > (few.get(table)?.length ?? 0))
-    .map(([table]) => table);
-  expect(grown).toEqual(['documents.owner', 'documents.tombstone', 'journal.used', 'states.filter']);
+async function grownAfter(hours: number): Promise<string[]> {
+  const few = await rowsAfter(1, hours);
+  const more = await rowsAfter(3, hours);
+  return [...more].filter(([table, rows]) => rows.length > (few.get(table)?.length ?? 0)).map(([table]) => table);
+}
+
+const lasting = ['documents.owner', 'documents.tombstone', 'journal.used', 'states.filter'];
+
+it('a day after its data has gone, a name has left only tombstones, marks of documents, and bits in filters', async () => {
+  expect(await grownAfter(25)).toEqual([...lasting, 'states.tombstone', 'due.spare'].sort());
+});
+
+it("an agent's tombstone and its deadline are gone after 90 days", async () => {
+  expect(await grownAfter(91 * 24)).toEqual(lasting);
 });
