@@ -24,8 +24,8 @@ import { addRating, checkRating, scoreProblem } from './rating.ts';
 import type { Choices } from './search-space.ts';
 import { Study } from './study.ts';
 import { Suggestions } from './suggestions.ts';
-import { hashOf, idOf } from './sums/events.ts';
-import { contextText, maxNonce, type Ticket, writeTicket } from './ticket.ts';
+import { hashOf, idOf, randomId } from './sums/events.ts';
+import { contextText, type Ticket, writeTicket } from './ticket.ts';
 import type { TrialLog } from './trial-log.ts';
 
 interface LearnerTools extends LearningTools, Pick<VariablesTools, 'entries' | 'hlc' | 'clock' | 'onError'> {
@@ -145,7 +145,7 @@ export class Learner<T> {
     const choices = user === undefined ? allowed : await this.#study.choicesOf(user, context, allowed);
     const { value, ...issued } = await this.#issue(context, choices);
     const variable = this.#definition.name;
-    const nonce = 1 + this.#tools.rng.below(maxNonce);
+    const nonce = randomId(this.#tools.rng);
     const ticket = writeTicket({ ...issued, variable, isBounded: this.#isBounded, by: reporter, nonce });
     return { id: subject === undefined ? ticket : await this.#tools.seals.seal(ticket, subject), value };
   }

@@ -15,6 +15,7 @@ import { BaseCopy } from './replication/base-copy.ts';
 import { SegmentRelay } from './replication/segment-relay.ts';
 import { type StorageTools, StoredEntries, type Write } from './replication/stored-entries.ts';
 import type { Rating, Trial } from './sums/events.ts';
+import { randomId } from './sums/events.ts';
 import { Ledger } from './sums/ledger.ts';
 import { pageSlots } from './sums/receipts.ts';
 
@@ -49,7 +50,7 @@ export class TrialLog {
 
   constructor(variable: string, tools: TrialLogTools, former?: FormerEntries) {
     const { rng, hlc, map } = tools;
-    const ledger = new Ledger(rng.below(2 ** 24) * 2 ** 24 + rng.below(2 ** 24));
+    const ledger = new Ledger(randomId(rng));
     this.#ledger = ledger;
     this.#prefix = `${keyPart(variable)}/`;
     this.#baseKey = `${this.#prefix}base`;

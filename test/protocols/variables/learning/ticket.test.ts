@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { type Rng, seededRng } from '../../../../src/base/runtime/clock.ts';
+import { randomId } from '../../../../src/protocols/variables/learning/sums/events.ts';
 import { Ledger } from '../../../../src/protocols/variables/learning/sums/ledger.ts';
 import { maxNonce, readTicket, type Ticket, writeTicket } from '../../../../src/protocols/variables/learning/ticket.ts';
 
@@ -52,4 +53,9 @@ it('refuses other types, and fields that the sums cannot hold', () => {
   const changes = [{ nonce: 0 }, { point: { '': Number.NaN } }, { point: { '': 'x'.repeat(5_000) } }, { at: 0.5 }];
   const ids = changes.map((change) => writeTicket({ ...ticketOf(seededRng(1)), ...change }));
   for (const id of [undefined, 7, {}, '', 'A'.repeat(1e6), ...ids]) expect(readTicket(id)).toBeUndefined();
+});
+
+it('nonces do not repeat in a simulation, where one would replace the rating of another trial', () => {
+  const rng = seededRng(1);
+  expect(new Set(Array.from({ length: 300_000 }, () => randomId(rng))).size).toBe(300_000);
 });

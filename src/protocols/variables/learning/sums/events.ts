@@ -1,6 +1,7 @@
 /** What a writer records: that a trial was issued, or how it was rated. */
 
 import { hash } from 'node:crypto';
+import type { Rng } from '../../../../base/runtime/clock.ts';
 import { laneCount, type Point } from '../evidence.ts';
 
 export interface Trial {
@@ -32,6 +33,8 @@ export const maxSeriesBytes = 4_096;
 const digestOf = (text: string, bytes: number): number => hash('sha256', text, 'buffer').readUIntBE(0, bytes);
 export const hashOf = (text: string): number => digestOf(text, 4);
 export const idOf = (text: string): number => digestOf(text, 6) || 1;
+/** Takes two draws for its 48 bits, because a seeded generator gives only 32 at once. */
+export const randomId = (rng: Rng): number => rng.below(2 ** 24) * 2 ** 24 + rng.below(2 ** 24) || 1;
 
 /** Returns the bit of a reporter's lane. */
 export const laneBitOf = (by: number): number => 1 << (by % laneCount);
