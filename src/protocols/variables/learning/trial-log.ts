@@ -14,8 +14,7 @@ import type { ImportedTrials } from './imported-trials.ts';
 import { BaseCopy } from './replication/base-copy.ts';
 import { SegmentRelay } from './replication/segment-relay.ts';
 import { type StorageTools, StoredEntries, type Write } from './replication/stored-entries.ts';
-import type { Rating, Trial } from './sums/events.ts';
-import { randomId } from './sums/events.ts';
+import { type Rating, randomId, type Trial } from './sums/events.ts';
 import { Ledger } from './sums/ledger.ts';
 import { pageSlots } from './sums/receipts.ts';
 
