@@ -2,7 +2,8 @@
 
 import * as v from 'valibot';
 import { maxNameLength, name, since, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
-import { agent, homeName, maxMethodLength, roundId } from '../rows/message.ts';
+import { roundId } from '../rows/attestation.ts';
+import { agent, homeName, maxMethodLength } from '../rows/message.ts';
 
 /**
  * Participants of one round. More are refused with `INVALID_ARGUMENT`.

@@ -2,8 +2,9 @@
 
 import * as v from 'valibot';
 import { runIdOf } from '../../../../base/access/owned-ids.ts';
-import { maxNameLength, name, node, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
+import { name, node, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
 import { bounceReasons } from '../../../channels/commands.ts';
+import { askingRound, attestation } from './attestation.ts';
 
 /** The name of a run has its kind, a dot and its method. */
 export const maxMethodLength = 127;
@@ -22,8 +23,6 @@ export const homeName = v.union([v.literal(''), name]);
 export const agent = v.pipe(name, v.regex(/^[^/]{1,128}\/./s));
 const method = v.pipe(name, v.maxLength(maxMethodLength));
 export const topic = v.pipe(v.string(), v.nonEmpty(), v.maxLength(maxStreamName));
-/** The id of its run, and a number. */
-export const roundId = v.pipe(v.string(), v.maxLength(maxNameLength + 24));
 const runCall = v.pipe(v.strictTuple([whole(1), whole()]), v.readonly());
 
 const sender = v.strictObject({
@@ -42,7 +41,7 @@ const sender = v.strictObject({
   /** Set if the message is an item of this topic. Then `run` is not the id of a run, and only names the inbox. */
   topic: v.optional(topic),
   /** Set if the message is the question of a round. Its method is then the round's name. */
-  round: v.optional(v.strictObject({ id: roundId, deadlineAt: v.number() })),
+  round: v.optional(askingRound),
 });
 export type Sender = v.InferOutput<typeof sender>;
 
@@ -93,6 +92,7 @@ export const message = v.variant('kind', [
     state: v.picklist(['done', 'failed', 'cancelled', 'deleted', ...bounceReasons]),
     value: v.optional(storedValue),
     subject: v.optional(name),
+    attestation: v.optional(attestation),
   }),
   v.strictObject({ kind: v.literal('cancel'), id: name, agent }),
   /** The home `from` asks whether a dependent has ended. If it has, the answer is a `waiver` (`dependents.ts`). */
