@@ -41,9 +41,22 @@ export interface LinkCallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+interface StoreOptions extends LinkCallOptions {
+  readonly timeoutMs?: number | undefined;
+}
+
 export interface Links {
   /** The name of the site to which this node belongs, if any. */
   readonly site: string | undefined;
+  /** The lasting id of the hub, which is the same on both sides. Undefined before the first invitation or connection. */
+  readonly origin: string | undefined;
+  /**
+   * The methods below read this node's copy of the stored links. This resolves once that has been read after the start,
+   * and at once in a mesh without links. Rejects as queries do.
+   */
+  ready(options?: StoreOptions): Promise<void>;
+  /** Like `ready`, but the copy then has all that was stored before the call. It costs a query. */
+  refresh(options?: StoreOptions): Promise<void>;
   /** Returns the peers, also those that are only invited, absent or banned. */
   names(): Iterable<string>;
   has(peer: string): boolean;
@@ -54,8 +67,10 @@ export interface Links {
   grantAt(peer: string): AccessGrant | undefined;
   /** Calls the listener when a peer was added or removed, has connected or left, or a grant has changed. */
   onChange(listener: (peer: string) => void): () => void;
-  /** Signs with the key of this site. `purpose` keeps a signature from being used for anything else. */
-  sign(purpose: string, bytes: Uint8Array): Promise<Uint8Array>;
+  /** Removes a site. Rejects with `NOT_FOUND`, and with `CONFLICT` while it is online. */
+  forget(peer: string, options?: StoreOptions): Promise<void>;
+  /** Returns true for a site that was removed, and not invited again. */
+  isForgotten(peer: string): boolean;
   /**
    * Resolves with the checked reply, or rejects with the peer's error. Rejects at once with `NOT_DELIVERED` while the
    * link is down, with `UNKNOWN_OUTCOME` if it is lost meanwhile, and with `WRONG_VERSION` if the peer lacks the request.
