@@ -7,5 +7,5 @@ export type {
 } from './agents/durable/deploys/report.ts';
 export type { Latency } from './base/runtime/clock.ts';
 export { type BackupToCheck, checkDeploy, type DeployedCode } from './testing/check-deploy.ts';
-export type { SimulatedNodeOptions, SimulationOptions } from './testing/options.ts';
+export type { SimulatedLink, SimulatedNodeOptions, SimulationOptions } from './testing/options.ts';
 export { type SimulatedBackup, type SimulatedMesh, simulateMesh } from './testing/simulated-mesh.ts';

@@ -3,10 +3,11 @@
 import { multiaddr } from '@multiformats/multiaddr';
 import { asMultiaddr } from '../base/addresses.ts';
 import { wrongOptions } from '../base/checks/arguments.ts';
+import { fieldOf } from '../base/thrown-fields.ts';
 import type { MeshOptions } from './options.ts';
 import { noMultiaddr } from './resolve-options.ts';
 
-const names = ['listen', 'announce', 'bootstrap'] as const;
+type AddressOptions = Pick<MeshOptions, 'listen' | 'announce' | 'bootstrap' | 'acceptLinks'>;
 
 function isAddress(text: string): boolean {
   // biome-ignore lint/plugin/no-swallowed-errors: the parser throws errors of many classes for invalid text.
@@ -18,10 +19,21 @@ function isAddress(text: string): boolean {
 }
 
 /** Throws `INVALID_OPTIONS` if an address is invalid. The error also names the `others` that `resolveOptions` found. */
-export function checkAddresses(options: Pick<MeshOptions, (typeof names)[number]>, others: object = {}): void {
-  const problems = names
-    .flatMap((name) => {
-      const addresses: string[] = Array.isArray(options[name]) ? options[name] : [];
+export function checkAddresses(
+  { listen, announce, bootstrap, acceptLinks }: AddressOptions,
+  others: object = {},
+): void {
+  const lists = {
+    listen,
+    announce,
+    bootstrap,
+    acceptLinks,
+    'acceptLinks.listen': fieldOf(acceptLinks, 'listen'),
+    'acceptLinks.announce': fieldOf(acceptLinks, 'announce'),
+  };
+  const problems = Object.entries(lists)
+    .flatMap(([name, list]) => {
+      const addresses: string[] = Array.isArray(list) ? list : [];
       return addresses.flatMap((address, index) => (isAddress(address) ? [] : [[`${name}.${index}`, noMultiaddr]]));
     })
     .filter(([path = '']) => !(path in others));

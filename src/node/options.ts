@@ -1,6 +1,7 @@
 /** The options of `createMesh`, as given and with their defaults. `resolve-options.ts` validates them. */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { AccessGrant } from '../base/access/access.ts';
 import type { Current, Earlier } from '../base/deprecated.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import type { Logger, LogLevels } from '../base/reporting/log.ts';
@@ -27,9 +28,49 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
    * strong id that begins with `zone/<zone>/` is decided in that zone. While the node is offline, `agents.team` waits
    * for two minutes, and `agents.start` of a strong kind for one. In the other modes, the mesh's validators decide for
    * every zone.
-   * @defaultValue `'local'`
+   * @defaultValue `'local'`, or `'hybrid'` with a `link`
    */
   readonly mode?: 'local' | 'cluster' | 'hybrid';
+  /**
+   * Makes this node a *site*: a mesh of its own, which dials a hub and may do there only what it was granted. Pass the
+   * line that `quorate invite` or `links.invite` has made, at every start. See docs/guide/sites.md.
+   *
+   * The site is the home that the invitation names. In `hybrid` mode, that is also the node's zone and default name,
+   * and the node opens no port unless it has `listen`. In `cluster` mode, the site has locks and kinds of its own besides.
+   * @defaultValue the value of `QUORATE_LINK`, except with `mode: 'local'`. Pass `false` to ignore that variable
+   */
+  readonly link?:
+    | string
+    | false
+    | undefined
+    | {
+        /**
+         * The line of the invitation.
+         * @defaultValue the value of `QUORATE_LINK`
+         */
+        readonly invitation?: string | undefined;
+        /**
+         * What the hub may do here, written like the grant of a client.
+         * @defaultValue everything with the agents that live in the site's home
+         */
+        readonly offer?: Omit<AccessGrant, 'subject'> | undefined;
+      };
+  /**
+   * Makes this node a *hub*, which invited sites dial at these addresses, such as `['0.0.0.0:4710']`. That port serves
+   * only links, so it may face the internet. It needs `mode: 'cluster'`.
+   */
+  readonly acceptLinks?:
+    | readonly string[]
+    | undefined
+    | {
+        /** The addresses to listen on. */
+        readonly listen: readonly string[];
+        /**
+         * The addresses that sites dial, such as the DNS name of a load balancer.
+         * @defaultValue those of `listen`
+         */
+        readonly announce?: readonly string[];
+      };
   /**
    * The name of the mesh: 1 to 64 characters of `a-z A-Z 0-9 . _ -`. Nodes of different meshes never join each other.
    * @defaultValue `'default'`
@@ -153,7 +194,7 @@ export interface MeshOptions<Custom = Record<string, Value>, Services = Record<s
   /**
    * The addresses to listen on. Use `['0.0.0.0:4700']` to accept connections from other machines, and
    * `ws://127.0.0.1:4701` for WebSockets. Every address in the options may also be a libp2p multiaddr.
-   * @defaultValue `['/ip4/127.0.0.1/tcp/0']`, a free port that only this machine can reach
+   * @defaultValue `['/ip4/127.0.0.1/tcp/0']`, a free port that only this machine can reach. A hybrid node with a `link` has none
    */
   readonly listen?: readonly string[];
   /** Addresses to advertise in place of the listen addresses, for example behind a NAT. */
@@ -416,6 +457,15 @@ export interface OpenTelemetryApi {
 /** Options with every default filled in. */
 export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly mode: 'local' | 'cluster' | 'hybrid';
+  readonly link?:
+    | {
+        readonly invitation: string;
+        /** The name of the site, which is also its `home`. */
+        readonly name: string;
+        readonly offer?: Omit<AccessGrant, 'subject'> | undefined;
+      }
+    | undefined;
+  readonly acceptLinks?: { readonly listen: readonly string[]; readonly announce: readonly string[] } | undefined;
   readonly mesh: string;
   /** If undefined, `defaultNodeName` provides a name once the id is known. */
   readonly name: string | undefined;

@@ -10,6 +10,7 @@ import { hostName } from '../base/identity/node-name.ts';
 import { type Logger, logLevels, logParts } from '../base/reporting/log.ts';
 import { leastQuotaBytes, mostQuotaBytes } from '../protocols/store/machine/quota.ts';
 import { defaultLogger, fullLogger, unfailing } from './default-logger.ts';
+import { type ReadInvitation, readLink } from './link-options.ts';
 import type { DefinedStateMachine, MeshOptions, OpenTelemetryApi, ResolvedOptions } from './options.ts';
 import { resolveArchives, storageProblems } from './storage-options.ts';
 
@@ -35,6 +36,15 @@ const listenAddresses = v.pipe(
     (given) => !given.some((address) => /\/(wss|tls)(\/|$)/.test(address)),
     'must not use TLS: listen on /ws, and terminate TLS in a proxy',
   ),
+);
+const linkAddresses = v.pipe(listenAddresses, v.minLength(1, 'must have an address, such as 0.0.0.0:4710'));
+const acceptLinks = v.lazy((given) =>
+  typeof given === 'object' && !Array.isArray(given)
+    ? v.strictObject({ listen: linkAddresses, announce: v.optional(addresses(16), []) })
+    : v.pipe(
+        linkAddresses,
+        v.transform((listen) => ({ listen, announce: [] })),
+      ),
 );
 const hasMethods = (...names: string[]) =>
   v.custom<object>(
@@ -138,6 +148,8 @@ const groups = { calls, membership, registry, coordination, libp2p };
 
 export const schema = v.object({
   mode: v.optional(v.picklist(['local', 'cluster', 'hybrid'], "must be 'local', 'cluster' or 'hybrid'"), 'local'),
+  link: v.optional(v.unknown()),
+  acceptLinks: v.optional(acceptLinks),
   mesh: v.optional(label, 'default'),
   name: v.optional(
     v.pipe(
@@ -216,13 +228,17 @@ export const ofClusters = [
 export function resolveOptions<Custom>(
   written: MeshOptions<Custom, unknown>,
   env: NodeJS.ProcessEnv = {},
+  readInvitation?: ReadInvitation,
 ): ResolvedOptions<Custom> {
-  const options = written?.calls ? { ...written, calls: current('calls', written.calls, 'INVALID_OPTIONS') } : written;
+  const renamed = written?.calls ? { ...written, calls: current('calls', written.calls, 'INVALID_OPTIONS') } : written;
+  const { link, implied, problems: ofLink } = readLink(renamed ?? {}, env, readInvitation);
+  const options = implied ? { ...renamed, ...implied } : renamed;
   const parsed = v.safeParse(schema, options, { message: problemOf });
   const fields = {
     ...problemsIn(parsed.issues),
     ...unknownIn(options, schema.entries, 'createMesh'),
     ...storageProblems(options ?? {}, env),
+    ...ofLink,
   };
   for (const [group, { entries }] of Object.entries(groups)) {
     const given = options?.[group as keyof typeof groups];
@@ -234,11 +250,14 @@ export function resolveOptions<Custom>(
         fields[path] ??= "is for a mesh of several nodes; add mode: 'cluster' or 'hybrid', or leave it out";
     }
   }
+  if (options?.acceptLinks !== undefined && options.mode !== 'cluster') {
+    fields['acceptLinks'] ??= "needs mode: 'cluster', whose validators keep the links";
+  }
   if (options?.mode === 'cluster' && options.home === undefined && isGiven(options, 'coordination.zoneValidators')) {
     fields['coordination.zoneValidators'] ??=
       "is for mode: 'hybrid', or a node with a home; in a cluster the same validators decide for all zones";
   }
-  if (options?.mode === 'hybrid' && (options.home ?? options.zone) !== (options.zone ?? options.home)) {
+  if (options?.mode === 'hybrid' && !link && (options.home ?? options.zone) !== (options.zone ?? options.home)) {
     fields['home'] ??=
       "must be the same as zone with mode: 'hybrid', where the zone is the home; leave one of them out";
   }
@@ -254,6 +273,7 @@ export function resolveOptions<Custom>(
   }
   if (Object.keys(fields).length > 0) throw wrongOptions(fields);
   const {
+    link: _,
     name,
     home,
     zone = home ?? (options.mode === 'hybrid' ? hostName() : 'default'),
@@ -271,13 +291,14 @@ export function resolveOptions<Custom>(
   } = parsed.output as v.InferOutput<typeof schema>;
   const log = unfailing(logger ?? (logLevel === undefined ? defaultLogger : fullLogger));
   // Using the variable would cut an upgraded node off from those that run without a key.
-  if (env['QUORATE_NETWORK_KEY'] && networkKey === undefined && rest.mode !== 'local')
+  if (env['QUORATE_NETWORK_KEY'] && networkKey === undefined && rest.mode !== 'local' && link === undefined)
     log.warn('This node has no network key. To use QUORATE_NETWORK_KEY, pass it to createMesh as networkKey.');
   if (agreement.largeChunks)
     log.warn('coordination.largeChunks has no effect, because it made no save faster. Remove the option.');
   const isHybrid = rest.mode === 'hybrid';
   return {
     ...rest,
+    ...(link && { link }),
     name,
     zone,
     home: isHybrid ? zone : home,

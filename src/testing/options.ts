@@ -1,5 +1,6 @@
 /** The options of `simulateMesh`, and their defaults. */
 import * as v from 'valibot';
+import type { AccessGrant } from '../base/access/access.ts';
 import {
   numberFrom,
   type OptionNames,
@@ -32,8 +33,22 @@ export type SimulatedNodeOptions = Pick<
   | 'logger'
   | 'logLevel'
 > & {
+  /**
+   * Makes the node a linked site, in `hybrid` mode by default. With a `grant`, the simulation invites it under the name
+   * of its `home` or `zone`. The nodes with one such name are one site, and those without a link are the hub.
+   */
+  readonly link?: string | SimulatedLink;
+  /** Default: true for the cluster nodes of the hub, if the simulation begins with a site. */
+  readonly acceptLinks?: boolean;
   readonly coordination?: Omit<CoordinationOptions, 'validators' | 'zoneValidators' | 'group' | 'found' | 'durable'>;
 };
+
+/** Has a `grant`, or the `invitation` that the test has got from `links.invite`. */
+export interface SimulatedLink {
+  readonly grant?: Omit<AccessGrant, 'subject'>;
+  readonly invitation?: string;
+  readonly offer?: Omit<AccessGrant, 'subject'>;
+}
 
 export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOptions[]> {
   /** The number of nodes (1 to 100), or a list with the options of each node. */
@@ -99,8 +114,14 @@ const schema = v.object({
   replay: v.optional(v.boolean('must be true or false'), false),
 });
 
+export interface ResolvedNode extends ResolvedOptions {
+  readonly given?: SimulatedNodeOptions;
+  /** The grant with which the simulation invites the node's site. */
+  readonly grant?: SimulatedLink['grant'];
+}
+
 export interface ResolvedSimulation {
-  readonly nodes: readonly ResolvedOptions[];
+  readonly nodes: readonly ResolvedNode[];
   readonly seed: number;
   readonly latency: Latency;
   readonly zoneLatency?: Latency | undefined;
@@ -125,6 +146,8 @@ export function resolveSimulation(options: SimulationOptions): ResolvedSimulatio
 
 const nodeNames: OptionNames<SimulatedNodeOptions> = {
   mode: true,
+  link: true,
+  acceptLinks: true,
   name: true,
   zone: true,
   home: true,
@@ -153,8 +176,18 @@ const coordinationNames: OptionNames<NonNullable<SimulatedNodeOptions['coordinat
 /** Suppresses warnings, which mostly report faults that the test itself injected, such as partitions. */
 const logger: Logger = { ...defaultLogger, warn: defaultLogger.debug };
 
-export function resolveNode(options: SimulatedNodeOptions, index: number): ResolvedOptions {
+export function resolveNode(options: SimulatedNodeOptions, index: number): ResolvedNode {
   refuseUnknown('a simulated node', options, nodeNames);
   refuseUnknown('coordination of a simulated node', options.coordination, coordinationNames);
-  return resolveOptions({ name: `node-${index + 1}`, logger, mode: 'cluster', ...options });
+  const { link, acceptLinks, ...rest } = options;
+  const name = `node-${index + 1}`;
+  const common = { name, logger, ...rest, ...(acceptLinks && { acceptLinks: ['/memory/hub'] }) };
+  if (link === undefined) return { ...resolveOptions({ mode: 'cluster', ...common }), given: options };
+  const { grant, ...long }: SimulatedLink = typeof link === 'string' ? { invitation: link } : link;
+  if ((grant === undefined) === (long.invitation === undefined))
+    throw wrongOptions({ link: 'must have either a grant or an invitation' });
+  // The hub makes the invitation for a grant once it runs.
+  const toCome = grant && (() => ({ name: options.home ?? options.zone ?? common.name }));
+  const ofSite = { ...common, discover: false, link: { invitation: '', ...long } };
+  return { ...resolveOptions(ofSite, {}, toCome), given: options, grant };
 }

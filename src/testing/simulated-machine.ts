@@ -2,9 +2,9 @@
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import { type Clock, pause } from '../base/runtime/clock.ts';
 import type { Mesh } from '../node/mesh.ts';
-import type { ResolvedOptions } from '../node/options.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
 import type { SimulatedWorld } from '../p2p/simulated/world.ts';
+import type { ResolvedNode } from './options.ts';
 import { SimulatedDisk } from './simulated-disk.ts';
 
 /** The node's own disk, which also has the root's group, and a second one for the group of its home. */
@@ -17,7 +17,7 @@ export const copyOf = ({ root, home }: Disks): Disks => ({ root: root.copy(), ho
 
 export class SimulatedMachine {
   readonly host: string;
-  readonly options: ResolvedOptions;
+  options: ResolvedNode;
   identity!: Identity;
   disks!: Disks;
   epoch = 0;
@@ -29,11 +29,16 @@ export class SimulatedMachine {
   mesh: Mesh | undefined;
   readonly #world: SimulatedWorld;
 
-  constructor(world: SimulatedWorld, host: string, options: ResolvedOptions) {
+  constructor(world: SimulatedWorld, host: string, options: ResolvedNode) {
     this.#world = world;
     this.host = host;
     this.options = options;
     this.renew();
+  }
+
+  /** The linked site to which the machine belongs, if any. */
+  get site(): string | undefined {
+    return this.options.link?.name;
   }
 
   get isRunning(): boolean {

@@ -9,6 +9,7 @@ import { setTimeout as realPause } from 'node:timers/promises';
 import type { Deploys } from '../agents/durable/deploys/deploys.ts';
 import { createReducers } from '../agents/reducers.ts';
 import { homesInWords } from '../base/absent-homes.ts';
+import { refuseUnknown } from '../base/checks/arguments.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { deploysOf } from '../base/forwarding.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -18,10 +19,10 @@ import { version } from '../base/version.ts';
 import { loadMigrations } from '../migrate/reducers.ts';
 import { assemble } from '../node/assemble.ts';
 import type { Host } from '../node/host.ts';
+import { networkName } from '../node/link-options.ts';
+import type { MeshLinks } from '../node/links/mesh-links.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
 import { ClusterPlatform } from '../node/modes/cluster.ts';
-import { deciding } from '../node/neighbours/on-machine.ts';
-import type { ResolvedOptions } from '../node/options.ts';
 import { verifyWith } from '../node/wiring/store.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
 import { SimulatedWorld } from '../p2p/simulated/world.ts';
@@ -37,12 +38,15 @@ import { loadJsonValidator } from '../work/workflows/rounds/json-validator.ts';
 import { auditWith } from './audit.ts';
 import {
   maxNodes,
+  type ResolvedNode,
   type ResolvedSimulation,
   resolveNode,
   resolveSimulation,
+  type SimulatedLink,
   type SimulatedNodeOptions,
   type SimulationOptions,
 } from './options.ts';
+import { Circle, listedMachines } from './simulated-circle.ts';
 import { copyOf, type Disks, SimulatedMachine } from './simulated-machine.ts';
 
 /** A tuple with one mesh per node, if the number of nodes is known at compile time. */
@@ -94,14 +98,16 @@ export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]>
   /**
    * Restarts a node, stopping it first if it is running. It keeps its identity and its disk, but not the agents that
    * the program registered. Resolves with the new `Mesh`, which replaces the old one in `nodes`.
+   *
+   * With `link`, a site takes another invitation, and a hybrid member becomes a site.
    */
-  restart(node: Mesh): Promise<Mesh>;
+  restart(node: Mesh, changes?: Pick<SimulatedNodeOptions, 'link'>): Promise<Mesh>;
   /** Starts a further node, and appends it to `nodes`. To scale in, call a node's own `stop()`. */
   add(options?: SimulatedNodeOptions): Promise<Mesh>;
   /**
    * Crashes a node, and starts a new machine with its options and an empty disk. Resolves with the new `Mesh`, which has
    * a new id and replaces the old one in `nodes`. Only with `validators: 'auto'` does it get the old one's seat in the
-   * root by itself.
+   * root by itself. The only device of a site with a `grant` is invited anew, with `replace`.
    */
   replace(node: Mesh): Promise<Mesh>;
   /** Makes each write to a node's disk take `writeMs`, also after a restart. 0 ends that. */
@@ -159,13 +165,8 @@ const stepMs = 1_000;
 const realStepMs = 5;
 /** The timeout for nodes to find each other, in virtual milliseconds. With a latency of 1 s they need about 30 s. */
 const longestStartMs = 10 * 60_000;
-/** A node connects to every bootstrap address. Without this bound, a broadcast would cost O(n²) messages. */
-const maxBootstrap = 10;
 /** After this long, nodes have noticed that another has come or gone. */
 const noticeMs = 15_000;
-const defaultValidators = 4;
-/** The length of the bootstrap list that nodes share if they choose their validators. */
-const listedMachines = 3;
 
 class Simulation implements SimulatedMesh {
   readonly #world: SimulatedWorld;
@@ -174,8 +175,10 @@ class Simulation implements SimulatedMesh {
   readonly #backups = new WeakMap<SimulatedBackup, { readonly machine: SimulatedMachine; readonly disks: Disks }>();
   /** The simulation began as a single process, so the root keeps the agents of all homes. */
   readonly #isAlone: boolean;
-  /** The validators that each node's options name. Undefined if the nodes choose them. */
-  #named: readonly NodeId[] | undefined;
+  readonly #hub = new Circle();
+  readonly #sites = new Map<string, Circle>();
+  /** Whether the hub's cluster nodes accept links, unless their options say otherwise. */
+  readonly #beganWithSites: boolean;
   /** Shared by all nodes, so that each signature is verified only once. */
   readonly #verifier = new SignatureVerifier({ pool: false });
   /** The meshes of all incarnations. */
@@ -199,31 +202,31 @@ class Simulation implements SimulatedMesh {
         delayOf(rng, zones.get(from) === zones.get(to) ? latency : zoneLatency, loss),
     });
     for (const options of nodes) this.#addMachine(options);
-    this.#isAlone = nodes.length === 1 && nodes[0]?.home === undefined && validators !== 'auto';
-    if (validators !== 'auto') {
-      const members = this.#machines.filter(({ options }) => options.mode !== 'hybrid');
-      const count = validators ?? Math.min(defaultValidators, this.#core.length);
-      this.#named = [...new Set([...this.#core, ...members])].slice(0, count).map(({ identity }) => identity.id);
-    }
+    this.#beganWithSites = this.#sites.size > 0;
+    this.#isAlone =
+      nodes.length === 1 && (nodes[0]?.home ?? nodes[0]?.acceptLinks) === undefined && validators !== 'auto';
+    if (validators !== 'auto') this.#hub.nameValidators(validators);
+    for (const site of this.#sites.values()) site.nameValidators();
     this.#time = this.#letTimePass(realTime);
   }
 
   async start(): Promise<void> {
-    if (this.#named === undefined) await this.#found();
-    else for (const machine of this.#machines) await this.#boot(machine);
-    const count = this.#machines.length;
-    await this.#until(
-      () => this.nodes.every((mesh) => mesh.status().members.alive === count),
-      `The ${count} nodes have not found each other`,
-    );
+    const hub = this.#hub;
+    if (hub.named === undefined) await this.#found();
+    else for (const machine of hub.machines) await this.#boot(machine);
+    await this.#until(() => hub.hasMet, `The ${hub.machines.length} nodes have not found each other`);
+    for (const [name, site] of this.#sites) {
+      for (const machine of site.machines) await this.#boot(machine);
+      await this.#until(() => site.hasMet, `The nodes of '${name}' have not found each other`);
+    }
   }
 
   /** Starts nodes that choose their validators, and waits until they can lose one if they are enough for that. */
   async #found(): Promise<void> {
-    const [first] = this.#core;
+    const [first] = this.#hub.core;
     await first?.disks.root.memory.save(encodeDefinition(defineGroup(first.options.mesh, [first.identity.id], 0)));
-    await Promise.all(this.#machines.map((machine) => this.#boot(machine)));
-    const offering = this.#core.filter(
+    await Promise.all(this.#hub.machines.map((machine) => this.#boot(machine)));
+    const offering = this.#hub.core.filter(
       ({ options }) => (options.coordination.promoteUpTo ?? listedMachines) >= listedMachines,
     );
     if (offering.length < listedMachines || offering[0] !== first) return;
@@ -245,12 +248,6 @@ class Simulation implements SimulatedMesh {
       }
       await this.advance(10);
     }
-  }
-
-  /** The machines that come first as validators of the root: those without a home, or else all cluster nodes. */
-  get #core(): SimulatedMachine[] {
-    const homeless = this.#machines.filter(({ options }) => options.home === undefined);
-    return homeless.length > 0 ? homeless : this.#machines.filter(({ options }) => options.mode !== 'hybrid');
   }
 
   get nodes(): readonly Mesh[] {
@@ -293,8 +290,15 @@ class Simulation implements SimulatedMesh {
     this.#machineOf(node).crash();
   }
 
-  async restart(node: Mesh): Promise<Mesh> {
+  async restart(node: Mesh, changes?: Pick<SimulatedNodeOptions, 'link'>): Promise<Mesh> {
     const machine = this.#machineOf(node);
+    refuseUnknown('restart', changes, { link: true });
+    if (changes?.link !== undefined) {
+      const { machines } = this.#circleOf(machine);
+      machine.options = resolveNode({ ...machine.options.given, ...changes }, this.#machines.indexOf(machine));
+      machines.splice(machines.indexOf(machine), 1);
+      this.#circleOf(machine).machines.push(machine);
+    }
     this.resume(node);
     if (machine.isRunning) await node.stop();
     return this.#boot(machine);
@@ -308,17 +312,23 @@ class Simulation implements SimulatedMesh {
     if (this.#isAlone && options.home !== undefined) {
       throw new QuorateError(
         'INVALID_ARGUMENT',
-        `A simulation of one node keeps all homes itself, so '${options.home}' cannot join it. Start it with validators: 'auto'.`,
+        `A simulation of one node keeps all homes itself, so '${options.home}' cannot join it. Start it with ${options.link ? 'acceptLinks: true' : "validators: 'auto'"}.`,
       );
     }
-    return this.#boot(this.#addMachine(options));
+    const machine = this.#addMachine(options);
+    const circle = this.#circleOf(machine);
+    if (circle !== this.#hub && circle.machines.length === 1) circle.nameValidators();
+    return this.#boot(machine);
   }
 
   async replace(node: Mesh): Promise<Mesh> {
     const machine = this.#machineOf(node);
     machine.crash();
     machine.renew();
-    return this.#boot(machine);
+    const circle = this.#circleOf(machine);
+    const isWholeSite = circle !== this.#hub && circle.machines.length === 1;
+    if (isWholeSite) circle.nameValidators();
+    return this.#boot(machine, isWholeSite);
   }
 
   slowDisk(node: Mesh, writeMs: number): void {
@@ -372,7 +382,7 @@ class Simulation implements SimulatedMesh {
     await this.advance(noticeMs);
     const disks = copyOf(saved.disks);
     machine.disks = disks;
-    if (home === undefined) this.#named = undefined;
+    if (home === undefined) this.#hub.named = undefined;
     else disks.root.dropSeats();
     await disks[home === undefined ? 'root' : 'home'].recover(machine.identity, () =>
       createReducers(verifyWith(this.#verifier), coordination.machines.map(asStateMachine)),
@@ -403,38 +413,53 @@ class Simulation implements SimulatedMesh {
     await this.#time;
   }
 
-  #addMachine(options: ResolvedOptions): SimulatedMachine {
+  #addMachine(options: ResolvedNode): SimulatedMachine {
     const machine = new SimulatedMachine(this.#world, `node${this.#machines.length + 1}`, options);
     this.#machines.push(machine);
+    this.#circleOf(machine).machines.push(machine);
     return machine;
   }
 
-  /** Returns a node's own options, with those that lead it to the others and to the validators. */
-  #optionsOf(machine: SimulatedMachine): ResolvedOptions {
-    const { options } = machine;
-    // `durable` would require a data directory. The simulated disk persists the validator's log instead.
-    const coordination = { ...options.coordination, durable: false };
-    if (this.#named === undefined && this.#core.length > 0) {
-      const bootstrap = this.#core.slice(0, listedMachines).map(({ host }) => `/memory/${host}`);
-      const listed = { ...options, bootstrap, coordination };
-      return options.mode === 'hybrid' ? listed : { ...listed, ...deciding(listed) };
-    }
-    const running = this.#machines.filter((other) => other !== machine && other.isRunning);
-    const bootstrap = running.flatMap(({ network }) => network?.addresses() ?? []).slice(-maxBootstrap);
-    const validators = this.#named?.length ? this.#named : coordination.validators;
-    return { ...options, bootstrap, coordination: { ...coordination, validators } };
+  #circleOf({ site }: SimulatedMachine): Circle {
+    if (site === undefined) return this.#hub;
+    if (!this.#sites.has(site)) this.#sites.set(site, new Circle());
+    return this.#sites.get(site) as Circle;
   }
 
-  async #boot(machine: SimulatedMachine): Promise<Mesh> {
+  #acceptsLinks({ site, options: { mode, given } }: SimulatedMachine): boolean {
+    return given?.acceptLinks ?? (this.#beganWithSites && site === undefined && mode === 'cluster');
+  }
+
+  /** Resolves with the line that all devices of a site share. */
+  #invite(site: Circle, name: string, grant: NonNullable<SimulatedLink['grant']>, replace = false): Promise<string> {
+    if (site.invitation !== undefined && !replace) return site.invitation;
+    const hub = this.#hub.machines.find((machine) => machine.isRunning && this.#acceptsLinks(machine))?.mesh;
+    if (hub === undefined) {
+      const text = `No running node can invite '${name}'. Give a node without a link the option acceptLinks: true.`;
+      throw new QuorateError('INVALID_ARGUMENT', text);
+    }
+    site.invitation = (hub as unknown as { links: MeshLinks }).links.invite(name, { grant, replace });
+    return site.invitation;
+  }
+
+  async #boot(machine: SimulatedMachine, replacesSite = false): Promise<Mesh> {
     this.#checkRunning();
-    const options = this.#optionsOf(machine);
+    const circle = this.#circleOf(machine);
+    const { link, grant } = machine.options;
+    const invited = link &&
+      grant && { ...link, invitation: await this.#invite(circle, link.name, grant, replacesSite) };
+    const options = {
+      ...circle.optionsOf(machine),
+      ...(invited && { link: invited }),
+      ...(this.#acceptsLinks(machine) && { acceptLinks: { listen: [`/memory/${machine.host}`], announce: [] } }),
+    };
     const { identity } = machine;
     const { root: files, home: homeFiles } = machine.disks;
     this.#zones.set(identity.id, options.zone);
     const epoch = ++machine.epoch;
     const network = this.#world.network(identity, {
       host: machine.host,
-      meshName: options.mesh,
+      meshName: networkName(options),
       epoch,
       version,
       onError: (error, where) => options.logger.error(`${where}: ${messageOf(error)}`),

@@ -2,10 +2,11 @@
  * The coordination of a member. It follows the root, the group of its home if it has one, and other homes on demand.
  *
  * A hybrid node keeps working while disconnected. Its home is its zone. It is only a client of the root, and fails fast
- * when that is unreachable.
+ * when that is unreachable. With a link, it has no root at all.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { hubName } from '../../base/links/links.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { otherZone, scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
@@ -16,21 +17,24 @@ import { GroupNetworks } from '../../protocols/store/group/group-networks.ts';
 import type { GroupOrdering } from '../../protocols/store/group/group-ordering.ts';
 import { validatorRole } from '../../protocols/store/group/reconfiguration.ts';
 import type { Home } from '../../work/homes/homes.ts';
+import { rootName } from '../../work/homes/names.ts';
 import type { PlatformCoordination } from '../assemble.ts';
 import { validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
+import { isRootless } from '../link-options.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { type ClusterCoordinationParts, type CommonParts, FollowedGroup } from './followed-group.ts';
 import { announcedHomes, entriesOf, homesOfMembers, onAnnouncement } from './home-entries.ts';
 import { HomeFounding, mayValidateHome } from './home-founding.ts';
+import { linkedGroup } from './linked-group.ts';
 import { OtherHomes } from './other-homes.ts';
 
 /** One node of a home decides alone; three decide by majority. */
 const defaultValidators = 3;
 
 export interface ClusterCoordination extends PlatformCoordination {
-  /** The ordering of the root. */
+  /** The ordering of the root, or of the home at a site that has no root. */
   readonly ordering: GroupOrdering;
   /** Returns the orderings of all groups that this node follows now. */
   orderings(): GroupOrdering[];
@@ -49,18 +53,30 @@ export function clusterCoordination<Custom>(
   const { verifier = new SignatureVerifier() } = host;
   const parts = { ...given, verifier, networks: new GroupNetworks(host.network, given.membership) };
   const own = home === undefined ? undefined : followHome(assembly, host, parts, home);
-  const root = followRoot(assembly, host, parts, own?.ordering);
+  const ownRoot = isRootless(options) ? undefined : followRoot(assembly, host, parts, own?.ordering);
+  const root = ownRoot ?? linkedGroup(assembly, host, parts, { name: rootName, link: hubName });
+  const widest = (ownRoot ?? own) as FollowedGroup<Custom>;
   const founding = own && new HomeFounding(assembly, { ...parts, own, root: root.home });
   const otherHomes = new OtherHomes(assembly, host, parts);
-  const followed = own === undefined ? [root] : [own, root];
+  const followed = [own, ownRoot].filter((group) => group !== undefined);
   const all = () => [...followed, ...otherHomes.followed.values()];
   const ofCluster = root.home.coordination;
   const ofZone = home === zone ? own : undefined;
-  const at = (name: string): Home => followed.find((group) => group.home.name === name)?.home ?? otherHomes.at(name);
+  const linked = new Map<string, Home>();
+  const across = (link: string): Home => {
+    if (ownRoot === undefined) return root.home;
+    if (!linked.has(link)) linked.set(link, linkedGroup(assembly, host, parts, { name: link, link }).home);
+    return linked.get(link) as Home;
+  };
+  const isAcross = (name: string): boolean => ownRoot === undefined || parts.directory.isLinked?.(name) === true;
+  const at = (name: string): Home =>
+    followed.find((group) => group.home.name === name)?.home ?? (isAcross(name) ? across(name) : otherHomes.at(name));
   const hasHadMember = homesOfMembers(parts.membership);
   // A home that is cut off stays one. Otherwise the root would take its names.
   const homeOf = (other: string): Coordination | undefined =>
-    other === home || hasHadMember(other) || parts.directory.isListed?.(other) ? at(other).coordination : undefined;
+    other === home || isAcross(other) || hasHadMember(other) || parts.directory.isListed?.(other)
+      ? at(other).coordination
+      : undefined;
   const checkZone = (name: string, other: string): void => {
     if (options.mode === 'hybrid') throw otherZone(name, zone);
     const validators = entriesOf(parts, other).of(validatorsKey).keys();
@@ -71,13 +87,14 @@ export function clusterCoordination<Custom>(
   return {
     ...root.primitives,
     store: root.home.store,
-    ordering: root.ordering,
-    whenWriter: () => root.tenure.whenWriter(),
+    ordering: widest.ordering,
+    whenWriter: () => widest.tenure.whenWriter(),
     groups: {
       root: root.home,
       own: own?.home,
       isAlone: host.isAlone === true,
       at,
+      across,
       announced: () => announcedHomes(parts),
       yieldOwn: () => own?.ordering.yieldToRival(),
       seatsOf: (name) => announcedSeats(entriesOf(parts, name)),
@@ -96,7 +113,7 @@ export function clusterCoordination<Custom>(
     async start() {
       await own?.start();
       founding?.start();
-      await root.start();
+      await ownRoot?.start();
     },
     lookAtStorage() {
       for (const group of followed) group.primitives.lookAtStorage();
@@ -111,6 +128,7 @@ export function clusterCoordination<Custom>(
     async stop() {
       founding?.stop();
       await Promise.all([...followed, otherHomes].map((group) => group.stop()));
+      if (ownRoot === undefined) await root.primitives.stop();
     },
   };
 }

@@ -73,6 +73,7 @@ export function localCoordination<Custom>(
       own: undefined,
       isAlone: true,
       at: () => root,
+      across: () => root,
       announced: () => [],
       seatsOf: () => parts.coordination.status(),
       onAnnounced: () => () => undefined,

@@ -21,6 +21,8 @@ export interface Directory extends Pick<Store, 'locate'> {
   readonly sleepers?: (home: string) => Sleepers;
   /** Returns true for a home that the root lists, even if it has long been absent. */
   readonly isListed?: (home: string) => boolean;
+  /** Returns true for a home that is a linked site of this hub. */
+  readonly isLinked?: (home: string) => boolean;
 }
 
 export function storeFor<Custom>(

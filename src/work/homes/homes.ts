@@ -10,6 +10,8 @@ import type { HomeRule } from './names.ts';
 
 export interface Home {
   readonly name: string;
+  /** The peer that has this group, if that is across a link. Its store then refuses everything. */
+  readonly link?: string | undefined;
   readonly store: Store;
   /** The primitives of this group alone. Names are taken as they are, whatever their scope. */
   readonly coordination: Coordination;
@@ -28,6 +30,8 @@ export interface Groups {
   readonly isAlone: boolean;
   /** Returns a group by name. This node begins to follow it when its `store` or `coordination` is first read. */
   at(name: string): Home;
+  /** Returns what stands for the groups of a linked peer. */
+  across(link: string): Home;
   /** Returns the names of the homes, other than the root, whose validators live nodes announce. */
   announced(): readonly string[];
   onAnnounced(listener: () => void): () => void;
@@ -44,6 +48,12 @@ export interface ListedHome {
 }
 
 export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
+  /** False at a hybrid site with a link, whose `root` refuses everything. */
+  readonly hasRoot: boolean;
+  /** Returns the peer that has an agent, or a name below one. Returns undefined if this mesh has it. */
+  linkOf(name: string): string | undefined;
+  /** Returns the peers that may have agents of a kind, or of any kind. */
+  linksOf(kind?: string): readonly string[];
   /** Returns undefined for a kind that lives in the root. */
   ruleOf(kind: string): HomeRule | undefined;
   /** Returns false while a kind has neither a rule nor a host. Its first host may then still give it a home. */
@@ -85,7 +95,10 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   unset(kind: string, options?: OrderingOptions): Promise<boolean>;
   /** Whether the root has said that the home was given up. */
   isForgotten(name: string): boolean;
-  /** Returns the homes that may have agents of a kind, or all homes. Some may be cut off. The root comes first. */
+  /**
+   * Returns the homes that may have agents of a kind, or all homes. Some may be cut off, and none is across a link. The
+   * root comes first.
+   */
   all(kind?: string): readonly Home[];
   /** Calls the listener when a rule or a home has become known, or has gone. */
   onChange(listener: () => void): () => void;
@@ -94,7 +107,8 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
 }
 
 /** Returns the homes whose agents may run on this node. */
-export const servedBy = ({ root, own }: Pick<Homes, 'root' | 'own'>): readonly Home[] => (own ? [root, own] : [root]);
+export const servedBy = ({ root, own }: Pick<Homes, 'root' | 'own'>): readonly Home[] =>
+  (own ? [root, own] : [root]).filter(({ link }) => link === undefined);
 
 /** Makes a part for each home, at its first use. */
 export class PerHome<Part> {

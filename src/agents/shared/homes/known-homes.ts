@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ignoring } from '../../../base/catching.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
+import { hubName, type Links } from '../../../base/links/links.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
@@ -11,7 +12,7 @@ import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
 import { isRetryable } from '../../../protocols/store/store.ts';
-import type { Groups, Home, Homes, ListedHome } from '../../../work/homes/homes.ts';
+import { type Groups, type Home, type Homes, type ListedHome, servedBy } from '../../../work/homes/homes.ts';
 import { type HomeRule, homeOption, rootName, zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import { kindKey } from '../hosts/entries.ts';
@@ -34,6 +35,7 @@ export interface KnownHomesParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly entries: SharedEntries;
   readonly registry: Pick<LocalRegistry, 'query' | 'lookup'>;
   readonly policies: Policies;
+  readonly links?: () => Links | undefined;
 }
 
 /** A delayed search is repeated after each change, and this often. Milliseconds. */
@@ -43,6 +45,7 @@ export class KnownHomes implements Homes {
   readonly root: Home;
   readonly own: Home | undefined;
   readonly isAlone: boolean;
+  readonly hasRoot: boolean;
   readonly directory: Directory;
   readonly enrolment: Enrolment | undefined;
   readonly policies: Policies;
@@ -69,6 +72,7 @@ export class KnownHomes implements Homes {
     this.root = root;
     this.own = own;
     this.isAlone = groups.isAlone;
+    this.hasRoot = root.link === undefined;
     this.#events = new Emitter((error) => onError(error, 'applying the homes of kinds'));
     this.policies = policies;
     this.#facts = policies.facts;
@@ -81,7 +85,9 @@ export class KnownHomes implements Homes {
     const onRestored = (): void => cache.drop(own?.name ?? rootName);
     const onDissolved = (): void => groups.yieldOwn?.();
     this.enrolment =
-      own && new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onDissolved, onError });
+      own && this.hasRoot
+        ? new Enrolment({ root, own, takesSpread: !isEdge, directory, onRestored, onDissolved, onError })
+        : undefined;
     const hosting = (kind: string): Set<string> => this.#homesOfHosts(kind);
     this.#pins = new Pins({ groups, directory, cache, facts: this.#facts, hosting, enrolment: this.enrolment });
     policies.on('homes', () => this.#update());
@@ -141,6 +147,10 @@ export class KnownHomes implements Homes {
   }
 
   isDeclared(kind: string): boolean {
+    return this.#isOfThisMesh(kind) || this.linkOf(`${kind}/`) !== undefined;
+  }
+
+  #isOfThisMesh(kind: string): boolean {
     const { entries } = this.#parts;
     // A node that replicates only its zone does not see the hosts in others.
     if (this.isAlone || this.#rules.has(kind) || !entries.knowsAll(entries.self)) return true;
@@ -152,7 +162,36 @@ export class KnownHomes implements Homes {
     return this.#rules.keys();
   }
 
+  linkOf(name: string): string | undefined {
+    const links = this.#parts.links?.();
+    if (links === undefined) return undefined;
+    const kind = kindAbove(name);
+    const home = this.#rules.get(kind) === 'zone' ? zoneIn(name) : undefined;
+    if (links.site === undefined) return home !== undefined && links.has(home) ? home : undefined;
+    if (home !== undefined) return this.#exists(home) ? undefined : hubName;
+    if (this.#parts.registry.lookup(name) !== undefined) return undefined;
+    return !this.hasRoot || (!this.#isOfThisMesh(kind) && this.#isGranted(links, kind || name)) ? hubName : undefined;
+  }
+
+  /** A partner's own kind may lack a host for a while, so the hub has only the kinds that it has granted. */
+  #isGranted(links: Links, kind: string): boolean {
+    return (links.grantAt(hubName)?.agents ?? []).some((permission) => {
+      const { name, prefix }: { name?: string; prefix?: string } =
+        typeof permission === 'string' ? { name: permission } : permission;
+      return (name ?? prefix)?.split('/', 1)[0] === kind || (prefix !== undefined && kind.startsWith(prefix));
+    });
+  }
+
+  linksOf(kind?: string): readonly string[] {
+    const links = this.#parts.links?.();
+    if (links?.site === undefined)
+      return kind === undefined || this.ruleOf(kind) === 'zone' ? [...(links?.names() ?? [])] : [];
+    return kind === undefined || this.linkOf(`${kind}/`) !== undefined ? [hubName] : [];
+  }
+
   known(name: string): Home | undefined {
+    const link = this.linkOf(name);
+    if (link !== undefined) return this.#parts.groups.across(link);
     if (this.#rules.size === 0 || this.isAlone) return this.root;
     const kind = kindAbove(name);
     const rule = this.#rules.get(kind);
@@ -167,7 +206,7 @@ export class KnownHomes implements Homes {
   }
 
   #exists(home: string): boolean {
-    return home === this.own?.name || this.#facts.of('home').has(home);
+    return home === this.own?.name || (this.hasRoot && this.#facts.of('home').has(home));
   }
 
   find(name: string, options?: OrderingOptions): Promise<Home> {
@@ -283,12 +322,16 @@ export class KnownHomes implements Homes {
 
   all(kind?: string): readonly Home[] {
     const rule = kind === undefined ? undefined : this.ruleOf(kind);
+    if (!this.hasRoot) return kind === undefined || rule === 'zone' ? servedBy(this) : [];
     if ((kind === undefined ? this.#rules.size === 0 : rule === undefined) || this.isAlone) return [this.root];
     const shards = this.#facts.of('shard');
     // A node that has not heard from a root yet cannot tell which homes are shards.
     const isSure = this.directory.term !== undefined || shards.size > 0;
     const names = [...(rule === 'spread' && isSure ? shards : this.#facts.of('home'))];
-    const others = names.sort().map((name) => this.at(name));
+    const others = names
+      .sort()
+      .map((name) => this.at(name))
+      .filter(({ link }) => link === undefined);
     return rule === 'zone' && !this.#isDoubted(kind as string) ? others : [this.root, ...others];
   }
 
@@ -298,7 +341,9 @@ export class KnownHomes implements Homes {
   }
 
   isForgotten(name: string): boolean {
-    return this.directory.homes.get(name)?.isForgotten === true;
+    const links = this.#parts.links?.();
+    if (links?.has(name)) return false;
+    return links?.isForgotten(name) === true || this.directory.homes.get(name)?.isForgotten === true;
   }
 
   isClosed(name: string): boolean {

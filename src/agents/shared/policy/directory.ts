@@ -76,7 +76,7 @@ export class Directory {
   }
 
   follow(what: 'hosts' | 'homes'): void {
-    if (this.#hasStopped || this.#followed.has(what)) return;
+    if (this.#hasStopped || this.#followed.has(what) || this.#parts.groups().root.link !== undefined) return;
     this.#followed.add(what);
     this.read();
     this.#following ??= this.#client.follow({

@@ -1,0 +1,97 @@
+/** The option `link`: what it implies for the other options, and which of them contradict it. */
+import * as v from 'valibot';
+import { grantEntries } from '../base/access/grant.ts';
+import { type Problems, problemOf, problemsIn } from '../base/checks/arguments.ts';
+import { isQuorateError } from '../base/errors.ts';
+import { decodeInvitation } from '../base/links/invitation.ts';
+import type { MeshOptions, ResolvedOptions } from './options.ts';
+
+const linkVariable = 'QUORATE_LINK';
+
+const noInvitation = "must be the line that 'quorate invite' has printed";
+const { subject: _, ...offerEntries } = grantEntries;
+const linkSchema = v.strictObject({
+  invitation: v.pipe(v.string(noInvitation), v.trim()),
+  offer: v.optional(v.strictObject(offerEntries)),
+});
+
+type Options = MeshOptions<unknown, unknown>;
+
+/** Returns the names of the site and of its hub's mesh. */
+export type ReadInvitation = (line: string) => { readonly name: string; readonly mesh?: string };
+
+interface LinkReading {
+  readonly link?: ResolvedOptions['link'];
+  readonly implied?: Pick<Options, 'mode' | 'name' | 'home' | 'listen'>;
+  readonly problems: Problems;
+}
+
+export function readLink(
+  options: Options,
+  env: NodeJS.ProcessEnv,
+  read: ReadInvitation = decodeInvitation,
+): LinkReading {
+  const { mode = 'hybrid' } = options;
+  const line = (mode !== 'local' && env[linkVariable]) || undefined;
+  const { link: given = line } = options;
+  if (given === undefined || given === false) return { problems: {} };
+  const isLong = typeof given === 'object' && given !== null;
+  const long = isLong ? { ...given, invitation: given.invitation ?? line } : { invitation: given };
+  const source = line !== undefined && long.invitation === line ? linkVariable : 'link';
+  const refused = (problems: Problems): LinkReading => ({ implied: { mode }, problems });
+  if (mode === 'local') return refused({ link: "needs a disk and a network; leave out mode: 'local'" });
+
+  const parsed = v.safeParse(linkSchema, long, { message: problemOf });
+  if (!parsed.success) {
+    const found = Object.entries(problemsIn(parsed.issues));
+    return refused(Object.fromEntries(found.map(([path, text]) => [isLong ? `link.${path}` : source, text])));
+  }
+  let invitation: ReturnType<ReadInvitation>;
+  try {
+    invitation = read(parsed.output.invitation);
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    return refused({ [source]: `cannot be used. ${error.message.replace(/\.$/, '')}` });
+  }
+  const { name } = invitation;
+  const ofDevice = mode === 'hybrid' && { name: options.name ?? name, listen: options.listen ?? [] };
+  return {
+    link: { ...parsed.output, name } as ResolvedOptions['link'],
+    implied: { mode, home: name, ...ofDevice },
+    problems: conflicts({ ...options, mode }, invitation),
+  };
+}
+
+function conflicts(options: Options, { name, mesh: meshOfHub }: ReturnType<ReadInvitation>): Problems {
+  const { mode, mesh = 'default', coordination } = options;
+  const problems: Problems = {};
+  for (const option of mode === 'hybrid' ? (['zone', 'home'] as const) : (['home'] as const)) {
+    if ((options[option] ?? name) !== name)
+      problems[option] = `must be '${name}', as in the invitation; leave it out, or invite '${options[option]}'`;
+  }
+  if (options.acceptLinks !== undefined)
+    problems['acceptLinks'] = `is for a hub, and this node is the site '${name}'; leave it out, or pass link: false`;
+  if (mode === 'cluster') {
+    if (mesh === meshOfHub && options.discover !== false)
+      problems['mesh'] =
+        `is also the name of the hub's mesh, which this node would join on the same machine; choose another, or pass discover: false`;
+    return problems;
+  }
+  const noRoot = "is about the validators of a whole mesh, and a linked site has only its home's";
+  for (const option of ['validators', 'f', 'group'] as const) {
+    if (coordination?.[option] !== undefined) problems[`coordination.${option}`] = `${noRoot}; leave it out`;
+  }
+  if (options.mirrorAccess === true)
+    problems['mirrorAccess'] = 'is for members; a linked site signs and checks its own tokens, so leave it out';
+  if (options.replicate === 'zone')
+    problems['replicate'] = 'is for members; a linked site replicates nothing of its hub, so leave it out';
+  return problems;
+}
+
+/** Whether the node belongs to a linked site without a root. A partner in `cluster` mode has one of its own. */
+export const isRootless = ({ mode, link }: Pick<ResolvedOptions, 'mode' | 'link'>): boolean =>
+  mode === 'hybrid' && link !== undefined;
+
+/** Returns the name that members show each other. A site's differs from its hub's, so neither can join the other. */
+export const networkName = (options: Pick<ResolvedOptions, 'mode' | 'link' | 'mesh' | 'zone'>): string =>
+  isRootless(options) ? `${options.zone}@${options.mesh}`.slice(0, 128) : options.mesh;

@@ -1,0 +1,81 @@
+/**
+ * Stands for a group on the other side of a link. Its store refuses everything at once. So a feature crosses a link only
+ * if it has a request for that, and no lock of the hub silently becomes a local one.
+ */
+import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
+import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
+import type { Ordering } from '../../protocols/store/client/ordering.ts';
+import type { OrderingStatus } from '../../protocols/store/status.ts';
+import type { Store } from '../../protocols/store/store.ts';
+import { acrossLink } from '../../work/homes/across-link.ts';
+import type { Home } from '../../work/homes/homes.ts';
+import type { Host } from '../host.ts';
+import type { Assembly } from '../parts.ts';
+import { storeFor } from '../wiring/store.ts';
+import type { ClusterCoordinationParts } from './followed-group.ts';
+
+const noValidators: OrderingStatus = {
+  group: undefined,
+  validators: [],
+  present: [],
+  quorum: 0,
+  f: 0,
+  epoch: 0,
+  pending: 0,
+  waitingMs: 0,
+  replica: undefined,
+  failure: undefined,
+  rival: undefined,
+};
+
+export interface LinkedGroup {
+  readonly home: Home;
+  readonly primitives: CoordinationParts;
+  readonly registryNames: RegistryNames;
+}
+
+/** The parts are made at their first use, because a hub has thousands of links and mostly needs only their names. */
+export function linkedGroup<Custom>(
+  assembly: Assembly<Custom>,
+  host: Host,
+  { membership, directory }: ClusterCoordinationParts,
+  { name, link }: { readonly name: string; readonly link: string },
+): LinkedGroup {
+  const refuse = (): never => {
+    throw acrossLink(link);
+  };
+  const reject = async (): Promise<never> => refuse();
+  const ordering: Ordering = {
+    self: host.identity.id,
+    values: { upload: reject, fetcher: () => reject, epoch: 0 },
+    submit: reject,
+    query: reject,
+    certify: reject,
+    trust: refuse,
+    subscribe: () => () => undefined,
+  };
+  const validators = { list: refuse, health: reject, add: reject, remove: reject, replace: reject, follow: reject };
+  let store: Store | undefined;
+  let primitives: CoordinationParts | undefined;
+  const group: LinkedGroup = {
+    home: {
+      name,
+      link,
+      get store() {
+        store ??= storeFor(assembly, ordering, host, (node) => membership.nameOf(node), directory, { home: name });
+        return store;
+      },
+      get coordination() {
+        return group.primitives.coordination;
+      },
+    },
+    get primitives() {
+      primitives ??= coordinationOver(group.home.store, { validators, status: () => noValidators });
+      return primitives;
+    },
+    get registryNames() {
+      return new RegistryNames(group.primitives.names, () => undefined);
+    },
+  };
+  return group;
+}
