@@ -73,6 +73,8 @@ export class SimulatedNetwork implements Network {
   readonly #protocols = new Protocols((peer, reason) => this.#refused(peer, reason));
   /** Connections of this side, admitted or not. */
   readonly #endpoints = new Set<Endpoint>();
+  /** Connections of links. They share only the faults of this machine. */
+  readonly #links = new Set<Endpoint>();
   readonly #bans: Bans;
   readonly #excluded = new Set<NodeId>();
   readonly #flood: Flood;
@@ -330,6 +332,7 @@ export class SimulatedNetwork implements Network {
     if (!endpoint.alive) return;
     endpoint.alive = false;
     this.#endpoints.delete(endpoint);
+    this.#links.delete(endpoint);
     const { peer } = endpoint;
     const error = graceful
       ? undefined
@@ -341,9 +344,17 @@ export class SimulatedNetwork implements Network {
     }
   }
 
+  /** Subjects the connection of a link to this machine's faults. Returns a function that closes it. */
+  carryLink(endpoint: Endpoint): () => void {
+    this.#links.add(endpoint);
+    return () => {
+      if (endpoint.alive) this.#closeConnection(endpoint);
+    };
+  }
+
   /** Breaks this side of the connections to the peers that `crosses` selects. Called by the world. */
   breakConnections(crosses: (peer: SimulatedNetwork) => boolean): void {
-    for (const endpoint of [...this.#endpoints]) {
+    for (const endpoint of [...this.#endpoints, ...this.#links]) {
       if (!crosses(endpoint.other.network)) continue;
       this.#world.runAt(this.process, () => this.#lost(endpoint, false));
     }
@@ -351,7 +362,7 @@ export class SimulatedNetwork implements Network {
 
   /** Silently drops all further traffic on existing connections to the selected peers. Called by the world. */
   forgetConnections(between: (peer: SimulatedNetwork) => boolean): void {
-    for (const endpoint of this.#endpoints) {
+    for (const endpoint of [...this.#endpoints, ...this.#links]) {
       if (!between(endpoint.other.network)) continue;
       endpoint.forgotten = true;
       endpoint.other.forgotten = true;
@@ -359,14 +370,14 @@ export class SimulatedNetwork implements Network {
   }
 
   releaseStalled(): void {
-    for (const endpoint of this.#endpoints) {
+    for (const endpoint of [...this.#endpoints, ...this.#links]) {
       endpoint.release();
       endpoint.other.release();
     }
   }
 
   resetByCrash(): void {
-    for (const endpoint of this.#endpoints) {
+    for (const endpoint of [...this.#endpoints, ...this.#links]) {
       endpoint.transmit(() => endpoint.other.network.#lost(endpoint.other, false));
     }
   }

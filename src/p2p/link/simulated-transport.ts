@@ -1,0 +1,124 @@
+/** The links of a simulated node. They suffer the same partitions, crashes and delays as its other connections. */
+import { Deadline, firstOf, untilAborted } from '../../base/runtime/waiting.ts';
+import { type ChannelReceiver, connectTimeoutMs, type NetworkCounters } from '../network.ts';
+import { refused, stopped, unanswered, undialable } from '../network-errors.ts';
+import { connectEndpoints, type Endpoint } from '../simulated/connection.ts';
+import type { NodeEnvironment } from '../simulated/medium.ts';
+import type { SimulatedNetwork } from '../simulated/network.ts';
+import type { LinkConnection, LinkTransport } from './transport.ts';
+
+const listeners = new WeakMap<SimulatedNetwork, SimulatedLinkTransport>();
+
+export class SimulatedLinkTransport implements LinkTransport {
+  readonly counters: NetworkCounters = { bytesSent: 0, bytesReceived: 0 };
+  readonly #world: NodeEnvironment<SimulatedNetwork>;
+  readonly #node: SimulatedNetwork;
+  readonly #connections = new Set<LinkConnection>();
+  readonly #stopping = new AbortController();
+  #onConnection: ((connection: LinkConnection) => void) | undefined;
+
+  /** The network of `node` need not be started. */
+  constructor(world: NodeEnvironment<SimulatedNetwork>, node: SimulatedNetwork) {
+    this.#world = world;
+    this.#node = node;
+  }
+
+  /** A simulated machine has one address, whichever are given. */
+  async listen(_addresses: readonly string[], onConnection: (connection: LinkConnection) => void): Promise<void> {
+    this.#onConnection = onConnection;
+    listeners.set(this.#node, this);
+  }
+
+  addresses(): readonly string[] {
+    return this.#onConnection === undefined ? [] : [addressOf(this.#node)];
+  }
+
+  async dial(address: string, signal?: AbortSignal): Promise<LinkConnection> {
+    const host = /^\/memory\/([^/]+)/.exec(address)?.[1];
+    if (host === undefined) throw undialable(address);
+    const late = (): Error => unanswered(address, `no answer within ${connectTimeoutMs} ms`);
+    using deadline = new Deadline(this.#node.clock, connectTimeoutMs, late);
+    const target = await untilAborted(this.#roundTrip(host), firstOf(signal, deadline.signal, this.#stopping.signal));
+    const listener = listeners.get(target);
+    if (listener === undefined || target.process.state === 'crashed') throw refused(address);
+    const endpoint = connectEndpoints(this.#world, this.#node, target);
+    const binding = this.#node.rng.bytes(32);
+    const ours = new SimulatedConnection(endpoint, binding, this.counters, this.#connections);
+    const theirs = new SimulatedConnection(endpoint.other, binding, listener.counters, listener.#connections);
+    ours.other = theirs;
+    theirs.other = ours;
+    endpoint.transmit(() => listener.#onConnection?.(theirs));
+    return ours;
+  }
+
+  /** Resolves with the machine at a host when it has answered, which may be never. */
+  #roundTrip(host: string): Promise<SimulatedNetwork> {
+    const world = this.#world;
+    const node = this.#node;
+    return new Promise((resolve) => {
+      const target = world.machineAt(host);
+      if (target === undefined || world.blocked(node, target) || world.blocked(target, node)) return;
+      world.schedule(world.delay(node, target) + world.delay(target, node), node.process, () => resolve(target));
+    });
+  }
+
+  async stop(): Promise<void> {
+    if (listeners.get(this.#node) === this) listeners.delete(this.#node);
+    this.#onConnection = undefined;
+    this.#stopping.abort(stopped());
+    for (const connection of this.#connections) connection.close();
+  }
+}
+
+const addressOf = ({ host }: SimulatedNetwork): string => `/memory/${host}`;
+
+class SimulatedConnection implements LinkConnection {
+  readonly binding: Uint8Array;
+  readonly address: string;
+  readonly isOutbound: boolean;
+  readonly close: () => void;
+  other!: SimulatedConnection;
+  readonly #endpoint: Endpoint<SimulatedNetwork>;
+  readonly #counters: NetworkCounters;
+  #receiver: ChannelReceiver | undefined;
+
+  constructor(
+    endpoint: Endpoint<SimulatedNetwork>,
+    binding: Uint8Array,
+    counters: NetworkCounters,
+    open: Set<LinkConnection>,
+  ) {
+    this.binding = binding;
+    this.address = addressOf(endpoint.other.network);
+    this.isOutbound = endpoint.outbound;
+    this.close = endpoint.network.carryLink(endpoint);
+    this.#endpoint = endpoint;
+    this.#counters = counters;
+    open.add(this);
+    endpoint.channels.add({
+      protocol: 'link',
+      inbound: !endpoint.outbound,
+      ended: (error) => {
+        open.delete(this);
+        this.#receiver?.onClose(error);
+      },
+    });
+  }
+
+  listen(receiver: ChannelReceiver): void {
+    this.#receiver = receiver;
+  }
+
+  send(frame: Uint8Array): void {
+    if (!this.#endpoint.alive || this.#endpoint.network.process.state === 'crashed') return;
+    this.#counters.bytesSent += frame.length;
+    this.#endpoint.transmit(() => {
+      this.other.#counters.bytesReceived += frame.length;
+      this.other.#receiver?.onFrame(frame);
+    });
+  }
+
+  admit(): void {
+    // A simulated listener evicts no connection.
+  }
+}

@@ -1,0 +1,32 @@
+/** What a link needs from a network: encrypted connections between strangers. It is separate from the mesh's `Network`. */
+import type { ChannelReceiver, NetworkCounters } from '../network.ts';
+
+/** A reliable, ordered sequence of frames in each direction. */
+export interface LinkConnection {
+  /** Equal at both ends, and unique to this connection. A signature over it is useless on any other connection. */
+  readonly binding: Uint8Array;
+  /** The multiaddr of the other end. */
+  readonly address: string;
+  readonly isOutbound: boolean;
+  /** Call it once, before the next turn of the event loop. `onClose` is called at most once. */
+  listen(receiver: ChannelReceiver): void;
+  /** Does nothing once the connection has ended. The caller must bound what is in flight. */
+  send(frame: Uint8Array): void;
+  /** Until this is called, an inbound connection can be evicted to make room for others. */
+  admit(): void;
+  /** Closes the connection after the frames that were sent, if the peer takes them promptly. */
+  close(): void;
+}
+
+export interface LinkTransport {
+  /** The bytes of all connections, open and closed. */
+  readonly counters: Readonly<NetworkCounters>;
+  /** Takes multiaddrs or their short forms. Throws `PORT_IN_USE` or `INVALID_OPTIONS`. */
+  listen(addresses: readonly string[], onConnection: (connection: LinkConnection) => void): Promise<void>;
+  /** Returns the multiaddrs on which it listens now, with wildcards and port 0 resolved. */
+  addresses(): readonly string[];
+  /** Rejects within a bounded time, with `PEER_UNREACHABLE` and `data.why`, or with the reason of the signal. */
+  dial(address: string, signal?: AbortSignal): Promise<LinkConnection>;
+  /** Ends all listeners, dials and connections. */
+  stop(): Promise<void>;
+}
