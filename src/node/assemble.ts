@@ -255,6 +255,7 @@ export async function assemble<Custom>(
     ...store,
     agents: agentFactsIn(entries, store.home),
     services,
+    restsWhenIdle: options.mode === 'hybrid',
     deadlocks,
     storeOfRun: async (id, within) => runStoreOf(await homes.find(id, within)),
   });
@@ -328,7 +329,7 @@ export async function assemble<Custom>(
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop(), shardWork.stop()]);
   });
-  const channels = connectHomes(of('coordination'), homes, coordination.groups);
+  const channels = connectHomes(of('coordination'), homes, coordination.groups, membership);
   const scheduleDrivers = fireSchedules(of('coordination'), homes, messaging, entries);
   const homeDirectory = watchHomes(of('coordination'), {
     homes,

@@ -1,11 +1,13 @@
 /** Starts the parts with which validators carry news from one group to another. */
 import { MeshCarrier } from '../../agents/shared/homes/carrier.ts';
 import type { KnownHomes } from '../../agents/shared/homes/known-homes.ts';
+import type { Membership } from '../../protocols/membership/membership.ts';
 import { ChannelDriver } from '../../work/channels/driver.ts';
 import { type Groups, type Home, servedBy } from '../../work/homes/homes.ts';
 import { ZoneTicks } from '../../work/schedules/zone-ticks.ts';
 import { BarrierWatch } from '../../work/workflows/proxies/barrier-watch.ts';
 import { InviteeDriver } from '../../work/workflows/proxies/invitee-driver.ts';
+import { AbsentWorkers } from '../../work/workflows/worker/absent-workers.ts';
 import type { Assembly } from '../parts.ts';
 
 interface Part {
@@ -17,6 +19,7 @@ export function connectHomes<Custom>(
   { lifecycle }: Assembly<Custom>,
   homes: KnownHomes,
   groups: Groups,
+  membership: Membership,
 ): ReadonlyMap<string, ChannelDriver> {
   const hasHomes = (): boolean => groups.announced().length > 0;
   const whileValidator = (home: Home, start: () => Part | undefined): void => {
@@ -51,6 +54,7 @@ export function connectHomes<Custom>(
   whileValidator(homes.root, () => (hasHomes() ? new ZoneTicks(groups) : undefined));
   for (const home of servedBy(homes)) {
     whileValidator(home, () => (hasHomes() ? new InviteeDriver(homes, home) : undefined));
+    whileValidator(home, () => (hasHomes() ? new AbsentWorkers(home.store, membership) : undefined));
     whileValidator(home, () => new BarrierWatch(homes, home));
     whileValidator(home, () => driveChannels(home));
   }

@@ -40,6 +40,8 @@ export type Input =
   | ({ readonly type: 'stored' } & Referenced)
   /** The answer to `fetch`. It is not complete if the peers have moved on, or do not answer. */
   | ({ readonly type: 'fetched'; readonly isComplete: boolean } & Referenced)
+  /** The driver wants the next checkpoint now. */
+  | { readonly type: 'fill' }
   /** While the driver waits for its store or lets the event loop run, the replica votes but executes nothing. */
   | { readonly type: 'congestion'; readonly isCongested: boolean };
 

@@ -8,7 +8,7 @@
  * All costs are in bytes of a batch, of which a replica executes about ten in a microsecond.
  */
 import type { Batch, Request } from './messages.ts';
-import { executedBy, type ReplicaState } from './state.ts';
+import { executedBy, parametersOf, type ReplicaState } from './state.ts';
 
 const commandCost = 32;
 /** Measured with tasks, whose work is mostly the writing of rows. */
@@ -34,10 +34,16 @@ export function noteExecuted(state: ReplicaState, batch: Batch, work: number): n
   return cost;
 }
 
+export function fillToCheckpoint(state: ReplicaState): void {
+  const { checkpointInterval } = parametersOf(state);
+  state.fillTo = Math.ceil(executedBy(state) / checkpointInterval) * checkpointInterval;
+}
+
 /** Returns true if the primary's next proposal should be a null batch. */
 export function needsFiller(state: ReplicaState): boolean {
   const inFlight = state.nextSeq - 1 - executedBy(state);
-  return inFlight < maxFillers && state.excess - inFlight * sequenceCost > burstCost;
+  if (inFlight >= maxFillers) return false;
+  return state.nextSeq <= state.fillTo || state.excess - inFlight * sequenceCost > burstCost;
 }
 
 /** Returns true if the fillers have fallen so far behind that requests must wait for them. */

@@ -30,7 +30,7 @@ import {
   propose,
   resumeCommits,
 } from './normal-case.ts';
-import { sliceCost } from './pacing.ts';
+import { fillToCheckpoint, sliceCost } from './pacing.ts';
 import { onRead } from './reads.ts';
 import { armSuspicion, epochEnd, executedBy, isBusy, isSilent, type ReplicaState, type Turn } from './state.ts';
 import { onStatus, tick } from './status.ts';
@@ -57,6 +57,7 @@ export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
   else if (input.type === 'timed') onTimed(turn, input);
   else if (input.type === 'stored') onStored(turn, input);
   else if (input.type === 'fetched') onFetched(turn, input, input.isComplete);
+  else if (input.type === 'fill') fillToCheckpoint(state);
   else if (input.type === 'congestion') state.isCongested = input.isCongested;
   advance(turn);
   checkViewTimeout(turn);

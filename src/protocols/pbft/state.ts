@@ -170,6 +170,8 @@ export interface ReplicaState extends Timekeeping {
   isCongested: boolean;
   /** How far the cost of recent batches exceeds the average that is allowed (pacing.ts). */
   excess: number;
+  /** As the primary, this replica proposes null batches up to this sequence. */
+  fillTo: number;
   /** True if the log is not empty, so that a restart can be detected. */
   recorded: boolean;
   /** A view in which this primary must not propose, because proposals of its previous run may be lost. */
@@ -255,6 +257,7 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     isDamaged: false,
     isCongested: false,
     excess: 0,
+    fillTo: 0,
     recorded: false,
     steppedDown: undefined,
     nextSeq: 1,

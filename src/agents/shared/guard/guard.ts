@@ -196,6 +196,8 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   'journal.attend': open,
   'journal.share': open,
   'journal.leave': open,
+  'journal.rest': open,
+  'journal.dismiss': (_, sender) => unlessValidator(sender, refused('NOT_PERMITTED')),
 
   'invitees.add': open,
   'invitees.lose': open,

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import type { Value } from '../../../base/value.ts';
 import type { Converter } from '../../../protocols/store/machine/row-reducer.ts';
 import { bytes, knownNode, row, whole } from '../../../protocols/store/machine/shapes.ts';
-import { lease, newWorker } from '../../../work/workflows/journal/attendance.ts';
+import { newWorker } from '../../../work/workflows/journal/attendance.ts';
 import { entryRow, type WholeEntry } from '../../../work/workflows/journal/commands.ts';
 import { changing } from '../../../work/workflows/journal/reducer.ts';
 import { keep } from '../../../work/workflows/journal/retention.ts';
@@ -12,6 +12,7 @@ import { add } from '../../../work/workflows/journal/rows/entries.ts';
 import { newRun, payerOf } from '../../../work/workflows/journal/rows/run.ts';
 import { children, part } from '../../../work/workflows/journal/rows/tables.ts';
 import { buffer } from '../../../work/workflows/journal/signals.ts';
+import { lease } from '../../../work/workflows/journal/worker-leases.ts';
 
 const serves = v.array(v.strictTuple([v.string(), v.number(), v.number(), v.optional(v.number())]));
 const signalRow = row({ name: v.string(), node: knownNode, value: v.optional(bytes()) });

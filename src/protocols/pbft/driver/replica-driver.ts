@@ -179,6 +179,11 @@ export class ReplicaDriver {
     if (quietMs > 1.5 * options.idleStatusMs) this.suspect(peer);
   }
 
+  /** Makes a primary reach the next checkpoint with null batches, which share their writes to the disk. */
+  fill(): void {
+    if (this.#running) this.#feed({ type: 'fill' });
+  }
+
   noteTiming(timing: Timing): void {
     if (this.#running) this.#feed({ type: 'timed', ...timing });
   }

@@ -151,6 +151,7 @@ export class Validator {
       deadPages: () => this.#rows.deadPages,
       rank: () => this.#rank,
       tick: () => parts.submit(tickCommand),
+      fill: () => this.replica.fill(),
       onError: parts.tools.onError,
     });
   }

@@ -1,5 +1,5 @@
 /**
- * The leases of the nodes that execute runs. A node that comes takes the runs that waited for it, and the runs of one
+ * The nodes that execute runs. A node that comes takes the runs that waited for it, and the runs of one
  * that goes are reassigned. Both happen in portions. Until its turn comes, a run keeps its former owner and token.
  */
 
@@ -16,6 +16,7 @@ import { payerWith, type Run } from './rows/run.ts';
 import { free, owned, type Served } from './rows/tables.ts';
 import { asWorker, type Worker } from './rows/workers.ts';
 import { offerSlots } from './sharing.ts';
+import { endLease, lease } from './worker-leases.ts';
 
 /** What a node's deadline is for: the end of its lease, or the next portion of runs to take or to lose. */
 type Purpose = 'lease' | 'takes' | Loss;
@@ -69,17 +70,11 @@ export function newWorker(node: NodeId, [epoch, turn]: readonly [number, number]
 const lastTokenOf = (rows: RowReader, node: NodeId): number =>
   rows.first(owned, [node], { reverse: true })?.[0][1] ?? 0;
 
-export function lease({ context }: Change, worker: Worker, until: number): void {
-  if (worker.until > 0) context.unschedule(timer('lease', worker.node, worker.until));
-  worker.until = until;
-  context.schedule(timer('lease', worker.node, until), asWorker(worker.node));
-}
-
 /** Removes a worker, and reassigns its runs. */
 export function dismiss(change: Change, node: NodeId, how: Loss): void {
   const worker = change.workers.get(node);
   if (worker === undefined) return;
-  change.context.unschedule(timer('lease', node, worker.until));
+  endLease(change, worker);
   for (const [workflow] of change.workers.servedBy(node)) change.lines.add(workflow);
   change.workers.remove(node);
   reassign(change, node, how);

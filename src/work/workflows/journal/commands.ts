@@ -330,6 +330,9 @@ export const journalCommands = v.variant('kind', [
     slots: whole(1),
   }),
   v.strictObject({ kind: v.literal('journal.leave') }),
+  v.strictObject({ kind: since(9, v.literal('journal.rest')), session: v.strictTuple([whole(), whole()]) }),
+  /** Removes a worker if it rests. One that is alive registers again. */
+  v.strictObject({ kind: since(9, v.literal('journal.dismiss')), node }),
   v.strictObject({
     kind: v.literal('journal.tell'),
     id: name,
@@ -441,12 +444,17 @@ export const journalQueries = v.variant('kind', [
   }),
   v.strictObject({ kind: v.literal('journal.defined') }),
   v.strictObject({ kind: since(9, v.literal('journal.failedMessages')) }),
+  v.strictObject({ kind: since(9, v.literal('journal.resting')) }),
+  v.strictObject({ kind: since(9, v.literal('journal.restingSince')), node }),
   v.strictObject({ kind: since(7, v.literal('journal.agent')), id: name }),
   v.strictObject({ kind: v.literal('journal.versions'), workflow: name }),
 ]);
 
 export type JournalCommand = v.InferOutput<typeof journalCommands>;
 export type JournalQuery = v.InferOutput<typeof journalQueries>;
+/** Time until the runs of an unresponsive node move to another node. Locks use the same default. */
+export const workerLeaseMs = 10_000;
+
 export type Serves = Extract<JournalCommand, { kind: 'journal.attend' }>['serves'];
 
 const kinds = [
@@ -526,6 +534,8 @@ export const entryRow = {
 export const asHost = (node: string): string => `${node}/agents`;
 /** Returns the topic that notifies a node of changes to the runs that it owns. */
 export const nodeTopic = (of: string): string => `journal/node/${of}`;
+/** Returns the topic that reports the end of a worker's rest. */
+export const restTopic = (of: string): string => `journal/rest/${of}`;
 /** The topic that reports when any run gets stuck. */
 export const stuckTopic = 'journal/stuck';
 /** Returns the topic that reports when a run changes its state or owner, or starts to wait. */

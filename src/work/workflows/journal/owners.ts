@@ -48,6 +48,7 @@ import {
 import { children, part, ready } from './rows/tables.ts';
 import { droppedUpTo, firstOpenOf } from './rows/turns.ts';
 import type { PlacementHints } from './rows/workers.ts';
+import { leaseIfResting } from './worker-leases.ts';
 
 /** How a node has lost a run. */
 export type Loss = 'lost' | 'left';
@@ -81,6 +82,7 @@ export function giveToWorker(change: Change, run: Run, hints: PlacementHints): '
   const { context, date } = change;
   const { worker, version, keepMs, hasNamedKeys } = chosen;
   if (run.token === 0) run.hasNamedKeys = hasNamedKeys;
+  leaseIfResting(change, worker);
   worker.load += 1;
   run.owner = worker.node;
   run.holder = undefined;

@@ -32,6 +32,7 @@ import {
 } from './rows/tables.ts';
 import { readWorker } from './rows/workers.ts';
 import { pageOfContended, waitsOf } from './wait-for.ts';
+import { restingSince, restingWorkers } from './worker-leases.ts';
 
 /** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
 const maxPageBytes = 64 * 1024;
@@ -52,6 +53,8 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.callers')
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));
   if (query.kind === 'journal.failedMessages') return done(failedMessages(rows));
+  if (query.kind === 'journal.resting') return done(restingWorkers(rows));
+  if (query.kind === 'journal.restingSince') return done(restingSince(rows, query.node));
   if (query.kind === 'journal.defined') return done(definedNames(rows));
   if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
   const run = findRun(rows, query.id);

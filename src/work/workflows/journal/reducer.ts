@@ -101,6 +101,7 @@ import { firstOpenOf } from './rows/turns.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, invalidateSources, recordCalls, rerun, start, startCall } from './starts.ts';
+import { rest, restingSince } from './worker-leases.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
 
@@ -262,6 +263,11 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
       return attend(change, node, command);
     case 'journal.share':
       return done(share(change.rows, node, command));
+    case 'journal.rest':
+      return rest(change, node, command.session);
+    case 'journal.dismiss':
+      if (restingSince(change.rows, command.node) !== undefined) dismiss(change, command.node, 'lost');
+      return done();
     case 'journal.leave':
       dismiss(change, node, 'left');
       return done();

@@ -52,7 +52,11 @@ export const orLost = (passing: Promise<boolean> | undefined): Promise<void> | u
 export const dryToken = 0;
 
 /** A store without services has no mesh around it, as in tests of the journal. */
-export type RunStore = Store & { readonly services?: FlowServices };
+export type RunStore = Store & {
+  readonly services?: FlowServices;
+  /** An idle worker gives up its lease. That spares a device's disk and uplink, and delays its next run by a commit. */
+  readonly restsWhenIdle?: boolean;
+};
 
 /** Returns the home that `scope: 'home'` means in a run. Throws `INVALID_ARGUMENT` if it has none. */
 export function zoneOfRun({ services }: RunStore, id: string): string {

@@ -1,13 +1,17 @@
-/** Registers this node as a worker. Each renewal of its session tells the validators what the node defines. */
+/**
+ * Registers this node as a worker. Each renewal of its session tells the validators what the node defines. A worker
+ * that rests (`journal/worker-leases.ts`) executes nothing until it has a lease again.
+ */
 
 import * as v from 'valibot';
 import { isQuorateError } from '../../../base/errors.ts';
 import { delay } from '../../../base/runtime/clock.ts';
+import { firstOf } from '../../../base/runtime/waiting.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import type { KeptLease, Sent, Store } from '../../../protocols/store/store.ts';
 import { isExpected, leaseFromNow, parseReply } from '../../../protocols/store/store.ts';
-import { forEver, maxNodeName } from '../journal/commands.ts';
+import { forEver, workerLeaseMs as leaseMs, maxNodeName, restTopic } from '../journal/commands.ts';
 import { accepted } from '../journal/refusals.ts';
 import { subjectsTurn } from '../journal/rows/large-runs.ts';
 import type { Definition } from './definitions.ts';
@@ -20,13 +24,17 @@ export interface RegistrationParts {
   readonly kinds?: () => readonly string[];
   /** Returns the most runs of a definition that this node takes. */
   readonly limitOf: (definition: Definition) => number;
+  /** Returns true if the worker has had no run since the last call, and may rest. */
+  readonly wasIdle: () => boolean;
   /** Called when a lease is acquired, and when it has ended. */
-  readonly onBegin: () => void;
+  readonly onBegin: (afterRest: boolean) => void;
   readonly onEnd: () => void;
 }
 
-/** Time until the runs of an unresponsive node move to another node. Locks use the same default. */
-export const leaseMs = 10_000;
+/** A worker rests after this many renewals in a row at which it was idle: 20 s. */
+const renewalsBeforeRest = 8;
+/** An event ends a rest. This reading only makes up for one that was lost. Milliseconds. */
+const rereadMs = 60_000;
 /** Delay before a retry after the validators rejected this node's workflows. */
 const refusedMs = 10_000;
 
@@ -35,6 +43,9 @@ export class WorkerRegistration {
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
   #lease: KeptLease | undefined;
+  #idleRenewals = 0;
+  /** Set during a rest, which aborting it ends. */
+  #resting: AbortController | undefined;
   /** The spare slots of each definition, as last announced. */
   #offered: readonly number[] = [];
   /** The last agreed time received, and the local time of its receipt. */
@@ -54,6 +65,8 @@ export class WorkerRegistration {
 
   /** Tells the validators what this node serves now. Never rejects: on failure, the next renewal does it. */
   async announce(options: OrderingOptions = { signal: this.#parts.stopping }): Promise<void> {
+    this.#idleRenewals = 0;
+    this.#resting?.abort();
     if (this.hasBegun) await this.#attend(options).catch((error: unknown) => this.#report(error));
     else void this.#serve();
   }
@@ -77,10 +90,11 @@ export class WorkerRegistration {
     this.#parts.onEnd();
   }
 
-  async #serve(): Promise<void> {
+  async #serve(afterRest = false): Promise<void> {
     const { store, stopping: signal, onBegin } = this.#parts;
     const { client, clock } = store;
-    this.#turn += 1;
+    if (!afterRest) this.#turn += 1;
+    this.#idleRenewals = 0;
     try {
       const lease = await client.retry(
         async (within) => {
@@ -98,10 +112,10 @@ export class WorkerRegistration {
         lease,
         what: 'the workflows of this node',
         renewal: () => this.#heartbeat(),
-        onAnswer: (answer) => this.#onAnswer(answer),
+        onAnswer: (answer) => this.#onRenewed(answer),
         onLost: () => this.restart(),
       });
-      onBegin();
+      onBegin(afterRest);
     } catch (error) {
       if (isQuorateError(error, 'STOPPED')) return;
       this.#report(error);
@@ -109,6 +123,50 @@ export class WorkerRegistration {
       await delay(clock, refusedMs, signal);
       if (!signal.aborted) void this.#serve();
     }
+  }
+
+  #onRenewed(answer: Answer): undefined {
+    const { store, wasIdle } = this.#parts;
+    this.#onAnswer(answer);
+    // The last offer of slots stands for the whole rest.
+    this.#idleRenewals = wasIdle() && !this.#offered.includes(0) ? this.#idleRenewals + 1 : 0;
+    if (this.#idleRenewals >= renewalsBeforeRest && store.client.isKnownToSupport('restingWorkers')) void this.#rest();
+  }
+
+  /** Gives up the lease, and acquires another when the rest is over or has failed. */
+  async #rest(): Promise<void> {
+    const { stopping } = this.#parts;
+    this.end();
+    this.#resting = new AbortController();
+    const signal = firstOf(stopping, this.#resting.signal);
+    try {
+      await this.#untilRestEnds(signal);
+    } catch (error) {
+      if (!signal.aborted) this.#report(error);
+    }
+    this.#resting.abort();
+    this.#resting = undefined;
+    if (!stopping.aborted) await this.#serve(true);
+  }
+
+  async #untilRestEnds(signal: AbortSignal): Promise<void> {
+    const { client, self: node } = this.#parts.store;
+    const since = accepted(await client.submit({ kind: 'journal.rest', session: this.#session }, { signal }));
+    if (since === undefined) return;
+    await client.until({
+      topic: restTopic(node),
+      everyMs: rereadMs,
+      signal,
+      fromEvent: () => true,
+      async read(within) {
+        const answer = await client.query({ kind: 'journal.restingSince', node }, { signal: within });
+        return accepted(answer) === since ? undefined : true;
+      },
+    });
+  }
+
+  get #session(): readonly [epoch: number, turn: number] {
+    return [this.#parts.store.epoch, subjectsTurn + this.#turn];
   }
 
   #report(error: unknown): void {
@@ -121,13 +179,13 @@ export class WorkerRegistration {
   }
 
   #heartbeat(): Sent {
-    const { epoch, nameOf, self, load, client } = this.#parts.store;
+    const { nameOf, self, load, client } = this.#parts.store;
     const served = this.#parts.served();
     this.#offered = served.map(({ slots }) => (load?.isBusy ? 0 : slots.spare));
     const named = served.flatMap(({ namedKeys }, index) => (namedKeys ? [index] : []));
     return {
       kind: 'journal.attend',
-      session: [epoch, subjectsTurn + this.#turn],
+      session: this.#session,
       leaseMs,
       serves: served.map(({ name, since, version, keepMs }) =>
         keepMs === undefined ? [name, since, version] : [name, since, version, Math.min(keepMs, forEver)],

@@ -10,12 +10,13 @@ import type { Value } from '../../../base/value.ts';
 import { isExpected, type Store } from '../../../protocols/store/store.ts';
 import type { RunEnd } from '../failures.ts';
 import { flowOver } from '../flow/flow.ts';
-import type { Written } from '../journal/commands.ts';
+import { type Written, workerLeaseMs } from '../journal/commands.ts';
 import type { Child } from '../run/children.ts';
 import { Execution, type HostedRun } from '../run/execution.ts';
 import { SlowSteps } from '../run/jobs.ts';
 import { UnwrittenOutcomes } from '../run/own-journal.ts';
 import { SharedQuestions } from '../run/shared-questions.ts';
+import type { RunStore } from '../run/tenure.ts';
 import type { WorkflowOptions } from '../workflows.ts';
 import { type Definition, Definitions } from './definitions.ts';
 import type { Audit } from './dry-run.ts';
@@ -23,11 +24,11 @@ import { type ActiveRun, LoadSharing } from './load-sharing.ts';
 import { type Assignment, OwnedRuns, type OwnedRunsParts } from './owned-runs.ts';
 import { Rescue } from './rescue.ts';
 import { Room } from './room.ts';
-import { leaseMs, type RegistrationParts, WorkerRegistration } from './worker-registration.ts';
+import { type RegistrationParts, WorkerRegistration } from './worker-registration.ts';
 import { WorkflowReplayer } from './workflow-replayer.ts';
 
 export interface WorkerParts {
-  readonly store: Store;
+  readonly store: RunStore;
   /** The worker aborts this controller when it has stopped. */
   readonly stopping: AbortController;
   /** This node's worker for another home, whose definitions and slots this one shares. */
@@ -85,6 +86,9 @@ export class WorkflowWorker {
   #owned: OwnedRuns | undefined;
   #ofAgents: OwnedRuns | undefined;
   #isLeaving = false;
+  /** A workflow was defined while this worker had no lease. */
+  #hasNewCode = false;
+  #hasHadRun = false;
   /** Settles when the validators have been told of the last change of the definitions. */
   #announced = Promise.resolve();
 
@@ -127,9 +131,11 @@ export class WorkflowWorker {
         room.watch();
         return room.limit;
       },
-      onBegin: () => {
+      wasIdle: () => store.restsWhenIdle === true && this.#wasIdle(),
+      onBegin: (afterRest) => {
         this.#owned = new OwnedRuns(store, { execute: (assignment) => this.#execute(assignment) });
-        this.#rescue.look();
+        if (!afterRest || this.#hasNewCode) this.#rescue.look();
+        this.#hasNewCode = false;
       },
       onEnd: () => {
         this.#owned?.stop();
@@ -181,6 +187,7 @@ export class WorkflowWorker {
     this.#announced = this.#registration.announce();
     // A run that is resumed earlier would go to another node.
     if (this.#owned !== undefined) void this.#announced.then(() => this.#rescue.look());
+    else this.#hasNewCode = true;
     for (const former of replaced) void this.#retire(former);
   }
 
@@ -245,6 +252,12 @@ export class WorkflowWorker {
     return [...(this.#owned?.executions.values() ?? [])];
   }
 
+  #wasIdle(): boolean {
+    const wasIdle = !this.#hasHadRun && this.#owned?.executions.size === 0;
+    this.#hasHadRun = false;
+    return wasIdle;
+  }
+
   async #drain(): Promise<void> {
     await within(this.#parts.store.clock, drainMs, Promise.all(this.#executions.map((execution) => execution.drain())));
   }
@@ -306,6 +319,7 @@ export class WorkflowWorker {
       context: this.#context,
       agreedNow: () => this.#registration.agreedNow(),
     });
+    this.#hasHadRun = true;
     this.#activeRuns.set(execution, { execution, definition, version });
     this.#roomOf(definition).enter(execution);
     return execution;
@@ -335,7 +349,7 @@ export class WorkflowWorker {
       isDry: false,
       patches: hosting.patches,
       mayLookAhead: hosting.mayLookAhead,
-      leaseMs,
+      leaseMs: workerLeaseMs,
       context,
       mark,
       hasNamedKeys,

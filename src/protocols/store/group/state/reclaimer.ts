@@ -23,6 +23,8 @@ export interface ReclaimerParts extends Pick<Runtime, 'clock' | 'onError'> {
   /** Returns how many validators tick before this node, or Infinity if it is not a validator. */
   readonly rank: () => number;
   readonly tick: () => Promise<unknown>;
+  /** Each tick is a flush of the disk. A primary can replace all but the first, which advances the time. */
+  readonly fill: () => void;
 }
 
 export class Reclaimer {
@@ -76,10 +78,13 @@ export class Reclaimer {
   }
 
   async #tick(): Promise<void> {
-    const { clock, interval, tick, onError } = this.#parts;
+    const { clock, interval, tick, fill, onError } = this.#parts;
     this.#isTicking = true;
     try {
-      for (let ticks = 0; this.#wantedAt <= clock.now() && ticks < interval; ticks++) await tick();
+      for (let ticks = 0; this.#wantedAt <= clock.now() && ticks < interval; ticks++) {
+        if (ticks === 1) fill();
+        await tick();
+      }
     } catch (error) {
       // Without a quorum there is no checkpoint. The next alarm tries again.
       if (!(error instanceof QuorateError)) onError(error, 'removing deleted rows from the disk');
