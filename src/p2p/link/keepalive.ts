@@ -15,13 +15,14 @@ const minSilenceMs = 2_000;
  * @limit Links
  */
 export const pingTimeoutMs = 10_000;
-/** A check that is this late shows that this process was stalled, and has not read its input. */
+/** A check that is this late shows that this process was stalled, and has not read its input. It pings once more. */
 const stallMs = 1_000;
 
 export class Keepalive {
   readonly #idleMs: number;
   #heardAt: number;
   #pingedAt: number | undefined;
+  #hasPingedAgain = false;
   #requests: { readonly firstAt: number; readonly lastAt: number } | undefined;
 
   constructor(isDialler: boolean, now: number) {
@@ -56,7 +57,8 @@ export class Keepalive {
   check(now: number): 'wait' | 'ping' | 'dead' {
     const lateMs = now - this.dueAt;
     if (lateMs < 0) return 'wait';
-    if (this.#pingedAt !== undefined && lateMs < stallMs) return 'dead';
+    if (this.#pingedAt !== undefined && (lateMs < stallMs || this.#hasPingedAgain)) return 'dead';
+    this.#hasPingedAgain = this.#pingedAt !== undefined;
     this.#pingedAt = now;
     return 'ping';
   }
