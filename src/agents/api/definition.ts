@@ -114,7 +114,16 @@ export interface AnswerContext<State, Local = unknown> extends CommonContext {
   /** As in an action. It may wait for days, for an approval for example. */
   readonly flow: MeshFlow;
   /** The round that asks. `deadlineAt` is a date in milliseconds, like `flow.now`. */
-  readonly round: { readonly id: string; readonly name: string; readonly deadlineAt: number };
+  readonly round: {
+    readonly id: string;
+    readonly name: string;
+    readonly deadlineAt: number;
+    /**
+     * Set if this site keeps the answer from the hub until the sites with these `keys` have all committed to theirs, or
+     * for `holdMs`. To insist on that, throw if it is missing.
+     */
+    readonly sealed?: { readonly keys: readonly string[]; readonly holdMs: number };
+  };
   /** The subject of the run that asks. */
   readonly subject: string | undefined;
   /** What `local` has returned. */

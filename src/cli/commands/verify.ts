@@ -3,7 +3,7 @@
 import { attempt } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { endOfId, isNodeId } from '../../base/identity/node-id.ts';
-import type { Certificate, CertificateTrust, Certified } from '../../certificates.ts';
+import type { Certificate, CertificateTrust, Certified, VerifiedRound } from '../../certificates.ts';
 import { argument, names, option, text, wholeFrom } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
@@ -28,6 +28,7 @@ const input = {
     () => 'default',
   ),
   home: option('--home <id>', 'for a round from a restored home: the id of its new group', text),
+  keys: option('--keys <keys>', "for a round: the partners' keys, each from its owner: site=key,site=key,…", names),
   local: option('--local <id>', 'the node id of a single-process mesh, instead of --validators', text),
 };
 
@@ -47,7 +48,7 @@ type Trusted = Omit<Input<typeof input>, 'file'>;
 
 async function proveRound(
   file: string,
-  { validators = [], f, local, ...ids }: Trusted,
+  { validators = [], f, local, keys = [], ...ids }: Trusted,
   json: boolean,
 ): Promise<string> {
   if (ids.mesh === 'default' || validators.length > 0 || f !== undefined || local !== undefined) {
@@ -57,7 +58,7 @@ async function proveRound(
     );
   }
   const { verifyRound } = await import('../../certificates.ts');
-  const verified = verifyRound(file, ids);
+  const verified = verifyRound(file, { ...ids, keys: keysBySite(keys) });
   if (json) return `${toJson(verified)}\n`;
   const round = readable(verified);
   const { home, decisions, answers, altered, erased } = round;
@@ -67,6 +68,7 @@ async function proveRound(
       ? `${paint.green('recomputed')}: ${rule}`
       : `${paint.yellow('not recomputed')}: the outcome of ${rule} is only the asker's claim`,
   );
+  if (keys.length > 0 || round.isSealed) checks.push(...checksOfSites(round));
   if (altered.length > 0) {
     const count = plural(altered.length, 'answer');
     checks.push(`${paint.yellow('altered')}: the asker's schema changed or refused ${count}; --json has the originals`);
@@ -76,12 +78,36 @@ async function proveRound(
   return [`${genuine(round)}${place}`, ...checks, '', details].join('\n');
 }
 
+function keysBySite(pairs: readonly string[]): Record<string, string> {
+  const split = pairs.map((pair) => pair.split('='));
+  const keys = Object.fromEntries(split);
+  if (split.every(({ length }) => length === 2) && Object.keys(keys).length === pairs.length) return keys;
+  throw new QuorateError(
+    'INVALID_ARGUMENT',
+    '--keys takes each site once, with its key: acme=12D3KooW…,bolt=12D3KooW…',
+  );
+}
+
+function checksOfSites({ answers, unconfirmed, isSealed }: VerifiedRound): string[] {
+  const count = answers.length - unconfirmed.length;
+  const how = isSealed ? 'sealed and signed' : 'signed';
+  const checks: string[] = [];
+  if (count > 0)
+    checks.push(`${paint.green('confirmed')}: the keys of ${plural(count, 'participant')}, whose answers are ${how}`);
+  if (unconfirmed.length > 0) {
+    const who = unconfirmed.map(({ agent, subject }) => agent ?? subject).join(', ');
+    checks.push(`${paint.yellow('unconfirmed')}: without --keys for them, only the mesh vouches for ${who}`);
+  }
+  return checks;
+}
+
 function genuine({ signers, epoch }: Pick<Certified, 'signers' | 'epoch'>): string {
   const names = signers.map(endOfId).join(', ');
   return `${paint.green('genuine')}, signed by ${plural(signers.length, 'validator')} of epoch ${epoch}: ${names}`;
 }
 
-function trustOf({ validators = [], f, mesh, home, local }: Trusted): CertificateTrust {
+function trustOf({ validators = [], f, mesh, home, keys = [], local }: Trusted): CertificateTrust {
+  if (keys.length > 0) throw new QuorateError('INVALID_ARGUMENT', '--keys is only for exported rounds. Leave it out.');
   if (home !== undefined)
     throw new QuorateError('INVALID_ARGUMENT', '--home is only for exported rounds. Leave it out.');
   if ((validators.length === 0) === (local === undefined)) {

@@ -91,7 +91,7 @@ const flowCall = v.variant('type', [
       participants: v.array(seat),
       schema: v.exactOptional(v.record(v.string(), v.unknown())),
       until: v.exactOptional(namedRule),
-      ...unchecked('question', 'deadlineMs'),
+      ...unchecked('question', 'deadlineMs', 'sealed'),
     }),
   }),
   v.object({
@@ -102,7 +102,7 @@ const flowCall = v.variant('type', [
       bidders: v.array(v.string()),
       goal: v.any(),
       award: v.optional(v.string(), 'award'),
-      ...unchecked('lots', 'units', 'reserve', 'deadlineMs', 'awardMs', 'solveMs'),
+      ...unchecked('lots', 'units', 'reserve', 'deadlineMs', 'sealed', 'awardMs', 'solveMs'),
     }),
   }),
   v.object({

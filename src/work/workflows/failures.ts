@@ -55,6 +55,13 @@ const wayOutOfCycle = 'Use send or flow.send for one of them, and hold no lock t
 
 const notAHostSchema = v.object({ notAHostOf: v.string() });
 
+const wrongTermsSchema = v.object({ wrongTerms: v.literal(true) });
+
+function wrongTerms(): QuorateError {
+  const text = "The terms of the round do not fit this site's key or hub, as when its device was replaced. Ask again.";
+  return new QuorateError('NOT_PERMITTED', text, { reason: 'wrong-terms' });
+}
+
 function unprovedSubject(kind: string): QuorateError {
   const text = `Only the hosts of the kind '${kind}' may send it a message for a subject, and not from a home. Call it in a step, on one of its hosts.`;
   return new QuorateError('NOT_PERMITTED', text, { reason: 'not-a-host', kind });
@@ -62,6 +69,7 @@ function unprovedSubject(kind: string): QuorateError {
 
 export function failureOf(value: Value): Thrown {
   if (v.is(notAHostSchema, value)) return describeThrown(unprovedSubject(value.notAHostOf));
+  if (v.is(wrongTermsSchema, value)) return describeThrown(wrongTerms());
   if (v.is(deadlockSchema, value)) return describeThrown(callCycle(value.deadlock, wayOutOfCycle));
   if (v.is(lostCalleeSchema, value)) return describeThrown(lostCallee(value));
   if (!v.is(lostLockSchema, value)) return thrownIn(value);

@@ -26,6 +26,7 @@ class AllocationTerms(TypedDict, total=False):
         reserve: The highest cost or the lowest bid that can win: one number for all lots, or one for each.
         award: The winners' action, which gets an `Award`. It declines by returning False or raising. Default "award".
         deadline: How long to wait for bids. Default: a day.
+        sealed: Each bidder's site keeps its bid until all are fixed. Every bidder must be at a site.
         award_time: How long to wait for a winner's action. After that, its lot is "unknown". Default: no limit.
         solve_time: How long the solver may work on one plan. Default: a second.
     """
@@ -36,6 +37,7 @@ class AllocationTerms(TypedDict, total=False):
     reserve: float | Sequence[float]
     award: str
     deadline: Duration
+    sealed: bool
     award_time: Duration
     solve_time: Duration
 
@@ -106,6 +108,7 @@ def allocation_fields(terms: AllocationTerms) -> dict[str, Any]:
         reserve=terms.get("reserve"),
         award=terms.get("award"),
         deadlineMs=milliseconds(terms.get("deadline")),
+        sealed=terms.get("sealed"),
         awardMs=milliseconds(terms.get("award_time")),
         solveMs=milliseconds(terms.get("solve_time")),
     )

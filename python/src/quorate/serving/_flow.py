@@ -266,6 +266,7 @@ class Flow:
         weights: Mapping[Any, float] | None = None,
         deadline: Duration | None = None,
         until: RoundRule | None = None,
+        sealed: bool = False,
     ) -> Round[T]:
         """Ask agents and people one question, and return all their answers. The grant needs `invite` on each agent.
 
@@ -275,6 +276,7 @@ class Flow:
             weights: By an agent's id or a `Subject`. Default 1.
             deadline: Participants that have not answered after this time are "late". Default: a day.
             until: Ends the round as soon as the missing answers cannot change this built-in rule's winner.
+            sealed: Each site keeps its answer until all are fixed. Every participant must be an agent at a site.
         """
         self._run.require_of_node("takesRounds", "flow.ask")
         if not isinstance(until, RoundRule | None):
@@ -285,6 +287,7 @@ class Flow:
             schema=None if returns is None else schema_of(returns),
             deadlineMs=milliseconds(deadline),
             until=until,
+            sealed=sealed or None,
         )
         number, outcome = self._run.begin_wait("round", name=name, options=options)
         self._run.answer_types[number] = returns

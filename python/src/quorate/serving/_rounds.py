@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Generic, Protocol, TypeVar, overload
 
 from .._fields import T
@@ -25,12 +25,21 @@ Outcome = TypeVar("Outcome", bound=Reasoned)
 
 
 @dataclass(frozen=True)
+class Seal:
+    """The site keeps the answer from its hub until the sites with these `keys` have all committed, or for `hold`."""
+
+    keys: list[str]
+    hold: timedelta
+
+
+@dataclass(frozen=True)
 class AskedRound:
     """The round that a method with `answers` is answering."""
 
     id: str
     name: str
     deadline_at: datetime
+    sealed: Seal | None = None
 
 
 @dataclass(frozen=True)

@@ -54,9 +54,11 @@ export async function admitQuestion(asked: Asked, flow: MeshFlow): Promise<(ques
   }
   if (execution.run.terms !== undefined) await admit(asked, execution, flow, undefined);
   await showState(asked);
+  const { id, deadlineAt, terms } = round;
+  const sealed = terms?.keys && { keys: terms.keys, holdMs: deadlineAt - terms.openedAt };
   return async (question) => {
     try {
-      return await code(flow, question, { id: round.id, name, deadlineAt: round.deadlineAt });
+      return await code(flow, question, { id, name, deadlineAt, ...(sealed && { sealed }) });
     } catch (error) {
       // A dry run needs the wrapper to tell a recorded failure from a fault of the code.
       throw execution.run.isDry ? error : rootCause(error);

@@ -19,6 +19,8 @@ export interface AllocateOptions<Lot = string> {
   readonly award?: string | undefined;
   /** How long to wait for bids. Default: a day. */
   readonly deadlineMs?: number | undefined;
+  /** Each bidder's site keeps its bid until all are fixed, as with `sealed` of `flow.ask`. Default `false`. */
+  readonly sealed?: boolean | undefined;
   /** How long to wait for a winner's action. After that, its lot is listed as `unknown`. Default: no limit. */
   readonly awardMs?: number | undefined;
   /** Budgets can make the best plan hard to find. The search then stops after about this long. Default 1,000. */

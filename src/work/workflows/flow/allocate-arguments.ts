@@ -42,6 +42,7 @@ const allocateArguments = v.object({
   reserve: v.optional(v.union([price, v.array(price)], 'must be a price, or an array with one for each lot')),
   award: v.optional(v.string('must be the name of an action'), 'award'),
   deadlineMs: v.optional(timeFrom(1)),
+  sealed: v.optional(v.boolean('must be true or false')),
   awardMs: v.optional(timeFrom(1)),
   solveMs: v.optional(wholeFrom(1, 3_600_000), 1_000),
 });

@@ -7,6 +7,7 @@ import { didYouMean } from '../../../base/checks/known-names.ts';
 import { agentIdProblem } from '../../../crdt/registry/record.ts';
 import { encodeInput, givenName, signalArguments } from '../../../protocols/store/store.ts';
 import { maxParticipants, type Participant } from '../journal/rounds/commands.ts';
+import { maxSealedSeats } from '../journal/rows/attestation.ts';
 import { agent as agentSchema, maxMethodLength } from '../journal/rows/message.ts';
 import { type AnyRule, ruleSchema } from '../round-records/answers.ts';
 import type { AskRoundOptions } from '../rounds/rounds.ts';
@@ -17,6 +18,7 @@ export interface RoundTerms {
   readonly participants: readonly Participant[];
   readonly question: Uint8Array;
   readonly deadlineMs: number;
+  readonly sealed?: boolean | undefined;
   readonly schema?: StandardSchemaV1 | undefined;
   readonly until?: AnyRule | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -38,6 +40,7 @@ const askArguments = v.object({
   question: v.optional(v.unknown()),
   schema: v.optional(standardSchema),
   deadlineMs: v.optional(timeFrom(1), defaultDeadlineMs),
+  sealed: v.optional(v.boolean('must be true or false')),
   until: v.optional(
     v.pipe(
       ruleSchema,
@@ -50,6 +53,8 @@ const askArguments = v.object({
 /** Returns a copy of the terms, because the code may change its values before the round opens. */
 export function checkTerms(name: string, options: AskRoundOptions): RoundTerms {
   const given = checkCall('flow.ask', askArguments, options, { name });
+  if (given.sealed && given.participants.length > maxSealedSeats)
+    throw invalid(`The round '${name}' cannot be opened`, { sealed: `takes at most ${maxSealedSeats} participants` });
   const listed = new Set<string>();
   let totalWeight = 0;
   const participants = given.participants.map((one, index) => {

@@ -27,9 +27,9 @@ const batchSize = 16;
 type Flow = Pick<MeshFlow, 'ask' | 'step'> & { readonly [messaging]: Messaging };
 
 export async function flowAllocate<Lot>(flow: Flow, clock: Clock, tender: Tender<Lot>): Promise<Allocation<Lot>> {
-  const { name, bidders, lots, deadlineMs, solveMs } = tender;
+  const { name, bidders, lots, deadlineMs, sealed, solveMs } = tender;
   const schema = bidSchema(lots.length);
-  const asked = flow.ask(name, { participants: bidders, question: lots, schema, deadlineMs });
+  const asked = flow.ask(name, { participants: bidders, question: lots, schema, deadlineMs, sealed });
   const round = await asked;
   const bids = round.answers.map((answer) => ({
     agent: answer.agent as AgentId,

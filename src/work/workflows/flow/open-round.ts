@@ -11,10 +11,8 @@ import { isQuorateError, messageOf, QuorateError } from '../../../base/errors.ts
 import { HostLost } from '../../../base/forwarding.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
-import { kindAbove } from '../../host-rules.ts';
 import { encodeFailure } from '../failures.ts';
 import { isLargeValue, type Written } from '../journal/commands.ts';
-import type { Participant } from '../journal/rounds/commands.ts';
 import { entriesToOpen } from '../journal/rounds/opening.ts';
 import { type RoundNews, roundNewsSchema, type SeatView } from '../journal/rounds/replies.ts';
 import { type AnyRule, answerOf, type Correction, type EndedRound, seatOf } from '../round-records/answers.ts';
@@ -25,6 +23,7 @@ import type { Execution } from '../run/execution.ts';
 import { markSending } from '../run/spans.ts';
 import type { RoundTerms } from './ask-arguments.ts';
 import { resendForever } from './claims.ts';
+import { seatingOf } from './round-seats.ts';
 import type { Attendant } from './waits.ts';
 
 interface CheckedSeat {
@@ -105,7 +104,7 @@ export class OpenRound implements Attendant {
       name,
       home: this.#execution.run.store.home,
       trace: markSending(this.#execution, `ask ${name}`),
-      participants: participants.map((one) => this.#withHome(one)),
+      ...seatingOf(this.#terms, this.#execution.run.store.services),
       question,
       deadlineMs,
       schema: this.#jsonSchema(),
@@ -114,13 +113,6 @@ export class OpenRound implements Attendant {
     });
     if (until !== undefined && threshold === undefined) entries.push({ kind: 'round', act: 'settles', call });
     return entries;
-  }
-
-  #withHome(participant: Participant): Participant {
-    const homes = this.#execution.run.store.services?.homes;
-    // A kind of which this node has not heard may have a home.
-    if (!('agent' in participant) || !homes?.isDeclared(kindAbove(participant.agent))) return participant;
-    return { ...participant, to: homes.known(participant.agent)?.name };
   }
 
   #jsonSchema(): Uint8Array | undefined {

@@ -11,7 +11,7 @@ import { forgetCallee } from './messages/post.ts';
 import { type Arrival, receiveCall } from './messages/receive.ts';
 import { deliverOfTopic, needsNoChannel, receiveOfTopic } from './messages/subscribing.ts';
 import { isDropped, tellEntry } from './owners.ts';
-import { receiveAnswer } from './rounds/progress.ts';
+import { receiveAnswer } from './rounds/results.ts';
 import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
 import type { Message, MessageOf } from './rows/message.ts';
@@ -78,8 +78,8 @@ function receiveResult(change: Change, result: MessageOf<'result'>, node: NodeId
   const { rows, context, date: at } = change;
   const { id, state } = result;
   const [number, call] = result.call;
-  stopAwaiting(rows, id);
   if (receiveAnswer(change, result)) return;
+  stopAwaiting(rows, id);
   const run = change.runs.get(number);
   const wait = rows.get(calls, [number, part.call, call]);
   if (run === undefined || run.ended !== undefined || wait === undefined || wait === true) return;

@@ -1,5 +1,6 @@
 /** Lists the open runs with what a dry run needs to know of each. */
 
+import { encodeValue } from '../../../base/encoding/codec.ts';
 import type { Value } from '../../../base/value.ts';
 import type { RowReader } from '../../../protocols/store/declare.ts';
 import type { JournalQuery } from './commands.ts';
@@ -39,7 +40,8 @@ export function pageOfOpenRuns(rows: RowReader, query: JournalQuery & { kind: 'j
         ...(hasSentInput(run) && { workflow: workflow + messageMark, isMessage: true }),
         ...(round && { round }),
       });
-      room -= 128 + Buffer.byteLength(id + workflow + (subject ?? '') + (agent ?? '') + (round?.id ?? ''));
+      room -= 128 + Buffer.byteLength(id + workflow + (subject ?? '') + (agent ?? ''));
+      if (round !== undefined) room -= encodeValue(round).length;
     }
     rowsLeft -= 3;
     if (room <= 0 || rowsLeft <= 0) return { runs, next: number };

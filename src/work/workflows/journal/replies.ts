@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { bytes, integer, node } from '../../../protocols/store/declare.ts';
 import { entryRow, flag, states } from './commands.ts';
+import { askingRound } from './rows/attestation.ts';
 
 export const runsAgentSchema = v.object({ agent: v.optional(v.string()), holdsUp: v.boolean() });
 
@@ -51,7 +52,6 @@ export const sharesSchema = v.array(v.strictTuple([node, integer]));
 /** [oldest version, latest version] of the definitions on live nodes. */
 export const versionsSchema = v.array(v.strictTuple([integer, integer]));
 export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
-const askingRound = v.optional(v.object({ id: v.string(), deadlineAt: v.number() }));
 export const openRunsSchema = v.object({
   runs: v.array(
     v.object({
@@ -65,7 +65,7 @@ export const openRunsSchema = v.object({
       /** It has had an owner, and has not stepped aside. */
       hasBegun: v.boolean(),
       isMessage: flag,
-      round: askingRound,
+      round: v.optional(askingRound),
     }),
   ),
   next: v.optional(integer),
@@ -98,7 +98,7 @@ const ownedRow = v.tuple([
   v.optional(v.string()),
   flag,
   flag,
-  askingRound,
+  v.optional(askingRound),
 ]);
 export type OwnedRow = v.InferOutput<typeof ownedRow>;
 /** An event of `nodeTopic`: the id of a run that has changed, the run of a message, or the result of a call. */

@@ -90,7 +90,8 @@ export function expire(change: Change, run: Run): void {
   }
   const { time } = change;
   const readBy = mayGoEarly(run) ? timeOf(change, run.lastAt) + readMs : time;
-  const until = run.copiers > 0 || isAwaited(change, run) ? time + collectMs : readBy;
+  const neededUntil = run.copiers > 0 || isAwaited(change, run) ? time + collectMs : readBy;
+  const until = Math.max(neededUntil, run.sender?.pledge?.seal?.keepUntil ?? 0);
   if (until <= time) forget(change, run);
   else {
     unschedule(change, run);

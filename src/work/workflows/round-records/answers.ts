@@ -28,6 +28,7 @@ const whyGone: Readonly<Record<string, string>> = {
   deleted: 'It was deleted.',
   unknown: 'The mesh does not know its kind.',
   erased: 'Its data was erased.',
+  unrevealed: 'It has sealed an answer, which was not revealed in time.',
   forgotten: 'Its home was forgotten.',
   discarded: 'An operator has discarded its question or answer.',
   restored: 'Its question or answer was lost in the restore of a home.',
@@ -36,9 +37,12 @@ const whyGone: Readonly<Record<string, string>> = {
 export const seatOf = ({ agent, subject, weight }: Pick<SeatView, 'agent' | 'subject' | 'weight'>): RoundSeat =>
   agent === undefined ? { subject: subject as string, weight } : { agent, weight };
 
+export const correctionsIn = (verdict: Uint8Array | undefined): Correction[] =>
+  parseReply(verdictSchema, decoded(verdict));
+
 /** The values of the seats and the verdict must be loaded. A participant that has not responded yet counts as `late`. */
 export function answersOf({ seats, verdict }: Pick<EndedRound, 'seats' | 'verdict'>): RoundAnswer[] {
-  const corrections = new Map(parseReply(verdictSchema, decoded(verdict)).map((one) => [one.seat, one]));
+  const corrections = new Map(correctionsIn(verdict).map((one) => [one.seat, one]));
   return seats.map((seat, index) => answerOf(seat, corrections.get(index)));
 }
 

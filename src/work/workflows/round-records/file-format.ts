@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { decodeLarge } from '../../../base/encoding/codec.ts';
 import { proofSchema } from '../../homes/proof.ts';
-import { roundEndSchema } from '../journal/rounds/replies.ts';
+import { roundEndSchema, signedSeat } from '../journal/rounds/replies.ts';
 
 export const fileFormat = 'quorate/round/1';
 
@@ -24,6 +24,8 @@ export const fileSchema = v.strictObject({
   openedAt: v.number(),
   deadlineAt: v.number(),
   endedAt: v.number(),
+  hub: v.optional(v.string()),
+  sealed: v.optional(v.literal(true)),
   question: valueSchema,
   schema: v.optional(valueSchema),
   seats: v.array(
@@ -34,6 +36,7 @@ export const fileSchema = v.strictObject({
       state: v.picklist(['answered', 'abstained', 'failed', 'gone', 'late']),
       why: v.optional(v.string()),
       value: v.optional(valueSchema),
+      ...signedSeat,
     }),
   ),
   verdict: v.optional(valueSchema),

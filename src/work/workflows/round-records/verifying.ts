@@ -1,27 +1,33 @@
 /** Verifies an exported round from the id of its mesh alone: no network, no node, no clock. */
 import * as v from 'valibot';
 import { attempt } from '../../../base/catching.ts';
-import { checkCall } from '../../../base/checks/arguments.ts';
-import { encodeHeld } from '../../../base/encoding/codec.ts';
+import { checkCall, custom } from '../../../base/checks/arguments.ts';
+import { encodeHeld, encodeLarge } from '../../../base/encoding/codec.ts';
 import { decodeText, withoutMark } from '../../../base/encoding/text.ts';
 import { encodeReference, referenceIn } from '../../../base/encoding/value-reference.ts';
-import type { NodeId } from '../../../base/identity/node-id.ts';
+import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
 import { atOnce } from '../../../base/runtime/slices.ts';
 import { cut } from '../../../protocols/store/store.ts';
 import { unproved, verifyProof } from '../../homes/proof.ts';
 import { decoded } from '../failures.ts';
 import { parseRoundId } from '../journal/rounds/commands.ts';
 import { chainSeat, digestOfValue, roundStatementSchema } from '../journal/rounds/statement.ts';
-import type { Round, RoundAnswer, RoundDecision, RoundStatus } from '../rounds/round.ts';
+import type { Round, RoundAnswer, RoundDecision, RoundSeat, RoundStatus } from '../rounds/round.ts';
 import { builtInRule } from '../rounds/rules/built-in.ts';
-import { answersOf, roundOf } from './answers.ts';
+import { answersOf, correctionsIn, roundOf, seatOf } from './answers.ts';
 import { type FileValue, fileFormat, fileSchema, fileValueOf, plainJson, type RoundFile } from './file-format.ts';
+import { confirmKeys, requireSignatures } from './site-signatures.ts';
 
 export interface VerifyRoundOptions {
   /** The `meshId` of `mesh.status()`. Get it from the operators, never from the file. Undefined is refused. */
   readonly mesh: string | undefined;
   /** For a round from a home that was restored: the id of its new group, `mesh.homes.at(name).validators.list().group`. */
   readonly home?: string | undefined;
+  /**
+   * The keys of partners, by the names of their sites. Get each from its owner, never from the hub. The round must have
+   * asked each of these sites, and their answers count only as they have signed them.
+   */
+  readonly keys?: Readonly<Record<string, string>> | undefined;
 }
 
 export interface VerifiedDecision extends RoundDecision {
@@ -38,6 +44,10 @@ export interface VerifiedRound<Answer = unknown>
   readonly altered: readonly { readonly seat: number; readonly original: RoundAnswer }[];
   /** The number of people whose data has been erased. They are `gone`, although the asker may have counted them. */
   readonly erased: number;
+  /** Every answer was fixed before any confirmed one left its site. */
+  readonly isSealed: boolean;
+  /** The participants that are not at a site in `keys`. Their answers rest on the word of the mesh. */
+  readonly unconfirmed: readonly RoundSeat[];
   readonly decisions: readonly VerifiedDecision[];
   /** The home whose validators have signed, unless those of the root have. */
   readonly home?: string;
@@ -48,10 +58,20 @@ export interface VerifiedRound<Answer = unknown>
 
 const groupId = (problem: string) =>
   v.pipe(v.string(problem), v.trim(), v.toLowerCase(), v.regex(/^[0-9a-f]{64}$/, problem));
+
+/** A Map, or a key that is undefined, would otherwise pass for no key, and so turn the check off. */
+function problemWithKeys(given: unknown): string | undefined {
+  if (typeof given !== 'object' || given === null || Symbol.iterator in given)
+    return 'must be an object with a key for the name of each site';
+  const [site] = Object.entries(given).find(([, key]) => !isNodeId(key)) ?? [];
+  return site === undefined ? undefined : `must have the whole key of '${site}' (12D3KooW…), which its owner can print`;
+}
+
 const verifyArguments = v.object({
   file: v.union([v.string(), v.instance(Uint8Array)], 'must be the text or the bytes of an exported round'),
   mesh: groupId("must be the id of the mesh, not its name: the 64 hexadecimal digits that 'quorate status' shows"),
   home: v.optional(groupId("must be the id of the home's group, not its name: 'quorate validators' shows it there")),
+  keys: v.optional(custom<Record<string, string>>(problemWithKeys), {}),
 });
 
 /**
@@ -59,7 +79,8 @@ const verifyArguments = v.object({
  * be UTF-8 or UTF-16.
  *
  * Throws `CERTIFICATE_INVALID`. Its `data.reason` is `changed` if the content is not what was signed, `other-outcome` if
- * a decision does not follow from the answers, or one of those of `verifyCertificate`.
+ * a decision does not follow from the answers, `forged` if a site has not signed its answer, `other-key` or `not-asked`
+ * if the round does not fit `keys`, or one of those of `verifyCertificate`.
  *
  * @example
  * const round = verifyRound(await readFile('round.json'), { mesh: meshId });
@@ -81,7 +102,13 @@ export function verifyRound<Answer = unknown>(
   requireSigned(content, statement);
 
   const seats = content.seats.map((seat) => ({ ...seat, value: seat.value && bytesOf(seat.value) }));
-  const round = roundOf<Answer>(name, { id, end, seats, verdict: content.verdict && bytesOf(content.verdict) });
+  const confirmed = confirmKeys(seats, new Map(Object.entries(ids.keys)));
+  requireSignatures(content, bytesOf(content.question), seats);
+  // A hub could otherwise forge an answer by claiming that its schema has changed it.
+  const corrections = correctionsIn(content.verdict && bytesOf(content.verdict)).map((one) =>
+    confirmed[one.seat] ? { ...one, value: undefined } : one,
+  );
+  const round = roundOf<Answer>(name, { id, end, seats, verdict: encodeLarge('The verdict', corrections) });
   const altered = answersOf({ seats })
     .map((original, seat) => ({ seat, original }))
     .filter(({ seat, original }) => Buffer.compare(encodeHeld(original), encodeHeld(round.answers[seat])) !== 0);
@@ -96,6 +123,8 @@ export function verifyRound<Answer = unknown>(
     decisions: content.decisions.map((decision) => recompute(decoded(bytesOf(decision)), round)),
     altered,
     erased,
+    isSealed: content.sealed === true,
+    unconfirmed: seats.filter((_, seat) => !confirmed[seat]).map(seatOf),
     ...(home !== undefined && { home }),
     signers,
     epoch,
@@ -122,6 +151,8 @@ function requireSigned(
 ): void {
   const statement = {
     ...content,
+    hub: content.hub,
+    sealed: content.sealed,
     question: digestOf(content.question, 'question'),
     schema: digestOf(content.schema, 'schema'),
     seats: content.seats.reduce((chain, seat, at) => chainSeat(chain, seat, digestOf(seat.value, `seats.${at}`)), ''),

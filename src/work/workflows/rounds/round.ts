@@ -23,7 +23,7 @@ export type RoundAnswer<Answer = unknown> = RoundSeat &
     | { readonly state: 'abstained' }
     /** Its code threw, or the schema did not accept the answer, which is then kept as `refused`. */
     | { readonly state: 'failed'; readonly cause: string; readonly refused?: unknown }
-    /** It was deleted, its answer was cancelled, or the mesh does not know it. */
+    /** It was deleted, its answer was cancelled or stayed sealed, or the mesh does not know it. */
     | { readonly state: 'gone'; readonly cause: string }
     /** The round ended first. */
     | { readonly state: 'late' }

@@ -16,6 +16,12 @@ export interface AskRoundOptions<Answer = unknown> {
   readonly schema?: StandardSchemaV1<unknown, Answer> | undefined;
   /** Participants that have not answered after this time are `late`. Default: a day. */
   readonly deadlineMs?: number | undefined;
+  /**
+   * Each site keeps its answer until all have committed to theirs, or until the deadline, so the hub cannot read ahead.
+   * Collecting the answers may then take `deadlineMs` again. All participants must be agents at this hub's sites.
+   * Default `false`.
+   */
+  readonly sealed?: boolean | undefined;
   /** Ends the round as soon as the missing answers cannot change this rule's winner. The rule must have `needs`. */
   readonly until?: RoundRule<NoInfer<Answer>, RoundOutcome> | undefined;
   /** An abort withdraws the round, and `flow.ask` rejects. */

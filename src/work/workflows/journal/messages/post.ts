@@ -3,11 +3,12 @@
  * delivers them last (`journal/delivery.ts`). So a long chain of cancellations needs no recursion, and is done in portions.
  *
  * Invariants:
- * - A called run posts one result, however it ends.
+ * - A called run posts one result, however it ends. A sealed answer posts its commitment before that.
  * - A call has a row in `callees` until it has its result, or its callee has been sent a cancellation.
  */
 
 import { withdraw } from '../../../channels/rows.ts';
+import { attested } from '../rounds/answering.ts';
 import type { Change } from '../rows/change.ts';
 import { entryAt } from '../rows/entries.ts';
 import type { Route } from '../rows/message.ts';
@@ -54,7 +55,14 @@ export function postResult(change: Change, run: Run): void {
   const { kind, value } = entryAt(rows, run, run.length - 1);
   const outcome = kind === 'ended' ? { state: ended, value, subject: run.subject } : { state: 'deleted' as const };
   const route = { from: run.home ?? sender.home, to: sender.home };
-  letters.push(letterOf(run, { kind: 'result', id, caller: sender.run, call: sender.call, ...outcome }, route));
+  const result = { kind: 'result', id, caller: sender.run, call: sender.call, ...outcome } as const;
+  letters.push(letterOf(run, sender.pledge ? attested(change, run, sender.pledge, result) : result, route));
+}
+
+/** Posts a sealed answer that its site has kept back for the round's duration. */
+export function postReveal(change: Change, number: number): void {
+  const run = change.runs.get(number);
+  if (run !== undefined && !run.isForgotten) postResult(change, run);
 }
 
 /** Cancels what a call has called, or takes it back if it has not left. The cancellation follows the call's route. */

@@ -2,12 +2,14 @@
 
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Value } from '../../../../base/value.ts';
 import type { RowReader } from '../../../../protocols/store/declare.ts';
 import { isOfEndedWork } from '../../../ended-work.ts';
 import { isDeleted } from '../../../gone.ts';
 import { hostsOfKind, kindAbove } from '../../../host-rules.ts';
 import { end, enqueue, enqueueQuestion } from '../owners.ts';
 import { forget } from '../retention.ts';
+import { acceptSet, pledgeFor } from '../rounds/answering.ts';
 import { answersPrefix } from '../rows/asked.ts';
 import type { Change } from '../rows/change.ts';
 import { add } from '../rows/entries.ts';
@@ -32,7 +34,8 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   const isQuestion = sender.round !== undefined;
   const workflow = `${kindAbove(agent)}.${isQuestion ? answersPrefix : ''}${method}`;
   const known = runs.find(id);
-  if (known !== undefined || rows.has(spent, [id]) || (message.unlessGone && isDeleted(rows, agent))) {
+  const isRepeat = known !== undefined || sender.round?.closed !== undefined;
+  if (isRepeat || rows.has(spent, [id]) || (message.unlessGone && isDeleted(rows, agent))) {
     answerRepeat(change, known, message, { node, home });
     return;
   }
@@ -44,7 +47,8 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
     namedKeys: true,
     generated: true,
   });
-  run.sender = sender;
+  const pledge = sender.round?.terms && pledgeFor(change, message);
+  run.sender = pledge === undefined ? sender : { ...sender, pledge };
   run.isBeside = isQuestion;
   if (home !== sender.home) run.home = home;
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
@@ -53,11 +57,10 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
     end(change, run);
     // The subject may have been erased, so nothing of its message must stay.
     forget(change, run);
-  } else if (subject !== undefined && !mayNameSubject(rows, message)) {
-    const value = encodeValue({ notAHostOf: kindAbove(agent) });
-    add(rows, run, { kind: 'ended', at: date, node, name: 'failed', value });
-    end(change, run);
-  } else if (isQuestion) enqueueQuestion(change, run, agent);
+  } else if (subject !== undefined && !mayNameSubject(rows, message))
+    fail(change, run, node, { notAHostOf: kindAbove(agent) });
+  else if (sender.round?.terms !== undefined && pledge === undefined) fail(change, run, node, { wrongTerms: true });
+  else if (isQuestion) enqueueQuestion(change, run, agent);
   else if (firstInInbox(rows, run) === undefined) {
     joinQueue(change, run);
     enqueue(change, run, agent, false);
@@ -67,7 +70,15 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   runs.saveOne(run);
 }
 
-/** A restored caller calls again, and its run may have another number. `known` is undefined if the agent was deleted. */
+function fail(change: Change, run: Run, node: NodeId, failure: Value): void {
+  add(change.rows, run, { kind: 'ended', at: change.date, node, name: 'failed', value: encodeValue(failure) });
+  end(change, run);
+}
+
+/**
+ * A restored caller calls again, and its run may have another number. A sealed round asks again when it has closed.
+ * `known` is undefined if the agent was deleted.
+ */
 function answerRepeat(
   change: Change,
   known: Run | undefined,
@@ -82,7 +93,8 @@ function answerRepeat(
     change.letters.push({ message: result, route: { from: home, to: sender.home }, node, name: kindAbove(agent) });
   } else if (known.sender?.call !== undefined) {
     known.sender = { ...known.sender, call };
-    if (known.ended !== undefined) postResult(change, known);
+    const closed = sender.round?.closed;
+    if (closed === undefined ? known.ended !== undefined : acceptSet(change, known, closed)) postResult(change, known);
   }
 }
 

@@ -26,6 +26,7 @@ import {
   saveSeat,
   seatOfPerson,
 } from './rows.ts';
+import { digestOfTerms } from './signatures.ts';
 import { sweep } from './sweep.ts';
 
 type Act<Name> = RoundEntry & { readonly act: Name };
@@ -34,13 +35,18 @@ type Act<Name> = RoundEntry & { readonly act: Name };
 export function openRound(change: Change, run: Run, wait: WholeEntry, opening: Opening): void {
   const { rows } = change;
   const { at, call, timeoutMs, value: question } = wait;
-  const { name, home, trace, isChecked, threshold } = opening;
+  const { name, home, trace, isChecked, threshold, signing } = opening;
   const draft = draftOf(change, run, call as number);
   if (opening.from !== draft.participants || timeoutMs === undefined || question === undefined)
     throw new Error('A round needs its question, its deadline and all its participants.');
   addSeats(change, draft, opening);
   const terms = { name, home, trace, isChecked, openedAt: at, deadlineAt: at + timeoutMs };
-  const round = { ...draft, terms, threshold };
+  const signed = signing && { signing, digest: digestOfTerms({ ...terms, ...signing, id: idOf(draft), question }) };
+  const round = { ...draft, terms: { ...terms, ...signed }, threshold };
+  if (signing?.keys !== undefined) {
+    if (signing.keys.length !== draft.participants) throw new Error('A sealed round needs a key for each participant.');
+    round.sealing = { awaited: draft.participants };
+  }
   const payer = payerOfRound(round);
   rows.put(roundValues, [round.number, 'question'], question, payer);
   rows.put(openRounds, [round.number], true, payer);

@@ -1,8 +1,8 @@
 /** The entries, commands and queries of rounds. They are part of the journal's, and `replies.ts` has their answers. */
 
 import * as v from 'valibot';
-import { maxNameLength, name, since, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
-import { roundId } from '../rows/attestation.ts';
+import { maxNameLength, name, node, since, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
+import { roundId, signing } from '../rows/attestation.ts';
 import { agent, homeName, maxMethodLength } from '../rows/message.ts';
 
 /**
@@ -32,15 +32,20 @@ const none = v.optional(v.undefined());
 const weight = v.pipe(v.number(), v.finite(), v.gtValue(0));
 
 const participant = v.union([
-  /** `to` is the agent's home, if the owner can tell. */
-  v.strictObject({ agent, weight, to: v.optional(homeName) }),
+  /** `to` is the agent's home, if the owner can tell. An agent at a site has that site's `key`. */
+  v.strictObject({ agent, weight, to: v.optional(homeName), key: v.optional(node) }),
   v.strictObject({ subject: name, weight }),
 ]);
 export type Participant = v.InferOutput<typeof participant>;
 
+/** The key, commitment, salt and signatures of a seat at a site. */
+const signedBytes = 512;
+
 /** Returns an upper bound of the size of a participant, also with a state. */
-export const bytesOfSeat = (one: Participant): number =>
-  64 + Buffer.byteLength('agent' in one ? one.agent + (one.to ?? '') : one.subject);
+export function bytesOfSeat(one: Participant): number {
+  if ('subject' in one) return 64 + Buffer.byteLength(one.subject);
+  return 64 + Buffer.byteLength(one.agent + (one.to ?? '')) + (one.key === undefined ? 0 : signedBytes);
+}
 
 /** The participants from this index on. */
 const seating = {
@@ -59,6 +64,7 @@ export const opening = v.strictObject({
   isChecked: flag,
   /** The owner is told when this much weight has responded. */
   threshold: v.optional(weight),
+  signing: v.optional(signing),
 });
 export type Opening = v.InferOutput<typeof opening>;
 

@@ -4,6 +4,7 @@
  * Invariants:
  * - A seat takes one response, and none after the end. Only the erasure of a person changes it again.
  * - A round ends once, and is open only while its wait is.
+ * - A sealed round closes its set of commitments once, and takes no answer before that.
  * - The asker's journal has no answer before the end.
  */
 
@@ -14,31 +15,30 @@ import { maxToldBytes, runTopic } from '../commands.ts';
 import { tellEntry } from '../owners.ts';
 import type { Change } from '../rows/change.ts';
 import { add, watchTimeouts } from '../rows/entries.ts';
-import type { MessageOf } from '../rows/message.ts';
-import type { Run } from '../rows/run.ts';
+import { payerOf, type Run } from '../rows/run.ts';
 import { calls, part, timeouts } from '../rows/tables.ts';
 import type { RoundNews } from './replies.ts';
 import {
-  askedRuns,
+  allSeats,
+  endOfReveals,
   finalSeat,
   idOf,
   isOpen,
   type OpenedRound,
   openRounds,
-  participantOf,
   roundAt,
-  roundHeads,
   roundOfCall,
   type Seat,
   saveRound,
   saveSeat,
   seatAt,
-  seats,
   stopAsking,
+  withoutRoute,
 } from './rows.ts';
+import { digestOfSet } from './signatures.ts';
 import { sweep } from './sweep.ts';
 
-type Response = Pick<Seat, 'state' | 'value' | 'why'>;
+export type Response = Pick<Seat, 'state' | 'value' | 'why' | 'commitment' | 'seal' | 'salt' | 'signature'>;
 
 const nothing = encodeValue(undefined);
 /** The owner adds the weights in another order. Telling it too early costs only a read. */
@@ -47,29 +47,59 @@ const tolerance = 1 - 1e-9;
 export const responseWith = (value: Uint8Array | undefined): Response =>
   value === undefined || sameBytes(value, nothing) ? { state: 'abstained' } : { state: 'answered', value };
 
-/** Returns false if the result is not the answer to a question. */
-export function receiveAnswer(change: Change, { id, state, value }: MessageOf<'result'>): boolean {
-  const asked = change.rows.get(askedRuns, [id]);
-  if (asked === undefined) return false;
-  const [number, index] = asked;
-  const round = change.rows.get(roundHeads, [number]);
-  if (!isOpen(round)) change.rows.delete(askedRuns, [id]);
-  else if (state === 'done') respond(change, round, index, responseWith(value));
-  else respond(change, round, index, state === 'failed' ? { state, value } : { state: 'gone', why: state });
-  return true;
-}
-
 /** Fills a missing seat of an open round. */
 export function respond(change: Change, round: OpenedRound, index: number, response: Response): void {
   const { rows } = change;
   const seat = seatAt(rows, round, index);
   stopAsking(rows, round, seat);
-  saveSeat(rows, round, index, { ...participantOf(seat), ...response });
+  saveSeat(rows, round, index, { ...withoutRoute(seat), ...response });
   round.responded += 1;
   round.weight += seat.weight;
   round.bytes += response.value === undefined ? 0 : valueBytes(response.value);
+  moveOn(change, round);
+}
+
+export function commit(change: Change, round: OpenedRound, index: number, commitment: Response): void {
+  saveSeat(change.rows, round, index, { ...seatAt(change.rows, round, index), ...commitment });
+  moveOn(change, round);
+}
+
+/** Called when a round waits for one seat fewer. */
+function moveOn(change: Change, round: OpenedRound): void {
+  if (round.sealing !== undefined) round.sealing = { ...round.sealing, awaited: round.sealing.awaited - 1 };
   if (round.responded === round.participants) endRound(change, round, 'complete');
+  else if (round.sealing?.awaited === 0) stopWaiting(change, round);
   else checkThreshold(change, round);
+}
+
+/** Ends a round, unless it has sealed answers. It then closes their set, and gets its duration again to collect them. */
+function stopWaiting(change: Change, round: OpenedRound): void {
+  const seats = round.sealing !== undefined && round.sealing.closed === undefined ? allSeats(change.rows, round) : [];
+  const awaited = seats.filter(({ commitment }) => commitment !== undefined).length;
+  if (awaited === 0) {
+    endRound(change, round, 'deadline');
+    return;
+  }
+  round.sealing = { awaited, closed: digestOfSet(seats) };
+  round.cursor = 0;
+  moveTimeout(change, round, endOfReveals(round));
+  sweep(change, round);
+}
+
+/** Sets the date at which the wait of a round is up, or removes it. */
+function moveTimeout(change: Change, { asker: { number, call } }: OpenedRound, until?: number): void {
+  const { rows, runs } = change;
+  const run = runs.get(number) as Run;
+  const wait = rows.get(calls, [number, part.call, call]);
+  if (typeof wait === 'object') {
+    const [index, label, former = 0] = wait;
+    rows.delete(timeouts, [number, part.timeout, former, index]);
+    if (until !== undefined) {
+      rows.put(calls, [number, part.call, call], [index, label, until], payerOf(run));
+      rows.put(timeouts, [number, part.timeout, until, index], true, payerOf(run));
+    }
+  }
+  watchTimeouts(change, run);
 }
 
 /** Tells the owner once that the weight which it awaits has responded. Saves the head. */
@@ -85,7 +115,7 @@ export function checkThreshold(change: Change, round: OpenedRound): void {
 export function endAtDeadline(change: Change, run: Run, call: number): boolean {
   const round = roundAt(change.rows, run.number, call);
   if (!isOpen(round)) return false;
-  endRound(change, round, 'deadline');
+  stopWaiting(change, round);
   return true;
 }
 
@@ -96,10 +126,8 @@ export function endRound(change: Change, round: OpenedRound, end: NonNullable<Ro
   round.ended = { end: hasStopped(run) ? 'withdrawn' : end, at: date };
   round.cursor = 0;
   rows.delete(openRounds, [round.number]);
-  const wait = rows.get(calls, [run.number, part.call, round.asker.call]);
-  if (typeof wait === 'object') rows.delete(timeouts, [run.number, part.timeout, round.terms.deadlineAt, wait[0]]);
   if (round.ended.end !== 'withdrawn') tellEnd(change, round, { id: idOf(round), end });
-  watchTimeouts(change, run);
+  moveTimeout(change, round);
   context.emit(runTopic(run.id), true);
   sweep(change, round);
 }
@@ -109,10 +137,10 @@ export const hasStopped = ({ ended, undoing }: Run): boolean => (ended ?? undoin
 /** Small answers come with the news. Unless the owner checks them, they also end the wait, which saves a commit. */
 function tellEnd(change: Change, round: OpenedRound, news: RoundNews): void {
   const { rows } = change;
-  const { number, asker, terms, bytes } = round;
+  const { asker, terms, bytes } = round;
   const isSmall = bytes <= maxToldBytes;
   const endsWait = isSmall && !terms.isChecked;
-  const all = isSmall && { seats: Array.from(rows.range(seats, [number, 'seat']), ([, seat]) => finalSeat(seat)) };
+  const all = isSmall && { seats: allSeats(rows, round).map(finalSeat) };
   tell(change, round, endsWait ? 'done' : 'began', { ...news, ...all, isChecked: terms.isChecked });
   if (endsWait) rows.delete(roundOfCall, [asker.number, asker.call]);
 }

@@ -18,9 +18,11 @@ import {
   askedPeople,
   awaitsVerdict,
   decisions,
+  endOfReveals,
   finalSeat,
   findRound,
   idOf,
+  isAwaited,
   isOpened,
   keptRounds,
   type OpenedRound,
@@ -79,18 +81,19 @@ export class RoundsReducer implements RowReducer<never, RoundQuery> {
 }
 
 function summaryOf(round: OpenedRound): RoundSummaryView {
-  const { asker, terms, ended } = round;
+  const { asker, terms, ended, sealing } = round;
+  const isRevealing = ended === undefined && sealing?.closed !== undefined;
   return {
     id: idOf(round),
     name: terms.name,
     run: asker.id,
     subject: asker.subject,
     openedAt: terms.openedAt,
-    deadlineAt: terms.deadlineAt,
+    deadlineAt: isRevealing ? endOfReveals(round) : terms.deadlineAt,
     end: ended?.end,
     endedAt: ended?.at,
     participants: round.participants,
-    responded: round.responded,
+    responded: sealing && !ended ? round.participants - sealing.awaited : round.responded,
     decisions: round.decisions,
   };
 }
@@ -127,6 +130,8 @@ function statementOf(rows: RowReader, round: OpenedRound, query: Query<'statemen
     openedAt: terms.openedAt,
     deadlineAt: terms.deadlineAt,
     endedAt: ended.at,
+    hub: terms.signing?.hub,
+    sealed: round.sealing && true,
     seats: round.chain,
     question: digestOfValue(question),
     schema: schema && digestOfValue(schema),
@@ -162,7 +167,7 @@ function pageOfSeats(rows: RowReader, round: OpenedRound, query: Query<'seats'>)
     return refused('STALE_TOKEN', { id: asker.id, token });
   const shown = (seat: Seat): SeatView | undefined => {
     if (ended !== undefined) return onlyMissing ? undefined : finalSeat(seat);
-    if (seat.state === 'missing') return { ...participantOf(seat), state: 'missing', run: seat.run };
+    if (isAwaited(round, seat)) return { ...participantOf(seat), state: 'missing', run: seat.run };
     if (onlyMissing) return undefined;
     return token === undefined ? { ...participantOf(seat), state: 'sealed' } : seat;
   };

@@ -7,6 +7,15 @@ const flag = v.optional(v.literal(true));
 
 export const roundEndSchema = v.picklist(['complete', 'deadline', 'settled', 'withdrawn']);
 
+/** The fields of a seat at a site. `seal` signs the commitment, and `signature` the answer. */
+export const signedSeat = {
+  key: v.optional(v.string()),
+  commitment: v.optional(v.string()),
+  seal: v.optional(v.string()),
+  salt: v.optional(v.string()),
+  signature: v.optional(v.string()),
+};
+
 const seatSchema = v.object({
   agent: v.optional(v.string()),
   subject: v.optional(v.string()),
@@ -15,10 +24,11 @@ const seatSchema = v.object({
   state: v.picklist(['missing', 'sealed', 'answered', 'abstained', 'failed', 'gone', 'late']),
   /** The answer, or the failure with which its run has ended. */
   value: v.optional(bytes()),
-  /** Why it is gone: the `state` of a result, or `erased`. */
+  /** Why it is gone: the `state` of a result, `erased` or `unrevealed`. */
   why: v.optional(v.string()),
   /** For a missing agent that has been asked: the id of the run that answers. */
   run: v.optional(v.string()),
+  ...signedSeat,
 });
 export type SeatView = v.InferOutput<typeof seatSchema>;
 

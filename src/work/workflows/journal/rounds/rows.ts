@@ -3,6 +3,7 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Payer, type RowReader, type Rows, shareOf, table } from '../../../../protocols/store/declare.ts';
+import type { Signing } from '../rows/attestation.ts';
 import { parseRoundId, roundIdOf } from './commands.ts';
 import type { RoundNews, SeatView } from './replies.ts';
 
@@ -29,6 +30,8 @@ export interface RoundHead {
   /** An upper bound of the size of all seats, with their values. */
   bytes: number;
   decisions: number;
+  /** A sealed round awaits this many commitments, or once their set is `closed` with this digest, this many answers. */
+  sealing?: { readonly awaited: number; readonly closed?: string };
   ended?: { readonly end: NonNullable<RoundNews['end']>; readonly at: number };
   /** A person was erased after the end. The round then keeps neither a verdict nor decisions. */
   isRedacted?: true;
@@ -49,6 +52,9 @@ interface Terms {
   readonly isChecked: true | undefined;
   readonly openedAt: number;
   readonly deadlineAt: number;
+  /** These two are set if sites take part, which sign the digest. */
+  readonly signing?: Signing;
+  readonly digest?: string;
 }
 
 export type OpenedRound = RoundHead & { readonly terms: Terms };
@@ -110,6 +116,16 @@ export function saveRound(rows: Rows, round: RoundHead): void {
 export const seatAt = (rows: RowReader, { number }: RoundHead, index: number): Seat =>
   rows.get(seats, [number, 'seat', index]) as Seat;
 
+export const allSeats = (rows: RowReader, { number }: RoundHead): Seat[] =>
+  Array.from(rows.range(seats, [number, 'seat']), ([, seat]) => seat);
+
+/** Until its close, a sealed round waits for the seats without a commitment. Then it waits for those with one. */
+export const isAwaited = ({ sealing }: RoundHead, { state, commitment }: Seat): boolean =>
+  state === 'missing' && (commitment === undefined) === (sealing?.closed === undefined);
+
+export const endOfReveals = ({ terms: { openedAt, deadlineAt } }: OpenedRound): number =>
+  Math.min(Number.MAX_SAFE_INTEGER, deadlineAt + (deadlineAt - openedAt));
+
 export function saveSeat(rows: Rows, round: RoundHead, index: number, seat: Seat): void {
   const person = seat.why === 'erased' ? undefined : seat.subject;
   rows.put(seats, [round.number, 'seat', index], seat, payerOfRound(round, person));
@@ -124,6 +140,12 @@ export function stopAsking(rows: Rows, { number }: RoundHead, { run, subject }: 
 export const participantOf = ({ agent, subject, weight }: Seat): Pick<Seat, 'agent' | 'subject' | 'weight'> =>
   agent === undefined ? { subject, weight } : { agent, weight };
 
+/** Returns a seat without what is needed only to ask it. */
+export const withoutRoute = ({ run: _, to: __, ...seat }: Seat): SeatView => seat;
+
 /** Returns a seat as it is once its round has ended. */
-export const finalSeat = (seat: Seat): SeatView =>
-  seat.state === 'missing' ? { ...participantOf(seat), state: 'late' } : seat;
+export function finalSeat(seat: Seat): SeatView {
+  if (seat.state !== 'missing') return seat;
+  if (seat.commitment === undefined) return { ...withoutRoute(seat), state: 'late' };
+  return { ...withoutRoute(seat), state: 'gone', why: 'unrevealed' };
+}

@@ -12,6 +12,9 @@ export const roundStatementSchema = v.object({
   openedAt: v.number(),
   deadlineAt: v.number(),
   endedAt: v.number(),
+  /** Set if sites take part: the id under which they know the hub. */
+  hub: v.optional(v.string()),
+  sealed: v.optional(v.literal(true)),
   /** The last digest of the chain over all seats. */
   seats: v.string(),
   // The rest are digests of values.
@@ -30,6 +33,8 @@ export function digestOfValue(stored: Uint8Array): string {
 
 /** Adds a seat to a hash chain, which begins with the empty text. `valueDigest` is set if the seat has a value. */
 export function chainSeat(chain: string, seat: Omit<SeatView, 'value'>, valueDigest: string | undefined): string {
-  const { agent, subject, weight, state, why } = seat;
-  return hash('sha256', JSON.stringify([chain, agent, subject, weight, state, why, valueDigest]), 'hex');
+  const { agent, subject, weight, state, why, key, commitment, seal, salt, signature } = seat;
+  const signed = [key, commitment, seal, salt, signature];
+  const ofSite = signed.some((field) => field !== undefined) ? signed : [];
+  return hash('sha256', JSON.stringify([chain, agent, subject, weight, state, why, valueDigest, ...ofSite]), 'hex');
 }

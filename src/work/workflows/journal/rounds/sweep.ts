@@ -3,16 +3,22 @@
  * the rows. A change does a portion, and leaves the rest to a deadline. The head says what is left to do.
  */
 
-import { withdraw } from '../../../channels/rows.ts';
+import { encodeValue } from '../../../../base/encoding/codec.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { RowReader } from '../../../../protocols/store/declare.ts';
+import { stopAwaiting, withdraw } from '../../../channels/rows.ts';
 import { letterOf } from '../messages/post.ts';
 import { callOf } from '../messages/send.ts';
 import type { Change } from '../rows/change.ts';
+import type { Sender } from '../rows/message.ts';
 import type { Run } from '../rows/run.ts';
 import {
+  allSeats,
   askedPeople,
   askedRuns,
   finalSeat,
   idOf,
+  isAwaited,
   isOpened,
   type OpenedRound,
   payerOfRound,
@@ -55,7 +61,7 @@ function visitSome(change: Change, round: OpenedRound): boolean {
     change.swept += 1;
     const seat = seatAt(change.rows, round, round.cursor);
     if (round.ended !== undefined) close(change, round, seat);
-    else if (seat.state === 'missing') ask(change, round, seat);
+    else if (isAwaited(round, seat)) ask(change, round, seat);
   }
   return true;
 }
@@ -71,13 +77,30 @@ function ask(change: Change, round: OpenedRound, seat: Seat): void {
   change.swept += messageCost;
   const run = runs.get(asker.number) as Run;
   const route = { from: terms.home, to };
-  const input = rows.get(roundValues, [number, 'question']) as Uint8Array;
+  const asking = askingOf(rows, round, seat);
+  const input = asking.closed ? encodeValue(undefined) : (rows.get(roundValues, [number, 'question']) as Uint8Array);
   const outgoing = { agent, method: slugOf(terms.name), input, trace: terms.trace, route, unlessGone: true } as const;
-  const call = callOf(change, run, outgoing, `round ${asker.call} ${index}`, asker.call);
-  const sender = { ...call.sender, round: { id: idOf(round), deadlineAt: terms.deadlineAt } };
+  // A restored asker opens its round with other terms, for which a site's earlier signature does not count.
+  const place = `round ${seat.key === undefined ? asker.call : terms.digest} ${index}`;
+  const call = callOf(change, run, outgoing, place, asker.call);
+  const sender = { ...call.sender, round: asking };
   letters.push(letterOf(run, { ...call, method: terms.name, sender }, route));
   saveSeat(rows, round, index, { ...seat, run: call.id });
   rows.put(askedRuns, [call.id], [number, index], payerOfRound(round));
+}
+
+/** Returns what the seat at the cursor is told about its round. */
+function askingOf(rows: RowReader, round: OpenedRound, { key }: Seat): NonNullable<Sender['round']> {
+  const { signing, openedAt, deadlineAt } = round.terms;
+  const asking = { id: idOf(round), deadlineAt };
+  if (signing === undefined || key === undefined) return asking;
+  if (round.sealing?.closed === undefined)
+    return { ...asking, terms: { ...signing, openedAt, seat: round.cursor, key: key as NodeId } };
+  const seats = allSeats(rows, round);
+  return {
+    ...asking,
+    closed: seats.map(({ commitment, seal }) => (commitment && seal ? { commitment, signature: seal } : null)),
+  };
 }
 
 /** The id of a run keeps only a short and plain method readable. */
@@ -94,6 +117,8 @@ function close(change: Change, round: OpenedRound, seat: Seat): void {
   if (!isAsked) return;
   change.swept += messageCost;
   if (withdraw(rows, id)) return;
+  // A site whose result was dropped sends no other.
+  if (seat.key !== undefined) stopAwaiting(rows, id);
   const { node, name } = payerOfRound(round);
   letters.push({ message: { kind: 'cancel', id, agent }, route: { from: round.terms.home, to }, node, name });
 }

@@ -43,3 +43,12 @@ export const askingRound = v.object({
 /** A site's signature of an answer, of its `commitment` to a sealed one, or of one that it reveals with its `salt`. */
 export const attestation = v.object({ signature, commitment: v.optional(digest), salt: v.optional(digest) });
 export type Attestation = v.InferOutput<typeof attestation>;
+
+/** What a site keeps with the run of an answer that it will sign. No message can set this. */
+export type Pledge = {
+  /** The digest of the terms, as the site has computed it. */
+  readonly terms: string;
+  readonly seat: number;
+  /** The times are the site's agreed time. `closed` is the digest of the one set for which the answer is revealed. */
+  readonly seal?: { readonly revealAt: number; readonly keepUntil: number; readonly closed?: string };
+};

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { runIdOf } from '../../../../base/access/owned-ids.ts';
 import { name, node, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
 import { bounceReasons } from '../../../channels/commands.ts';
-import { askingRound, attestation } from './attestation.ts';
+import { askingRound, attestation, type Pledge } from './attestation.ts';
 
 /** The name of a run has its kind, a dot and its method. */
 export const maxMethodLength = 127;
@@ -43,7 +43,7 @@ const sender = v.strictObject({
   /** Set if the message is the question of a round. Its method is then the round's name. */
   round: v.optional(askingRound),
 });
-export type Sender = v.InferOutput<typeof sender>;
+export type Sender = v.InferOutput<typeof sender> & { readonly pledge?: Pledge };
 
 /** The place of an entry in a topic. Cursors rise even across a restore, and into a later topic of the same name. */
 export type Cursor = [time: number, stream: number, position: number];
