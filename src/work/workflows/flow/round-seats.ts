@@ -18,7 +18,7 @@ export function seatingOf(terms: RoundTerms, mesh: FlowServices | undefined): Pi
       sealed: `needs every participant to be an agent at a site that has linked to this hub, and '${who}' is not. Invite its site and let that connect once, or leave the option out`,
     });
   }
-  const hub = mesh?.links.origin;
+  const hub = mesh?.links?.origin;
   if (hub === undefined || keys.length === 0) return { participants };
   return { participants, signing: { hub, roster: rosterOf(participants), ...(terms.sealed && { keys }) } };
 }
@@ -29,9 +29,10 @@ function located(participant: Participant, { homes, links }: FlowServices): Part
   if (!('agent' in participant)) return participant;
   const { agent } = participant;
   // A kind of which this node has not heard may have a home, which may be the site that the agent's key names.
-  const isDeclared = homes.isDeclared(kindAbove(agent));
-  const site = isDeclared ? homes.linkOf(agent) : agent.split('/')[1];
-  const peer = site === undefined || links.site !== undefined ? undefined : links.peer(site);
+  const link = homes.linkOf(agent);
+  const isDeclared = link !== undefined || homes.isDeclared(kindAbove(agent));
+  const site = isDeclared ? link : agent.split('/')[1];
+  const peer = site === undefined || links?.site !== undefined ? undefined : links?.peer(site);
   return {
     ...participant,
     ...(isDeclared && { to: homes.known(agent)?.name }),

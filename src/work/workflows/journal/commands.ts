@@ -181,6 +181,7 @@ export function bytesOfEntry(entry: Written): number {
   let bytes = (entry.value?.length ?? 0) + (messages === undefined ? 0 : bytesOfMessages(messages));
   const seating = entry.kind === 'waits' ? entry.round : entry;
   if (seating !== undefined && 'seats' in seating) for (const seat of seating.seats) bytes += bytesOfSeat(seat);
+  if (seating !== undefined && 'signing' in seating) bytes += JSON.stringify(seating.signing ?? '').length;
   return bytes;
 }
 

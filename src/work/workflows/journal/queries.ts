@@ -245,7 +245,7 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
     const run = readRun(rows, number) as Run;
     const first = token > known ? firstEntriesOf(rows, run) : undefined;
     room -= Buffer.byteLength(run.id) + Buffer.byteLength(run.workflow + (run.agent ?? '') + (run.subject ?? ''));
-    room -= Buffer.byteLength(run.sender?.round?.id ?? '');
+    if (run.sender?.round !== undefined) room -= encodeValue(run.sender.round).length;
     if (first !== undefined) room -= encodeValue(first).length;
     runs.push(ownedRowOf(run, first));
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };

@@ -51,7 +51,7 @@ import { answerDoubt, doubtAllLocks } from './doubts.ts';
 import { free, hold, settleHolding } from './holdings.ts';
 import { invitations } from './invitations.ts';
 import { bounce } from './messages/bounce.ts';
-import { releasePrefix } from './messages/post.ts';
+import { postReveal, releasePrefix } from './messages/post.ts';
 import { releaseSome, sendAtEnd, sendNow, stage } from './messages/send.ts';
 import { askAgain, askAgainPrefix, leaveSome, onAskAgain, unsubscribePrefix } from './messages/subscriptions.ts';
 import { giveUpIfUnknown, unknownPrefix } from './messages/unknown-agents.ts';
@@ -76,6 +76,7 @@ import {
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
+import { revealPrefix } from './rounds/answering.ts';
 import { actOnRound, openRound } from './rounds/asker.ts';
 import { answerRound, vacateSeat } from './rounds/people.ts';
 import { endAtDeadline } from './rounds/progress.ts';
@@ -215,6 +216,7 @@ function onNamedTimer(change: Change, key: string): void {
   else if (key.startsWith(unsubscribePrefix)) leaveSome(change, Number(subject));
   else if (key.startsWith(askAgainPrefix)) onAskAgain(change, subject);
   else if (key.startsWith(unknownPrefix)) giveUpIfUnknown(change, Number(subject));
+  else if (key.startsWith(revealPrefix)) postReveal(change, Number(subject));
   else if (key.startsWith(sweepPrefix)) sweepOn(change, Number(subject));
   else if (key.startsWith(roundExpiryPrefix)) dropRound(change, Number(subject));
   else if (key.startsWith(linePrefix)) change.lines.add(subject);

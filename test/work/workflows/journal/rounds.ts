@@ -28,10 +28,8 @@ export const opening = (call: number, participants: readonly Participant[], more
   entriesToOpen({ call, label: 'ask rank', name: 'rank', home: '', deadlineMs: day, question, participants, ...more });
 
 export class Rounds extends Journals {
-  constructor() {
-    super(
-      new CoordinationMachine([new JournalReducer(), new StatesReducer(), new ChannelsReducer(), new RoundsReducer()]),
-    );
+  constructor(channels = new ChannelsReducer()) {
+    super(new CoordinationMachine([new JournalReducer(), new StatesReducer(), channels, new RoundsReducer()]));
     this.attend();
     this.must({ kind: 'journal.start', id: 'asker', workflow: 'build', input: question, subject: 'owner' });
   }
