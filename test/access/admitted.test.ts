@@ -1,7 +1,7 @@
 /** What an open run does for its own subject is counted, but not refused. */
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { redacted } from '../../src/control/access/redact.ts';
+import { redacted } from '../../src/base/access/redact.ts';
 import { defineAgent } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
 

@@ -1,9 +1,9 @@
 /** For a server that reaches its node over the control socket, and acts for clients with tokens. The node checks them. */
 import { once } from 'node:events';
 import type { Need } from '../../base/access/access.ts';
+import { redacted } from '../../base/access/redact.ts';
 import { fairnessOf } from '../access/fairness.ts';
 import { guarded } from '../access/guard.ts';
-import { redacted } from '../access/redact.ts';
 import { argument, json, oneOf, text, wholeFrom } from '../field.ts';
 import { withoutInternals } from '../internal-names.ts';
 import { type AccessRule, checkInput, type Fields, type Input, type Operation, operation } from '../operation.ts';

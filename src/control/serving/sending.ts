@@ -1,9 +1,9 @@
 /** The durable messages and subscriptions of a served run. Each is checked against the grant of the client. */
 import type { Principal } from '../../base/access/access.ts';
+import { redacted } from '../../base/access/redact.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { type Messaging, messaging, type Subscribing, subscribing } from '../../base/forwarding.ts';
 import { demand, notGranted } from '../access/guard.ts';
-import { redacted } from '../access/redact.ts';
 import { refuseInternal } from '../internal-names.ts';
 import type { Flow } from './mesh-calls.ts';
 import type { FlowCall } from './messages.ts';

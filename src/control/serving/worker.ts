@@ -2,10 +2,10 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setImmediate } from 'node:timers/promises';
 import type { Principal } from '../../base/access/access.ts';
+import { redacted } from '../../base/access/redact.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { HostLost } from '../../base/forwarding.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../../base/thrown.ts';
-import { redacted } from '../access/redact.ts';
 import type { FlowCall, Message } from './messages.ts';
 import type { Offer } from './offers.ts';
 

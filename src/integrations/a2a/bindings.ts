@@ -20,8 +20,8 @@ import {
   ServerCallContext,
   validateVersion,
 } from '@a2a-js/sdk/server';
+import { redacted } from '../../base/access/redact.ts';
 import { messageOf } from '../../base/errors.ts';
-import { redacted } from '../../control/access/redact.ts';
 import { liveHeaders } from '../web/live-headers.ts';
 
 export interface Call {

@@ -1,9 +1,9 @@
 /** Calls an agent for one message of a task, and writes what it says to the task's log. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { redacted } from '../../base/access/redact.ts';
 import { isQuorateError, messageOf, type QuorateError } from '../../base/errors.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
-import { redacted } from '../../control/access/redact.ts';
 import type { Mesh } from '../../index.ts';
 import { onlyMethodOf, targetOf } from './card.ts';
 import { inputOf, outputOf, partsOf } from './replies.ts';

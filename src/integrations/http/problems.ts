@@ -1,8 +1,8 @@
 /** Errors as problem details (RFC 9457), with our codes. */
 
+import { redacted } from '../../base/access/redact.ts';
 import { type ErrorCode, type ErrorData, isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { describeThrown, type Thrown } from '../../base/thrown.ts';
-import { redacted } from '../../control/access/redact.ts';
 import { writeValue } from '../../control/json-form.ts';
 
 export interface Problem {

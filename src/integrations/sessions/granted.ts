@@ -3,8 +3,8 @@
  * They have no checkout, and are not saved.
  */
 import { LRUCache } from 'lru-cache';
+import { redacted } from '../../base/access/redact.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
-import { redacted } from '../../control/access/redact.ts';
 import type { ControlClient } from '../../control/client.ts';
 import type { Principal, Value } from '../../index.ts';
 import { CodingSession } from './session.ts';

@@ -1,6 +1,6 @@
 /** A user whose agents live in the root and in a home. */
 import { expect, it } from 'vitest';
-import { redacted } from '../../../src/control/access/redact.ts';
+import { redacted } from '../../../src/base/access/redact.ts';
 import { defineAgent } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 

@@ -3,10 +3,10 @@
  * the storage. So a client's error is built anew, and has only what is listed here.
  */
 
-import { isLimitReached, limitReached } from '../../base/access/limit-reached.ts';
-import { calledMethod } from '../../base/access/owned-ids.ts';
-import { warnUnless } from '../../base/catching.ts';
-import { type ErrorCode, isQuorateError, QuorateError } from '../../base/errors.ts';
+import { warnUnless } from '../catching.ts';
+import { type ErrorCode, isQuorateError, QuorateError } from '../errors.ts';
+import { isLimitReached, limitReached } from './limit-reached.ts';
+import { calledMethod } from './owned-ids.ts';
 
 /** Their messages speak only of the request, and of the thing that it names. */
 const ofTheRequest: ReadonlySet<string> = new Set([
