@@ -2,9 +2,11 @@
  * Deletes agents with all that they own. A kind can gain or lose `idleMs` in a deploy, so one agent may have left both
  * a record and a spec.
  */
+import { hubName } from '../base/links/links.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId } from '../base/value.ts';
 import { checkAgentId, kindOfId } from '../crdt/registry/record.ts';
+import { acrossLink } from '../work/homes/across-link.ts';
 import type { OwnedResources } from '../work/owned-resources.ts';
 import type { DeleteAgentOptions } from './api/agents.ts';
 import type { DurableAgents, DurableAgentsParts } from './durable/durable-agents.ts';
@@ -65,6 +67,9 @@ export async function deleteAgents(
 ): Promise<number> {
   const { durable, supervised, records, features, homes } = parts;
   parts.policies.require(prefix);
+  const isUnder = (site: string): boolean => `${kind}/${site}`.startsWith(prefix);
+  const link = homes.linksOf(kind).find((peer) => isUnder(peer) && peer !== hubName) ?? homes.linkOf(prefix);
+  if (link !== undefined && (link !== hubName || homes.ruleOf(kind) === undefined)) throw acrossLink(link);
   const { keepDocuments, ...wait } = given;
   const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
     agent.kind === kind && agent.id.startsWith(prefix);

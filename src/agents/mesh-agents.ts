@@ -17,6 +17,7 @@ import type { KindRules } from '../protocols/messaging/limits.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
+import { acrossLink } from '../work/homes/across-link.ts';
 import { agentNamed, isAgentDefinition } from '../work/workflows/flow/addressing.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
@@ -60,6 +61,7 @@ import { factsOf, kindOf } from './durable/definition/hosting.ts';
 import type { Deploys } from './durable/deploys/deploys.ts';
 import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
+import type { AgentListings, LinkedAgents } from './durable/linked-agents.ts';
 import type { SleepingKinds } from './durable/sleep/kinds.ts';
 import { isClaimOfWake } from './durable/sleep/requests.ts';
 import { KindHosts } from './shared/hosts/kind-hosts.ts';
@@ -95,6 +97,8 @@ export class MeshAgents implements Agents {
   /** What the hosts of each kind say about it. */
   readonly hosts: KindHosts;
   readonly sleepingKinds: SleepingKinds;
+  /** Covers only this mesh, without the peers of its links. */
+  readonly own: AgentListings;
   readonly [deploys]: Deploys;
   readonly [invitations]: InvitedMethods<MeshFlow> = invitedMethods;
   readonly #parts: MeshAgentsParts;
@@ -136,6 +140,10 @@ export class MeshAgents implements Agents {
       kinds: durable.kinds,
       startAndSend: (...sent) => supervised.startAndSend(...sent),
     };
+    this.own = {
+      find: (...search) => durable.search.find(...search),
+      list: (...range) => parts.records.list(...range),
+    };
     this.namedValues = () => supervised.namedValues();
     this.sleepingKinds = durable.kinds;
     this[deploys] = durable.deploys;
@@ -153,6 +161,20 @@ export class MeshAgents implements Agents {
   /** Unlike the workflows of the mesh, these work until the agents of a stopping node have left. */
   get runs(): HomeWorkflows {
     return this.#durable.runs;
+  }
+
+  setLinks(links: LinkedAgents): void {
+    this.#refs.links = links;
+    this.#durable.views.linkedViews = links.views;
+  }
+
+  /** Throws unless this node may start, stop, move or delete the agent. */
+  #require(id: AgentId): void {
+    const peer = this.#refs.links?.peerOf(id);
+    // A supervised agent of a site has no home, and is not registered before its start.
+    const isHosted = this.#hosted.byName.has(kindOfId(id)) && !this.#durable.kinds.has(kindOfId(id));
+    if (peer !== undefined && id.includes('/') && !isHosted) throw acrossLink(peer);
+    this.#parts.policies.require(id);
   }
 
   host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View> {
@@ -224,7 +246,7 @@ export class MeshAgents implements Agents {
     const sleeps = this.#durable.kinds.has(kind) && wanted.parent === undefined;
     const { id = this.#newId(sleeps ? `${kind}/` : `${kind}-`), input } = options;
     checkStart(id, input);
-    this.#parts.policies.require(id);
+    this.#require(id);
     if (sleeps && kindOfId(id) === kind) {
       await this.#durable.start(id, options);
       return keyedRef<Api>(this.#refs, kind, id);
@@ -239,26 +261,27 @@ export class MeshAgents implements Agents {
 
   async stop(id: AgentId, options: WaitOptions = {}): Promise<boolean> {
     checkCall('stop', stopArguments, options, { id });
-    this.#parts.policies.require(id);
+    this.#require(id);
     return this.#durable.has(id) ? this.#durable.stop(id, options) : this.#supervised.stop(id, options);
   }
 
   async delete(id: AgentId, given: WaitOptions & DeleteAgentOptions = {}): Promise<boolean> {
     checkCall('delete', deleteArguments, given, { id });
+    this.#require(id);
     return deleteAgent(this.#deletion, id, given);
   }
 
   async *all(kind: string, options: Parameters<Agents['all']>[1] = {}): AsyncGenerator<KeyedAgent, void> {
     const { prefix, after, signal, onAbsent } = checkCall('all', allArguments, options, { kind });
     const range = { prefix: `${kind}/${prefix}`, after: after && `${kind}/${after}`, signal, onAbsent };
-    for await (const { id, node, bytes, savedAt } of this.#parts.records.list(kind, range)) {
+    for await (const { id, node, bytes, savedAt } of (this.#refs.links ?? this.own).list(kind, range)) {
       const state = node === undefined ? 'asleep' : 'awake';
       yield { id, key: id.slice(kind.length + 1), state, node, bytes, savedAt };
     }
   }
 
   find(criteria?: Criteria, options?: FindOptions): Promise<FoundAgents> {
-    return this.#durable.search.find(criteria, options);
+    return (this.#refs.links ?? this.own).find(criteria, options);
   }
 
   async inspect(id: AgentId, options: InspectOptions = {}): Promise<AgentDetails | undefined> {
@@ -282,7 +305,7 @@ export class MeshAgents implements Agents {
 
   async move(id: AgentId, options: MoveOptions = {}): Promise<void> {
     checkCall('move', moveArguments, options);
-    this.#parts.policies.require(`${id}`);
+    this.#require(`${id}`);
     await (this.#durable.has(id) ? this.#durable.move(id, options.to, options) : this.#supervised.move(id, options));
   }
 
@@ -295,7 +318,8 @@ export class MeshAgents implements Agents {
   messagingFor(id: AgentId): KeyedMessaging | undefined {
     const kind = kindOfId(id);
     const { kinds } = this.#durable;
-    if (!kinds.has(kind) && kinds.hosts.of(kind).length === 0) return undefined;
+    const isLinked = kind !== '' && this.#refs.links?.peerOf(id) !== undefined;
+    if (!isLinked && !kinds.has(kind) && kinds.hosts.of(kind).length === 0) return undefined;
     checkAgentId(id);
     const record = this.#parts.registry.lookup(id);
     return record === undefined || record.kind === kind ? keyedTarget(this.#refs, kind, id) : undefined;

@@ -29,6 +29,12 @@ export const forwarded: unique symbol = Symbol.for('quorate.forwarded');
  */
 export const passive: unique symbol = Symbol.for('quorate.passive');
 
+/** With this key in its options, a call across a link reaches only the methods that its kind opens to clients. */
+export const forClient: unique symbol = Symbol.for('quorate.forClient');
+
+/** The options of a call that has come over a link have its `Dependent` under this key. */
+export const sentBy: unique symbol = Symbol.for('quorate.sentBy');
+
 export interface RunControl {
   /** Aborts when this node stops executing the run, which is after its undos. */
   readonly over: { readonly aborted: boolean; listen(listener: () => void): void };

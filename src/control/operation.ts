@@ -7,6 +7,7 @@
 import * as v from 'valibot';
 import type { Need, Principal, Resource, Verbs } from '../base/access/access.ts';
 import { getOrInsert } from '../base/collections/maps.ts';
+import type { Dependent } from '../base/dependent.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Mesh } from '../node/mesh.ts';
 import type { Facts } from './facts.ts';
@@ -30,6 +31,8 @@ export interface OperationContext {
   readonly facts: Facts;
   /** The caller's principal, if it has a grant. */
   readonly client?: Principal | undefined;
+  /** The step of a link's peer that has sent this, and may send it again. */
+  readonly dependent?: Dependent | undefined;
   /** The value of `--scope`, for an operation that has it. */
   readonly scope?: 'cluster' | 'home' | 'zone' | undefined;
 }
@@ -71,6 +74,8 @@ export interface Operation<Of extends Fields = Fields, Answer = unknown> extends
    * for the API's own token. An operation that touches the node's files or process is `local`, and is never served.
    */
   readonly access: AccessRule<NoInfer<Input<Of>>> | 'administration' | 'local';
+  /** The fields that the peer of a link may send. Without this list, the operation does not cross links (`for-peers.ts`). */
+  readonly acrossLinks?: readonly string[] | undefined;
   /** The shape of each reply, for the OpenAPI document. An operation for applications must have it. */
   readonly reply?: v.GenericSchema;
   /** The words of the HTTP route, if they are not those of the name: `tasks take` is `/v1/tasks/take`. */

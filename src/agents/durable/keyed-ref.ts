@@ -38,6 +38,7 @@ import type { KeyedMessaging } from '../api/agents.ts';
 import type { DurableCalls, StartCallOptions } from '../api/durable.ts';
 import type { StartedAgent } from '../api/starting.ts';
 import { type KeyedCall, obstacleIn } from './calls/obstacles.ts';
+import type { LinkedAgents } from './linked-agents.ts';
 import { HeldUp } from './sleep/held-up.ts';
 import { type DefinedFacts, mayBeDurableMethod, type SleepingKinds } from './sleep/kinds.ts';
 
@@ -45,6 +46,8 @@ export interface RefParts {
   readonly messaging: LocalMessaging;
   readonly workflows: HomeWorkflows;
   readonly kinds: SleepingKinds;
+  /** Set once this mesh has a link. */
+  links?: LinkedAgents;
   /** Starts an agent that no message wakes, because its kind has no `idleMs`, and then calls `send`. */
   readonly startAndSend: <Options extends CastOptions, Result>(
     kind: string,
@@ -79,13 +82,14 @@ export function keyedTarget(
 ): RefTarget & KeyedMessaging {
   const { messaging, kinds } = parts;
   const expect = (): void => kinds.expect(kind, defined);
+  const isLinked = (): boolean => parts.links?.peerOf(id) !== undefined;
   const send = <Options extends CastOptions, Result>(
     message: unknown,
     options: Options | undefined,
     deliver: (message: unknown, options: Options | undefined) => Promise<Result>,
   ): Promise<Result> => {
     expect();
-    return messaging.sendQueues.takes(id)
+    return messaging.sendQueues.takes(id) || isLinked()
       ? deliver(message, options)
       : parts.startAndSend(kind, id, message, options, deliver);
   };
@@ -104,13 +108,14 @@ export function keyedTarget(
   };
   const target: RefTarget & KeyedMessaging = {
     checkSend,
-    mayBeDurable: kinds.mayBeDurable(kind),
+    mayBeDurable: kinds.mayBeDurable(kind) || isLinked(),
+    runIdOf: (method, key) => runIdAt(callee, id, method, key),
     isStrict: kinds.hosts.definitionOf(kind)?.isStrict === true,
     isRepeatable: (method) => messaging.sendQueues.isRepeatable(id, method),
     membersOf: (method) => durableCalls(callee, method),
     call: <Reply>(_: unknown, message: unknown, options: CallOptions = {}) =>
       // A kind without a known host may turn out to be durable while the call waits for one.
-      (kinds.mayBeDurable(kind) || kinds.hosts.of(kind).length === 0
+      (kinds.mayBeDurable(kind) || kinds.hosts.of(kind).length === 0 || isLinked()
         ? callPatiently(callee, message, options)
         : callee.send(message, options)) as Promise<Reply>,
     cast: neverUnhandled((_, message, options) => send(message, options, (...sent) => messaging.cast(id, ...sent))),
@@ -148,9 +153,15 @@ const startArguments = v.object({
 
 const newKey = ({ parts }: Callee): string => newId(parts.workflows.root.worker.store);
 
+/** The peer of a link keeps the keys of this mesh apart from all others. */
+function runIdAt({ parts: { links }, expect }: Callee, agent: AgentId, method: string, key: string): string {
+  if (links !== undefined) expect();
+  return links?.peerOf(agent) === undefined ? runIdOf(agent, method, key) : links.runIdOf(agent, method, key);
+}
+
 function durableCalls(callee: Callee, method: string): DurableCalls<unknown, unknown> {
   const runAt = (agent: AgentId, idempotencyKey: string): WorkflowRun<never> => {
-    const run = callee.parts.workflows.get<never>(runIdOf(agent, method, idempotencyKey));
+    const run = callee.parts.workflows.get<never>(runIdAt(callee, agent, method, idempotencyKey));
     // Waiting for the result can close a cycle, like a call.
     const result: typeof run.result = async (options) => {
       const { signal } = checkCall('result', orderingArguments, options);
@@ -195,7 +206,7 @@ async function callInStep(callee: Callee, message: unknown, options: CallOptions
   const method = calledMethod({ agent, method: sent });
   const action = defined?.actions?.includes(method) ? { input: defined.methods?.[method]?.input } : undefined;
   const call: KeyedCall = {
-    run: parts.workflows.get(runIdOf(agent, method, key)),
+    run: parts.workflows.get(runIdAt(callee, agent, method, key)),
     message: copyPayload(message),
     isDurable: method !== sent || action !== undefined || parts.kinds.factsOf(kind)?.actions?.includes(method) === true,
     action,
@@ -227,6 +238,11 @@ async function resent(callee: Callee, given: unknown, asked: CallOptions, first:
   const message = copyPayload(given);
   const beganAt = store.clock.now();
   callee.expect();
+  const peer = parts.links?.peerOf(id);
+  if (peer !== undefined) {
+    const facts = callee.defined ?? parts.kinds.factsOf(kind);
+    return parts.links?.call(peer, { agent: id, options: asked, facts, send: (options) => send(message, options) });
+  }
   const learning = parts.kinds.has(kind) ? undefined : parts.messaging.unheard?.learnInRun(id);
   // If the caller cancels meanwhile, the first attempt below throws the fitting error.
   if (learning !== undefined)

@@ -47,6 +47,12 @@ export function callKeyOf(subject: string | undefined, key: string): string {
   return isGeneratedKey(key) ? generatedOffer(digest) : offeredKey(digest);
 }
 
+/** Like `callKeyOf`, for a key from the peer of a link. As among members, its users share it, and it binds any method. */
+export function peerKeyOf(peer: string, key: string): string {
+  const offered = callKeyOf(`link:${peer}`, key);
+  return key.startsWith('\t') || isGeneratedKey(key) ? offered : `link.${offered.slice(1)}`;
+}
+
 /** No two durable calls share an id: the last part has one colon and no slash. */
 export const runIdOf = (agent: AgentId, method: string, key: string): string =>
   `${agentInIds(agent)}/${short(method)}:${short(withoutMark(key))}`;

@@ -42,6 +42,8 @@ export interface SubjectItem {
     | 'round';
   readonly name: string;
   readonly key?: string;
+  /** The linked peer that has reported it, if any. */
+  readonly link?: string;
 }
 
 export interface ExportedItem extends SubjectItem {
@@ -83,6 +85,9 @@ export interface Subjects {
    * something in it, no other subject has, and it is named after the subject. The key of an agent must begin with the
    * subject, as in `chat/ada` and `chat/ada/7`, after the home if it has one. Then the user's other agents of that kind go
    * too. Any other name must have the subject between its slashes. The rest is listed in `kept`.
+   *
+   * **It crosses links.** A peer that is away counts as absent, and erases when it is back. At a hub, and at a site with
+   * an `offer`, it reaches only the work that this mesh has sent there for the user.
    *
    * Backups and the archive keep what they have. The subject's name stays with its limits for an hour.
    */

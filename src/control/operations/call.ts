@@ -2,9 +2,11 @@
 
 import * as v from 'valibot';
 import type { Principal } from '../../base/access/access.ts';
-import { callKeyOf, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
+import { callKeyOf, peerKeyOf, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { extraArgument } from '../../base/extra-argument.ts';
+import { forClient, sentBy } from '../../base/forwarding.ts';
+import { peerIn } from '../../base/links/users.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -133,6 +135,7 @@ export const calls: readonly Operation[] = [
   operation({
     name: 'agents call',
     access: calling,
+    acrossLinks: ['agent', 'method', 'message', 'noMessage', 'key', 'timeoutMs'],
     reply: replies.result,
     summary: 'call an agent and return its reply',
     input: {
@@ -155,8 +158,7 @@ export const calls: readonly Operation[] = [
     },
     async run(mesh, { key, again, inStep, ...asked }, context) {
       const [target, message, plain] = callOf(asked, context);
-      const isKeyed = key !== undefined && asked.agent?.includes('/') !== false;
-      const options = isKeyed ? { ...plain, idempotencyKey: callKeyOf(plain.subject, key) } : plain;
+      const options = { ...plain, ...keyOption(asked, key, plain.subject), ...linkOptions(asked, context) };
       if (again) await untilHosted(mesh, asked, context.signal);
       // Only now may this node know which methods the kind opens.
       if (again && context.client) demand(context.client, calling.needs(asked)[0]);
@@ -179,13 +181,15 @@ export const calls: readonly Operation[] = [
       method: requiredOption('--method <name>', 'the durable method', text),
       key: requiredOption('--key <text>', 'the idempotency key of the call', text),
     },
-    run: async (_, { agent, method, key }, { client }) => ({
-      id: runIdOf(agent, method, callKeyOf(client?.subject, key)),
-    }),
+    async run({ agents }, { agent, method, key: given }, { client }) {
+      const key = callKeyOf(client?.subject, given);
+      return { id: agents.messagingFor(agent)?.runIdOf?.(method, key) ?? runIdOf(agent, method, key) };
+    },
   }),
   operation({
     name: 'agents watch',
     access: needs('read', 'agents', 'agent'),
+    acrossLinks: ['agent'],
     reply: v.object({ state: replies.value }),
     isReading: true,
     isEndless: true,
@@ -247,6 +251,19 @@ function callOf(
     message,
     { ...rest, ...(strategy && { resolve: { strategy } }), signal, subject: client?.subject },
   ];
+}
+
+function keyOption({ agent }: Input<typeof ofOne>, key: string | undefined, subject: string | undefined): CallOptions {
+  if (key === undefined) return {};
+  const peer = peerIn(subject);
+  if (peer !== undefined) return { idempotencyKey: peerKeyOf(peer, key) };
+  return agent?.includes('/') === false ? {} : { idempotencyKey: callKeyOf(subject, key) };
+}
+
+/** This side may lack the definition of a peer's kind. So the peer checks each method that the grant does not name. */
+function linkOptions({ agent, method }: Input<typeof ofOne>, { client, dependent }: OperationContext): object {
+  const isNamed = client?.may({ verb: 'call', resource: 'agents', name: agent, part: method, mustBeNamed: true });
+  return { [forClient]: isNamed === false, [sentBy]: dependent };
 }
 
 function messagingOf({ agents }: Mesh, { agent, method = '', extraArgument: hasExtra }: Input<typeof ofOne>) {

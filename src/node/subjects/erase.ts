@@ -4,9 +4,10 @@ import type { Erasure, SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { notAHost, unwrap } from '../../protocols/store/store.ts';
+import { notAHost, unwrap, useSchema } from '../../protocols/store/store.ts';
 import { progressSchema, type Scope } from '../../work/endings/commands.ts';
-import type { Found, Inventory } from './inventory.ts';
+import { type Found, Inventory, type InventoryOptions } from './inventory.ts';
+import { groupsOf, type SubjectParts } from './parts.ts';
 
 const atOnce = 64;
 /** How long an erasure waits for the next cancelled run to end. */
@@ -73,7 +74,36 @@ const cancelRun = ({ parts, home, options }: Inventory, id: string): Promise<unk
     .cancel(options)
     .catch(ignoring('NOT_FOUND', hasReason('ended')));
 
-export async function eraseFrom(inventory: Inventory): Promise<Erasure> {
+export function sumOfErasures(all: readonly Erasure[]): Erasure {
+  const kept = new Map(all.flatMap((one) => one.kept).map((item) => [JSON.stringify(item), item]));
+  return { erased: all.reduce((sum, { erased }) => sum + erased, 0), kept: [...kept.values()] };
+}
+
+export async function eraseWithAliases(inventory: Inventory): Promise<Erasure> {
+  const all = await inventory.withAliases();
+  // The aliases share agents, and none of those may go while another's call is open.
+  if (all.length > 1) await inPortions(all, (one) => cancelWork(one, 'all'));
+  const erasures: Erasure[] = [];
+  for (const one of all) erasures.push(await eraseFrom(one));
+  // Only the inventory that has used a kind takes its agents for the user's own, and the others call them shared.
+  const { erased, kept } = sumOfErasures(erasures);
+  const isLeft = async ({ type, name }: SubjectItem): Promise<boolean> =>
+    all.length === 1 || type !== 'agent' || inventory.hasAgent(name);
+  const left = await Promise.all(kept.map(isLeft));
+  return { erased, kept: kept.filter((_, at) => left[at]) };
+}
+
+/** Erases what one peer has sent for a user. It writes nothing in a home that has none of that. */
+export async function eraseBrought(parts: SubjectParts, alias: string, options: InventoryOptions): Promise<Erasure> {
+  const eraseIn = async (inventory: Inventory): Promise<Erasure[]> => {
+    const [bytes] = await inventory.ask({ kind: 'subjects.use', of: alias }, useSchema);
+    return bytes === 0 ? [] : [await eraseFrom(inventory)];
+  };
+  const all = groupsOf(parts.homes).map((home) => eraseIn(new Inventory(parts, home, alias, options)));
+  return sumOfErasures((await Promise.all(all)).flat());
+}
+
+async function eraseFrom(inventory: Inventory): Promise<Erasure> {
   const { clock } = inventory.parts;
   const [shared, open]: [SubjectItem[], SubjectItem[]] = [[], []];
   let erased = 0;

@@ -7,8 +7,13 @@ import type { Stream } from '../../work/streams/streams.ts';
 import { seatsSchema } from '../../work/workflows/journal/rounds/replies.ts';
 import type { Inventory } from './inventory.ts';
 
-export async function* exportFrom(inventory: Inventory): AsyncGenerator<ExportedItem, void> {
+export async function* exportWithAliases(inventory: Inventory): AsyncGenerator<ExportedItem, void> {
   const ofAgents = new Set<string>();
+  for (const one of await inventory.withAliases()) yield* exportFrom(one, ofAgents);
+}
+
+/** `ofAgents` collects the agents that have been exported, and their belongings. */
+async function* exportFrom(inventory: Inventory, ofAgents: Set<string>): AsyncGenerator<ExportedItem, void> {
   const keyOf = ({ type, name }: SubjectItem): string => `${type} ${name}`;
   for (const all of [inventory.agents(), inventory.work(), inventory.data()]) {
     for await (const { item, isOwn, belongings = [] } of all) {
@@ -16,6 +21,7 @@ export async function* exportFrom(inventory: Inventory): AsyncGenerator<Exported
       if (!isOwn) yield { ...item, isShared: true };
       else if (item.type === 'agent') yield* ofAgent(inventory, item.name);
       else yield* contentOf(inventory, item);
+      if (isOwn && item.type === 'agent') ofAgents.add(keyOf(item));
       for (const one of belongings) {
         ofAgents.add(keyOf(one));
         yield* contentOf(inventory, one);

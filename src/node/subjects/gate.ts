@@ -1,9 +1,12 @@
 /** What the node that serves a client must ask or tell the validators before it runs a request. */
 import { LRUCache } from 'lru-cache';
+import type * as v from 'valibot';
 import type { Gate, Need, Principal, Verbs } from '../../base/access/access.ts';
 import { isMethodOpen, ofAgents } from '../../base/access/grant.ts';
+import { subjectOfLink } from '../../base/links/links.ts';
+import { peerIn } from '../../base/links/users.ts';
 import { limitsLastMs, parseReply, unwrap, useSchema } from '../../protocols/store/store.ts';
-import type { Home } from '../../work/homes/homes.ts';
+import type { Home, Homes } from '../../work/homes/homes.ts';
 import { maxActivities } from '../../work/workflows/journal/commands.ts';
 import { callersSchema } from '../../work/workflows/journal/replies.ts';
 import { groupsOf, type SubjectParts } from './parts.ts';
@@ -16,6 +19,16 @@ interface Stated {
   readonly done: Promise<void>;
 }
 
+/** Resolves with the workflow, agent and subject of each of these runs, which must have one home. */
+export async function callersOf(homes: Homes, ids: readonly string[]): Promise<v.InferOutput<typeof callersSchema>> {
+  const { store } = await homes.find(ids[0] as string);
+  return parseReply(callersSchema, unwrap(await store.client.query({ kind: 'journal.callers', ids })));
+}
+
+/** A link's peer keeps its users apart by itself. */
+const isOwn = (client: Principal, caller: string | undefined): boolean =>
+  caller === client.subject || (peerIn(caller) !== undefined && peerIn(caller) === peerIn(client.subject));
+
 export class SubjectGate implements Gate {
   readonly #parts: SubjectParts;
   /** By home and subject. */
@@ -26,17 +39,28 @@ export class SubjectGate implements Gate {
   }
 
   async stateLimits(client: Principal, need: Need): Promise<void> {
-    await Promise.all((await this.#homesOf(client, need)).map((home) => this.#stateIn(home, client)));
+    // What a client causes across a link counts against the limits of that link.
+    const homes = (await this.#homesOf(client, need)).filter(({ link }) => link === undefined);
+    await Promise.all(homes.map((home) => this.#stateIn(home, client)));
   }
 
-  #stateIn({ name, store }: Home, { subject, limits: { storedBytes, openWork } }: Principal): Promise<void> {
+  #stateIn({ name, store }: Home, client: Principal): Promise<void> {
+    const { storedBytes, openWork } = client.limits;
+    const peer = peerIn(client.subject);
+    const subject = peer === undefined ? client.subject : subjectOfLink(peer);
     const key = `${name}/${subject}`;
     const limits = `${storedBytes} ${openWork}`;
     const at = this.#parts.clock.now();
     const known = this.#stated.get(key);
     if (known?.limits === limits && at < known.at + restateMs) return known.done;
     const done = store.client
-      .repeat({ kind: 'subjects.limit', of: subject, storedBytes, openWork })
+      .repeat({
+        kind: 'subjects.limit',
+        of: subject,
+        storedBytes,
+        openWork,
+        ...(peer !== undefined && { isPooled: true }),
+      })
       .then((answer) => void unwrap(answer))
       .catch((error: unknown) => {
         this.#stated.delete(key);
@@ -77,15 +101,13 @@ export class SubjectGate implements Gate {
     const found: string[] = [];
     for (let at = 0; at < ids.length; at += maxActivities) {
       const some = ids.slice(at, at + maxActivities);
-      const { store } = await homes.find(some[0] as string);
-      const answer = await store.client.query({ kind: 'journal.callers', ids: some });
-      const calls = parseReply(callersSchema, unwrap(answer));
+      const calls = await callersOf(homes, some);
       const isReachable = (name: string, index: number): boolean => {
         const [workflow, agent = '', subject] = calls[index] ?? [];
         if (workflow === undefined) return false;
         // The workflow of a call is KIND.METHOD, and its agent is KIND/KEY.
         const part = workflow.slice(agent.indexOf('/') + 1);
-        if (subject === client.subject || isMethodOpen('other', part, definitions?.methodsOf(agent))) return true;
+        if (isOwn(client, subject) || isMethodOpen('other', part, definitions?.methodsOf(agent))) return true;
         return client.may({ verb, resource: 'runs', name, part, caller: subject === undefined ? 'server' : 'other' });
       };
       found.push(...some.filter(isReachable));

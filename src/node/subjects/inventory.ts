@@ -5,8 +5,10 @@ import { documentNames } from '../../agents/shared/documents/commands.ts';
 import { kindsSchema, recordsSchema } from '../../agents/shared/states/commands.ts';
 import { isNamedAfter, spellingsOf } from '../../base/access/owned-ids.ts';
 import type { SubjectDataOptions, SubjectItem } from '../../base/access/subjects.ts';
+import { peerIn } from '../../base/links/users.ts';
 import type { Value } from '../../base/value.ts';
 import { maxNameLength, type Sort } from '../../protocols/store/declare.ts';
+import { aliasesSchema } from '../../protocols/store/machine/subjects-reducer.ts';
 import { parseReply, type Sent, thingsSchema, unwrap } from '../../protocols/store/store.ts';
 import { messageSchema } from '../../work/endings/commands.ts';
 import type { Home } from '../../work/homes/homes.ts';
@@ -20,6 +22,10 @@ export interface Found {
   readonly belongings?: readonly SubjectItem[];
 }
 
+export interface InventoryOptions extends SubjectDataOptions {
+  readonly user?: string;
+}
+
 const kindOf = (agent: string): string => agent.slice(0, agent.indexOf('/'));
 
 export class Inventory {
@@ -27,14 +33,31 @@ export class Inventory {
   readonly home: Home;
   readonly options: { readonly signal?: AbortSignal };
   readonly subject: string;
+  /** What is named after this one is the subject's own. It differs for a user's work that has come over a link. */
+  readonly #user: string;
   readonly #kinds: readonly string[];
 
-  constructor(parts: SubjectParts, home: Home, subject: string, { signal, kinds = [] }: SubjectDataOptions) {
+  constructor(
+    parts: SubjectParts,
+    home: Home,
+    subject: string,
+    { signal, kinds = [], user = subject }: InventoryOptions,
+  ) {
     this.parts = parts;
     this.home = home;
     this.options = signal ? { signal } : {};
     this.subject = subject;
+    this.#user = user;
     this.#kinds = kinds;
+  }
+
+  /** Resolves with the inventories of the subject's aliases (`aliasesOf`), and then this one. */
+  async withAliases(): Promise<Inventory[]> {
+    const { parts, home, subject, options } = this;
+    if (!(await home.store.client.supports('messages', options))) return [this];
+    const pages = await Array.fromAsync(this.#pages({ kind: 'subjects.aliases', of: subject }, aliasesSchema));
+    const same = { ...options, kinds: this.#kinds, user: subject };
+    return [...pages.flatMap(({ aliases }) => aliases.map((one) => new Inventory(parts, home, one, same))), this];
   }
 
   /** Yields the things in which the subject has a share. */
@@ -71,6 +94,10 @@ export class Inventory {
     }
   }
 
+  async hasAgent(id: string): Promise<boolean> {
+    return (await this.ask({ kind: 'states.record', id }, v.unknown())) !== undefined;
+  }
+
   message(id: string): Promise<v.InferOutput<typeof messageSchema>> {
     return this.ask({ kind: 'endings.message', of: this.subject, id }, messageSchema);
   }
@@ -85,12 +112,12 @@ export class Inventory {
       for await (const [name] of this.things(type)) {
         if (type === 'stream' && outputs.has(name)) continue;
         // The mesh keeps a topic of its own for each A2A task of a subject.
-        const isNamed = isNamedAfter(name, this.subject) || name.startsWith('quorate/a2a/');
+        const isNamed = isNamedAfter(name, this.#user) || name.startsWith('quorate/a2a/');
         yield { item: { type, name }, isOwn: isNamed && !(await this.#isShared({ type, name }, ...agentAbove(name))) };
       }
     }
     for await (const [name, key] of this.things('entry'))
-      yield { item: { type: 'entry', name, key }, isOwn: isNamedAfter(`${name}/${key}`, this.subject) };
+      yield { item: { type: 'entry', name, key }, isOwn: isNamedAfter(`${name}/${key}`, this.#user) };
     for await (const [name, prefix] of this.things('answers')) {
       const entries = this.home.coordination.map(name).entries({ prefix, largeValues: false, ...this.options });
       for await (const { key } of entries) yield { item: { type: 'answer', name, key }, isOwn: true };
@@ -113,16 +140,16 @@ export class Inventory {
   }
 
   #isNamesake(agent: string): boolean {
-    return spellingsOf(this.subject).some((spelled) => `${agent}/`.startsWith(`${this.#stemOf(agent)}/${spelled}/`));
+    return spellingsOf(this.#user).some((spelled) => `${agent}/`.startsWith(`${this.#stemOf(agent)}/${spelled}/`));
   }
 
   async *#namesakes(used: readonly string[]): AsyncGenerator<string, void> {
     const stems = new Set(used.filter((id) => id.includes('/')).map((id) => this.#stemOf(id)));
     for await (const { kinds } of this.#pages({ kind: 'states.kinds' }, kindsSchema))
       for (const [kind] of kinds) stems.add(this.#stemOf(`${kind}/${this.home.name}`));
-    const ids = [...stems].flatMap((stem) => spellingsOf(this.subject).map((spelled) => `${stem}/${spelled}`));
+    const ids = [...stems].flatMap((stem) => spellingsOf(this.#user).map((spelled) => `${stem}/${spelled}`));
     for (const id of ids.filter(({ length }) => length < maxNameLength)) {
-      if ((await this.ask({ kind: 'states.record', id }, v.unknown())) !== undefined) yield id;
+      if (await this.hasAgent(id)) yield id;
       const below = { kind: 'states.records', of: kindOf(id), prefix: `${id}/` };
       for await (const { records } of this.#pages(below, recordsSchema)) yield* records.map(([one]) => one);
     }
@@ -138,8 +165,12 @@ export class Inventory {
   }
 
   async #isShared(...items: readonly SubjectItem[]): Promise<boolean> {
+    const whose =
+      (await this.home.store.client.supports('messages', this.options)) && peerIn(this.#user) === undefined
+        ? { of: this.#user, withAliases: true }
+        : { of: this.subject };
     for (const { type: sort, name } of items)
-      if (await this.ask({ kind: 'subjects.shared', of: this.subject, sort, name }, v.boolean())) return true;
+      if (await this.ask({ kind: 'subjects.shared', ...whose, sort, name }, v.boolean())) return true;
     return false;
   }
 

@@ -18,8 +18,8 @@ import type { Scope } from '../../work/endings/commands.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { acrossHomes, askEach, reportAbsent } from '../../work/homes/listing.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
-import { cancelWork, eraseFrom } from './erase.ts';
-import { exportFrom } from './export.ts';
+import { cancelWork, eraseWithAliases, sumOfErasures } from './erase.ts';
+import { exportWithAliases } from './export.ts';
 import { Inventory } from './inventory.ts';
 import { groupsOf, type SubjectParts } from './parts.ts';
 
@@ -49,7 +49,7 @@ export function subjectsOver(parts: SubjectParts, tokens: Tokens): Subjects {
       const absent = new Map<string, unknown>();
       for (const home of groupsOf(homes)) {
         try {
-          yield* exportFrom(new Inventory(parts, home, subject, options));
+          yield* exportWithAliases(new Inventory(parts, home, subject, options));
         } catch (error) {
           if (!isRetryable(error)) throw error;
           absent.set(home.name, error);
@@ -60,13 +60,13 @@ export function subjectsOver(parts: SubjectParts, tokens: Tokens): Subjects {
     async erase(subject, given) {
       const options = checkCall('erase', dataArguments, given, { subject });
       await tokens.revoke(subject);
-      const eraseIn = (home: Home) => eraseFrom(new Inventory(parts, home, subject, options));
+      const eraseIn = (home: Home) => eraseWithAliases(new Inventory(parts, home, subject, options));
       const absent = new Set<string>();
       const onAbsent = options.onAbsent && ((home: string): void => void absent.add(home));
       const all = await askEach(groupsOf(homes), eraseIn, onAbsent);
       await tokens.passToMirrors(subject, onAbsent);
       for (const home of absent) options.onAbsent?.(home);
-      return { erased: all.reduce((sum, { erased }) => sum + erased, 0), kept: all.flatMap(({ kept }) => kept) };
+      return sumOfErasures(all);
     },
   };
 }
@@ -110,7 +110,8 @@ export async function endWork(
   if (work === 'keep') return;
   const endIn = async (home: Home): Promise<void> => {
     await prepare?.(home);
-    await cancelWork(new Inventory(parts, home, subject, {}), scope);
+    for (const one of (await new Inventory(parts, home, subject, {}).withAliases()).reverse())
+      await cancelWork(one, scope);
   };
   try {
     await askEach(groupsOf(homes), endIn);

@@ -31,7 +31,7 @@ import { rejected } from './outcome.ts';
 import { checkMessageOptions, copyOptions, Outgoing } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
 import { type AgentRef, createRef, type SendCheck } from './ref.ts';
-import { type AgentLocator, type Located, Router } from './router.ts';
+import { type AgentLocator, type LinkRoutes, type Located, Router } from './router.ts';
 import type { SendQueues } from './send-queues.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
 
@@ -175,6 +175,10 @@ export class LocalMessaging implements Messaging {
    */
   setPolicy(policy: CallPolicy | undefined): void {
     this.router.policy = policy;
+  }
+
+  setLinks(links: LinkRoutes): void {
+    this.router.links = links;
   }
 
   get policy(): CallPolicy | undefined {
@@ -391,6 +395,7 @@ export class LocalMessaging implements Messaging {
   }
 
   #needsLookup(target: AgentId | Criteria): boolean {
+    if (typeof target === 'string' && this.router.links?.peerOf(target) !== undefined) return false;
     if (this.seek !== undefined) return true;
     return (
       typeof target === 'string' && !this.sendQueues.takes(target) && this.unheard?.learnInRun(target) !== undefined

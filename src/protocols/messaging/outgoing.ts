@@ -5,6 +5,7 @@ import { invalid, type OptionNames, type Problems, refuseUnknown } from '../../b
 import type { Dependent } from '../../base/dependent.ts';
 import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { forClient, sentBy } from '../../base/forwarding.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
 import { causeFor, currentDependent, isInRunOf, isInWork } from '../../base/run-scope.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -35,6 +36,7 @@ export class Outgoing implements TimedHeader {
   readonly cause: string | undefined;
   readonly idempotencyKey: string | undefined;
   readonly dependent: Dependent | undefined;
+  readonly isForClient: boolean;
   readonly trace: TraceContext | undefined;
   /** `beganAt` and `deadlineAt` are on the monotonic clock. */
   readonly beganAt: number;
@@ -49,7 +51,7 @@ export class Outgoing implements TimedHeader {
     message: unknown,
     beganAt: number,
     deadlineAt: number,
-    options: CallOptions | undefined,
+    options: (CallOptions & { readonly [forClient]?: boolean; readonly [sentBy]?: Dependent }) | undefined,
     scope: Invocation | undefined,
   ) {
     this.agent = agent;
@@ -76,7 +78,8 @@ export class Outgoing implements TimedHeader {
       this.signal = options.signal;
     }
     const key = this.idempotencyKey;
-    this.dependent = key === undefined || isGeneratedKey(key) ? undefined : currentDependent();
+    this.dependent = key === undefined || isGeneratedKey(key) ? undefined : (options?.[sentBy] ?? currentDependent());
+    this.isForClient = options?.[forClient] === true;
   }
 
   /** Notes how far a copy of this call has come. A stored call is no longer new work, so overload does not refuse it. */

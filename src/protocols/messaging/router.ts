@@ -58,6 +58,13 @@ export interface RouterHost extends Runtime {
   streamRemote<Item>(record: Located, outgoing: Outgoing, options: StreamOptions): AsyncIterator<Item>;
 }
 
+/** The way to the agents across links. Only calls take it. */
+export interface LinkRoutes {
+  peerOf(agent: AgentId): string | undefined;
+  call(peer: string, outgoing: Outgoing): Promise<unknown>;
+  refusalOf(peer: string, agent: AgentId, sort: 'cast' | 'stream'): QuorateError;
+}
+
 type ReplicaCriteria = { readonly kind: string; readonly id: readonly AgentId[] };
 
 /** A message as the caller submitted it, before an agent is chosen. */
@@ -102,6 +109,7 @@ export class Router {
   retries = 0;
   /** The policy admits each attempt. Calls pay nothing for it while it is undefined. */
   policy: CallPolicy | undefined;
+  links: LinkRoutes | undefined;
   /** Handles messages to agents that the mesh keeps running. */
   readonly managed: ManagedAgents;
   /** Handles messages to agents that may be asleep. */
@@ -205,7 +213,13 @@ export class Router {
     return id?.length && this.#registry.lookup(target) === undefined ? { kind, id } : undefined;
   }
 
+  #refuseIfLinked({ agent }: Outgoing, sort: 'cast' | 'stream'): void {
+    const peer = this.links?.peerOf(agent);
+    if (this.links !== undefined && peer !== undefined) throw this.links.refusalOf(peer, agent, sort);
+  }
+
   async sendCast(outgoing: Outgoing): Promise<void> {
+    this.#refuseIfLinked(outgoing, 'cast');
     if (this.sendQueues.takes(outgoing.agent))
       return new Promise((resolve, reject) => this.sendQueues.send({ outgoing, kind: 'cast', resolve, reject }));
     if (this.#dispatcher.has(outgoing.agent)) return castHere(this.#dispatcher, outgoing);
@@ -277,6 +291,11 @@ export class Router {
   }
 
   #sendCall(outgoing: Outgoing, resolve: (value: never) => void, reject: (error: QuorateError) => void): void {
+    const peer = this.links?.peerOf(outgoing.agent);
+    if (peer !== undefined) {
+      this.links?.call(peer, outgoing).then(resolve as (value: unknown) => void, reject);
+      return;
+    }
     if (this.sendQueues.takes(outgoing.agent)) {
       this.sendQueues.send({ outgoing, kind: 'call', resolve, reject });
       return;
@@ -329,6 +348,7 @@ export class Router {
 
   /** Calls `open` once a managed agent runs again, or has woken. */
   async #whenPresent<Opened>(outgoing: Outgoing, open: () => Promise<Opened>): Promise<Opened> {
+    this.#refuseIfLinked(outgoing, 'stream');
     if (this.sendQueues.takes(outgoing.agent)) return this.sendQueues.whileAwake(outgoing, open);
     await this.managed.absence(outgoing);
     return open();
@@ -431,6 +451,7 @@ export class Router {
   /** Wakes the agent, or waits until it runs again. */
   async #untilRegistered(outgoing: Outgoing): Promise<void> {
     const { agent } = outgoing;
+    if (this.links?.peerOf(agent) !== undefined) return;
     addCount(this.#awaitingRecord, agent, 1);
     try {
       await (this.sendQueues.takes(agent) ? this.sendQueues.awake(outgoing) : this.managed.absence(outgoing));

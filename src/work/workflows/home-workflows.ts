@@ -28,6 +28,8 @@ import type {
 export class HomeWorkflows implements Workflows {
   readonly root: MeshWorkflows;
   readonly patientSteps: PatientSteps;
+  /** Returns the methods of a run that cross a link. Set once this mesh has one. */
+  linkedRun: ((peer: string, id: string) => Partial<WorkflowRun>) | undefined;
   readonly #homes: Homes;
   readonly #all: PerHome<MeshWorkflows>;
 
@@ -101,7 +103,10 @@ export class HomeWorkflows implements Workflows {
     // Only an id below a kind can have another home.
     if (!id.includes('/')) return ofRoot;
     // A run has its home before it starts, so no use of its handle has to settle one.
-    const run = new Homed(this.#homes, id, (home) => this.at(home).get<Result>(id));
+    const run = new Homed(this.#homes, id, (home) => {
+      const handle = this.at(home).get<Result>(id);
+      return home.link === undefined ? handle : ({ ...handle, ...this.linkedRun?.(home.link, id) } as typeof handle);
+    });
     return {
       id,
       result: (options) => run.wait(options, (one) => one.result(options)),

@@ -40,7 +40,7 @@ export interface SearchParts {
 /** A page ends early after this many reads beyond the first of each kind. They pass over some 20,000 agents. */
 const maxReads = 50;
 
-const findArguments = v.object({
+export const findArguments = v.object({
   limit: v.optional(wholeFrom(1, maxFound), 100),
   prefix: v.optional(v.union([v.literal(''), text(256)], 'must be a string of at most 256 bytes, well-formed'), ''),
   after: v.optional(text(256)),

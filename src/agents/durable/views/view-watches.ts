@@ -51,6 +51,8 @@ const againMs = 250;
 const unknownMs = 10_000;
 
 export class ViewWatches {
+  /** Set once this mesh has a link. */
+  linkedViews: ((peer: string, id: AgentId, over: AbortSignal) => AsyncIterable<Uint8Array>) | undefined;
   readonly #parts: Parts;
   readonly #kinds = new PerHome(() => new Map<string, KindWatch>());
 
@@ -69,6 +71,7 @@ export class ViewWatches {
   }
 
   async *#views(home: Home, id: AgentId, over: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    if (home.link !== undefined && this.linkedViews !== undefined) return yield* this.linkedViews(home.link, id, over);
     home.store.client.assertRunning();
     if (over.aborted) return;
     const name = kindOfId(id);

@@ -13,7 +13,7 @@ import type { AnyRowReducer, BoundReducer, RowContext } from './row-reducer.ts';
 import { bytesOfNode, RowStore } from './row-store.ts';
 import type { Sequencer } from './sequencer.ts';
 import { SessionsReducer } from './sessions.ts';
-import { beyondLimits, type Use, useOf } from './shares.ts';
+import { beyondLimits, limitedUseOf, type Use } from './shares.ts';
 import { StorageReducer, usageTopic } from './storage-reducer.ts';
 import { SubjectsReducer } from './subjects-reducer.ts';
 import { ValuesReducer } from './values-reducer.ts';
@@ -221,14 +221,14 @@ export class RowMachine {
   readonly #limitTo = (subject: string | undefined): void => {
     if (subject === undefined) return;
     this.#limited ??= new Map();
-    this.#limited.set(subject, useOf(this.store.reader, subject));
+    this.#limited.set(subject, limitedUseOf(this.store.reader, subject));
   };
 
   #beyondLimits(): Answer | undefined {
     const rows = this.store.reader;
     return this.#limited
       ?.entries()
-      .map(([subject, before]) => beyondLimits(rows, subject, before, useOf(rows, subject)))
+      .map(([subject, before]) => beyondLimits(rows, subject, before, limitedUseOf(rows, subject)))
       .find((refusal) => refusal !== undefined);
   }
 

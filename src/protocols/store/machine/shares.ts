@@ -8,6 +8,8 @@
  * Invariant: a subject's `Use` is the sum of its shares.
  */
 
+import { subjectOfLink } from '../../../base/links/links.ts';
+import { peerIn, subjectFrom } from '../../../base/links/users.ts';
 import { type Answer, refused } from './context.ts';
 import { type RowReader, type Share, type Sort, table } from './rows.ts';
 import type { Tables } from './tables.ts';
@@ -36,12 +38,65 @@ const overheadOf = (share: Share): number => 96 + 2 * Buffer.byteLength(share.jo
 
 export const useOf = (rows: RowReader, subject: string): Use => rows.get(uses, [subject]) ?? [0, 0, 0];
 
-type Limits = readonly [until: number, storedBytes: number | undefined, openWork: number | undefined];
+type Limits = readonly [until: number, storedBytes: number | undefined, openWork: number | undefined, isPooled?: true];
 export const limits = table<[subject: string], Limits>('subjects.limit');
+
+/** A peer can name as many users as it likes. So a link with limits has a *pool*: its use together with theirs. */
+const pools = table<[link: string], Use>('subjects.pool');
+
+function linkOf(subject: string): string | undefined {
+  const peer = peerIn(subject);
+  return peer && subjectOfLink(peer);
+}
+
+/** Returns the link whose limits apply to a subject, if any. */
+function pooledIn(rows: RowReader, subject: string): string | undefined {
+  const link = linkOf(subject);
+  return link !== undefined && rows.get(limits, [link])?.[3] ? link : undefined;
+}
+
+const poolOf = (rows: RowReader, link: string): Use =>
+  rows.get(pools, [link]) ??
+  aliasesOf(rows, link).reduce((sum, one) => addUse(sum, useOf(rows, one)), useOf(rows, link));
+
+/** Returns the use that counts against a subject's limits. */
+export function limitedUseOf(rows: RowReader, subject: string): Use {
+  const link = pooledIn(rows, subject);
+  return link === undefined ? useOf(rows, subject) : poolOf(rows, link);
+}
+
+const addUse = (to: Use, use: Use, times = 1): Use => [
+  to[0] + times * use[0],
+  to[1] + times * use[1],
+  to[2] + times * use[2],
+];
+
+/**
+ * Yields the *aliases* of a subject that store anything, in order. Those of a link are its users. Those of a user are
+ * the subjects under which peers have sent work for that user, and finding them costs a few lookups for each link.
+ */
+export function* aliasesOf(rows: RowReader, subject: string, after = ''): Generator<string, void> {
+  const firstFrom = (least: string): string => rows.first(uses, [], { from: [least] })?.[0][0] ?? '';
+  const link = peerIn(subject);
+  if (link !== undefined) {
+    if (subject !== subjectOfLink(link)) return;
+    for (const [[one]] of rows.range(uses, [], { after: [after || `${subject}/`] })) {
+      if (!one.startsWith(`${subject}/`)) return;
+      yield one;
+    }
+    return;
+  }
+  // '0' follows '/', so this skips the other users of a link.
+  const behind = (one: string): string => (one.includes('/') ? `${one.split('/', 1)[0]}0` : `${one}\0`);
+  for (let one = firstFrom(after ? behind(after) : 'link:'); one.startsWith('link:'); one = firstFrom(behind(one))) {
+    const alias = subjectFrom(peerIn(one) ?? '', subject);
+    if (one.includes('/') && rows.has(uses, [alias])) yield alias;
+  }
+}
 
 /** Returns a refusal if a change adds to what is then beyond a limit. What adds nothing always passes. */
 export function beyondLimits(rows: RowReader, subject: string, before: Use, after: Use): Answer | undefined {
-  const [, storedBytes, openWork] = rows.get(limits, [subject]) ?? [];
+  const [, storedBytes, openWork] = rows.get(limits, [pooledIn(rows, subject) ?? subject]) ?? [];
   const check = (at: 0 | 1 | 2, limit: string, most: number | undefined): Answer | undefined =>
     most !== undefined && after[at] > Math.max(most, before[at])
       ? refused('LIMIT_EXCEEDED', { reason: 'client-limit', subject, limit, most })
@@ -52,7 +107,7 @@ export function beyondLimits(rows: RowReader, subject: string, before: Use, afte
 
 /** Returns whether a subject has room for more open work, which takes bytes too. */
 export function mayOpenWork(rows: RowReader, subject: string): boolean {
-  const use = useOf(rows, subject);
+  const use = limitedUseOf(rows, subject);
   return beyondLimits(rows, subject, use, [use[0] + 1, use[1] + 1, use[2]]) === undefined;
 }
 
@@ -67,6 +122,10 @@ export function nextThing(rows: RowReader, subject: string, sort: Sort, after: T
 /** Returns the first and the last subject with a share in a thing. They are the same if it has only one. */
 export const someSharers = (rows: RowReader, sort: Sort, name: string): string[] =>
   [false, true].flatMap((reverse) => rows.first(sharers, [sort, name], { reverse })?.[0][2] ?? []);
+
+/** Returns whether anyone but a user and its aliases has a share in a thing. */
+export const hasOtherSharer = (rows: RowReader, sort: Sort, name: string, user: string): boolean =>
+  rows.range(sharers, [sort, name]).some(([[, , one]]) => one !== user && one !== subjectFrom(peerIn(one) ?? '', user));
 
 interface Accounts {
   charge(account: number, bytes: number): void;
@@ -153,7 +212,17 @@ export class Shares {
     if (mayBeShared(sort)) this.#tables.set(sharers, [sort, name, subject, number], isOpen || undefined);
   }
 
+  /** A pool outlasts its limits, until it is empty. */
+  #writePool(subject: string, use: Use): void {
+    const rows = this.#tables;
+    const link = linkOf(subject);
+    if (link === undefined || (!rows.has(pools, [link]) && pooledIn(rows, subject) === undefined)) return;
+    const pool = addUse(addUse(poolOf(rows, link), use), useOf(rows, subject), -1);
+    rows.set(pools, [link], pool[0] === 0 ? undefined : pool);
+  }
+
   #writeUse(subject: string, use: Use): void {
+    this.#writePool(subject, use);
     const [before] = useOf(this.#tables, subject);
     const [bytes] = use;
     this.#tables.set(uses, [subject], bytes === 0 ? undefined : use);

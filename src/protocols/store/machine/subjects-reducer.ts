@@ -4,7 +4,16 @@ import { type Answer, done } from './context.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
 import { type RowReader, sorts } from './rows.ts';
 import { name, whole } from './shapes.ts';
-import { limits, nextThing, sharedSorts, someSharers, subjectsBySize, useOf } from './shares.ts';
+import {
+  aliasesOf,
+  hasOtherSharer,
+  limits,
+  nextThing,
+  sharedSorts,
+  someSharers,
+  subjectsBySize,
+  useOf,
+} from './shares.ts';
 import { since } from './since.ts';
 
 /** Limits lapse this long after they were last stated, so that a user who has gone leaves no row. */
@@ -21,19 +30,29 @@ const commands = v.strictObject({
   of: name,
   storedBytes: v.optional(whole(1)),
   openWork: v.optional(whole(1)),
+  /** The subject is a link, whose limits hold for all its users together. */
+  isPooled: since(9, v.optional(v.literal(true))),
 });
 const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('subjects.use'), of: name }),
   v.strictObject({ kind: v.literal('subjects.largest'), limit: whole(1, maxLargest) }),
   v.strictObject({ kind: v.literal('subjects.things'), of: name, sort, after: v.optional(thing) }),
   /** Answers whether another subject has a share in this thing. */
-  v.strictObject({ kind: v.literal('subjects.shared'), of: name, sort: v.picklist(sharedSorts), name: v.string() }),
+  v.strictObject({
+    kind: v.literal('subjects.shared'),
+    of: name,
+    sort: v.picklist(sharedSorts),
+    name: v.string(),
+    withAliases: since(9, v.optional(v.literal(true))),
+  }),
+  since(9, v.strictObject({ kind: v.literal('subjects.aliases'), of: name, after: v.optional(name) })),
 ]);
 type Command = v.InferOutput<typeof commands>;
 type Query = v.InferOutput<typeof queries>;
 
 export const useSchema = v.tuple([whole(), whole(), whole()]);
 export const largestSchema = v.array(v.string());
+export const aliasesSchema = v.object({ aliases: v.array(v.string()), next: v.optional(v.string()) });
 /** Each is a name and a key. */
 export const thingsSchema = v.object({ things: v.array(thing), next: v.optional(thing) });
 
@@ -47,12 +66,12 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
     return 'end';
   }
 
-  apply({ of: key, storedBytes, openWork }: Command, context: RowCommandContext): Answer {
+  apply({ of: key, storedBytes, openWork, isPooled }: Command, context: RowCommandContext): Answer {
     const { rows, time, client } = context;
     const [former] = rows.get(limits, [key]) ?? [];
     if (former !== undefined) context.unschedule({ at: former, key, kind: 'retention' });
     const [at, payer] = [time + limitsLastMs, { node: client, name: 'limits' }];
-    rows.put(limits, [key], [at, storedBytes, openWork], payer);
+    rows.put(limits, [key], isPooled ? [at, storedBytes, openWork, true] : [at, storedBytes, openWork], payer);
     context.schedule({ at, key, kind: 'retention' }, payer);
     return done();
   }
@@ -67,7 +86,12 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
       }
       case 'subjects.things':
         return done(pageOfThings(rows, query));
+      case 'subjects.aliases': {
+        const aliases = aliasesOf(rows, query.of, query.after).take(maxLargest).toArray();
+        return done({ aliases, next: aliases[maxLargest - 1] });
+      }
       default:
+        if (query.withAliases) return done(hasOtherSharer(rows, query.sort, query.name, query.of));
         return done(someSharers(rows, query.sort, query.name).some((subject) => subject !== query.of));
     }
   }

@@ -10,7 +10,7 @@ import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer
 import { type MachineValues, reservingReducer } from './row-store.ts';
 import { type RowReader, table } from './rows.ts';
 import { name, whole } from './shapes.ts';
-import { beyondLimits, shareOf, useOf } from './shares.ts';
+import { beyondLimits, limitedUseOf, shareOf } from './shares.ts';
 import { since } from './since.ts';
 
 /** How long a reservation lasts, in milliseconds. Reserving again renews it. */
@@ -71,7 +71,7 @@ export class ValuesReducer implements RowReducer<Command, Query> {
   #beyondLimits(command: Command & { kind: 'values.reserve' }, rows: RowReader): Answer | undefined {
     const { subject, isInput = false } = command;
     if (subject === undefined || this.#values.stateOf(command) !== undefined) return undefined;
-    const before = useOf(rows, subject);
+    const before = limitedUseOf(rows, subject);
     const [bytes, openWork, answerBytes] = before;
     return beyondLimits(rows, subject, before, [bytes + command.bytes, openWork + Number(isInput), answerBytes]);
   }

@@ -74,9 +74,14 @@ async function pageOf(
   isPartial: boolean,
   options: FindOptions,
 ): Promise<FoundAgents> {
-  for (; ; await pause(clock, againMs, options.signal)) {
-    // A dry run has no services, but begins no step either.
-    const page = await (services as FlowServices).find(criteria, options).catch(finalIfForbidden);
+  // A dry run has no services, but begins no step either.
+  const { find, homes } = services as FlowServices;
+  for (let page: FoundAgents | undefined; ; await pause(clock, againMs, options.signal)) {
+    // While a linked site is away, asking only that one spares the uplinks of the others.
+    const peers = new Set(page && homes.linksOf());
+    const home = page?.absent?.find((name) => peers.has(name));
+    const isAway = home !== undefined && (await find(criteria, { ...options, home })).absent !== undefined;
+    if (page === undefined || !isAway) page = await find(criteria, options).catch(finalIfForbidden);
     const { absent } = page;
     if (absent === undefined || isPartial) return page;
     const text = `The validators of ${homesInWords(absent)} do not answer. To search without them, pass partial: true, or narrow the criteria.`;

@@ -60,7 +60,7 @@ const messages: ErrorMessages = {
 
 const yesOrNo = v.optional(v.boolean('must be true or false'));
 const positive = wholeFrom(1, Number.MAX_SAFE_INTEGER);
-const statusArguments = v.object({ largeValues: yesOrNo, ...orderingOptions });
+export const statusArguments = v.object({ largeValues: yesOrNo, ...orderingOptions });
 const rerunArguments = v.object({
   from: v.optional(v.union([v.string(), positive], 'must be the name of a step, or its number counted from 1')),
   id: v.optional(givenName),
@@ -74,8 +74,12 @@ const historyArguments = v.object({
   ...orderingOptions,
 });
 const optional = v.optional(v.string('must be text'));
-const sendArguments = v.object({ ...subjectOption, ...orderingOptions });
-const approvalSchema = v.strictObject({ approved: v.boolean('must be true or false'), by: optional, note: optional });
+export const sendArguments = v.object({ ...subjectOption, ...orderingOptions });
+export const approvalSchema = v.strictObject({
+  approved: v.boolean('must be true or false'),
+  by: optional,
+  note: optional,
+});
 
 export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<Result> {
   checkNames({ id });

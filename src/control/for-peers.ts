@@ -1,0 +1,37 @@
+/** Runs operations for the peer of a link. To save a site's memory, it loads only the files that have such operations. */
+import { QuorateError } from '../base/errors.ts';
+import type { RunForPeer } from '../base/links/operations.ts';
+import type { Mesh } from '../node/mesh.ts';
+import { guarded } from './access/guard.ts';
+import { withoutInternals } from './internal-names.ts';
+import { checkInput, type Operation, type OperationContext } from './operation.ts';
+
+/** Loads operations by the first word of their names. */
+const loaders = new Map<string | undefined, () => Promise<readonly Operation[]>>([
+  ['agents', async () => (await import('./operations/call.ts')).calls],
+  ['workflows', async () => (await import('./operations/workflows.ts')).workflows],
+]);
+
+/** Each file is imported once, so that requests start in the order of their arrival. */
+const loaded = new Map<unknown, Promise<readonly Operation[]>>();
+
+async function operationNamed(name: string): Promise<Operation> {
+  const load = loaders.get(name.split(' ', 1)[0]);
+  if (load !== undefined && !loaded.has(load)) loaded.set(load, load());
+  const found = (await loaded.get(load))?.find((one) => one.name === name);
+  if (found?.acrossLinks === undefined) {
+    const text = `'${name}' does not cross a link. Call an agent on the other side that does it there.`;
+    throw new QuorateError('NOT_PERMITTED', text, { reason: 'across-link' });
+  }
+  const fields = Object.entries(found.input).filter(([field]) => found.acrossLinks?.includes(field));
+  return guarded(withoutInternals({ ...found, input: Object.fromEntries(fields) }));
+}
+
+export const operationsOf = (mesh: Mesh): RunForPeer =>
+  async function* (name, input, context) {
+    const operation = await operationNamed(name);
+    // Only operations of administration read the facts of a node.
+    const answer = operation.run(mesh, checkInput(operation, input), context as OperationContext);
+    if (answer instanceof Promise) yield await answer;
+    else yield* answer;
+  };
