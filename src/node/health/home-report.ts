@@ -50,10 +50,13 @@ const cut = (long = ''): string =>
 const conditionOf = ({ storage, archive, kinds, findings }: HomeReport): string =>
   JSON.stringify([storage?.level, archive, kinds, findings.map(({ check, level }) => [check, level])]);
 
-/** Reports whether `next` should replace a report of that age. Pure. */
-export function isNews(said: HomeReport, next: HomeReport, ageMs: number): boolean {
+/**
+ * Reports whether `next` should replace a report of that age. Pure. `stillMs` is the time since the home's last batch.
+ * While it stands still, only the durations in the findings change, so the intervals between reports double.
+ */
+export function isNews(said: HomeReport, next: HomeReport, ageMs: number, stillMs = 0): boolean {
   if (conditionOf(said) !== conditionOf(next)) return true;
-  if (ageMs < renewMs) return false;
+  if (ageMs < Math.max(renewMs, stillMs / 2)) return false;
   const hasMoved = (['usedBytes', 'quotaBytes'] as const).some((field) => {
     const [before, now] = [said.storage?.[field] ?? 0, next.storage?.[field] ?? 0];
     return Math.abs(now - before) > before * notableShare;
@@ -77,6 +80,8 @@ export class HomeReporter {
   #kinds: string[] = [];
   /** The replica's progress at the last read. */
   #readAt: number | undefined;
+  /** When that read was made. */
+  #movedAt = 0;
   #isReading = false;
   #isStopped = false;
 
@@ -117,6 +122,7 @@ export class HomeReporter {
     try {
       await Promise.all([coordination.storage(within), readKinds()]);
       this.#readAt = executed;
+      this.#movedAt = store.clock.now();
     } catch (error) {
       if (!isExpected(error)) store.onError(error, 'reading the condition of this home');
     }
@@ -148,7 +154,11 @@ export class HomeReporter {
           advice: cut(advice),
         })),
     };
-    if (this.#said !== undefined && !isNews(this.#said.report, report, clock.now() - this.#said.at)) return;
+    if (
+      this.#said !== undefined &&
+      !isNews(this.#said.report, report, clock.now() - this.#said.at, clock.now() - this.#movedAt)
+    )
+      return;
     entries.set(reportKey(home.name), report as Value);
     this.#said = { report, at: clock.now() };
   }

@@ -4,8 +4,9 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type OpenStates, statesName } from '../../agents/supervised/saves/own-store.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
-import { Libp2pNetwork } from '../../p2p/libp2p/network.ts';
 import type { Libp2pNetworkOptions } from '../../p2p/libp2p/network-options.ts';
+import type { Network } from '../../p2p/network.ts';
+import { peerlessNetwork } from '../../p2p/peerless-network.ts';
 import { FeedJournal, type FeedJournalParts } from '../../protocols/replication/feed-journal.ts';
 import type { Room } from '../../protocols/store/quota/quota-declaration.ts';
 import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
@@ -21,30 +22,18 @@ import { groupDirectories } from '../files/group-directories.ts';
 import { openArchive } from '../files/open-archive.ts';
 import { type ValidatorFiles, validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
+import { isRootless, networkName } from '../link-options.ts';
 import { type Assembly, partOf } from '../parts.ts';
 
 /** Prepares the files of a locked directory, and returns their cipher. A page has nothing to prepare. */
 type Open = (dataDir: string) => Promise<Cipher | undefined>;
 
 export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open): Promise<Host> {
-  const { options, version, telemetry, onError } = assembly;
-  const { clock } = partOf(assembly, 'network');
+  const { options } = assembly;
   const { identity, epoch, cipher } = await openIdentity(assembly, open);
-  const network = new Libp2pNetwork({
-    identity,
-    meshName: options.mesh,
-    version,
-    epoch,
-    listen: options.listen,
-    announce: options.announce,
-    relay: options.relay,
-    libp2p: options.libp2p,
-    ...(options.networkKey === undefined ? {} : { networkKey: options.networkKey }),
-    ...(options.allow === undefined ? {} : { allow: options.allow }),
-    clock,
-    meter: telemetry?.meter as Libp2pNetworkOptions['meter'],
-    onError,
-  });
+  const network = isLoneDevice(assembly)
+    ? peerlessNetwork(identity.id)
+    : await libp2pNetwork(assembly, identity, epoch);
   const { dataDir, coordination } = options;
   const filesIn = async (directory: string | undefined): Promise<ValidatorFiles> => {
     if (directory !== undefined) await mkdir(directory, { recursive: true, mode: 0o700 });
@@ -76,6 +65,34 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
     lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),
     room: () => roomIn(coordination.durable ? dataDir : undefined),
   };
+}
+
+/** Returns true for the only device of a linked site, unless its application uses libp2p. */
+function isLoneDevice<Custom>({ options, neighbours = [] }: Assembly<Custom>): boolean {
+  const { transports, peerDiscovery, services } = options.libp2p;
+  const uses = [options.listen, options.bootstrap, neighbours, transports, peerDiscovery, Object.keys(services)];
+  return isRootless(options) && uses.every(({ length }) => length === 0);
+}
+
+async function libp2pNetwork<Custom>(assembly: Assembly<Custom>, identity: Identity, epoch: number): Promise<Network> {
+  const { options, version, telemetry, onError } = assembly;
+  const { clock } = partOf(assembly, 'network');
+  const { Libp2pNetwork } = await import('../../p2p/libp2p/network.ts');
+  return new Libp2pNetwork({
+    identity,
+    meshName: networkName(options),
+    version,
+    epoch,
+    listen: options.listen,
+    announce: options.announce,
+    relay: options.relay,
+    libp2p: options.libp2p,
+    ...(options.networkKey === undefined ? {} : { networkKey: options.networkKey }),
+    ...(options.allow === undefined ? {} : { allow: options.allow }),
+    clock,
+    meter: telemetry?.meter as Libp2pNetworkOptions['meter'],
+    onError,
+  });
 }
 
 /** Measures the room for a validator's state: in a directory, or else in memory. */
