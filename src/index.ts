@@ -104,6 +104,7 @@ export type {
 export type { FindOptions, FoundAgent, FoundAgents } from './crdt/registry/search.ts';
 export * from './deprecated/exports.ts';
 export type { HomeChannels, HomeGroup, HomeStatus, MeshHomes } from './node/health/mesh-homes.ts';
+export type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from './node/links/mesh-links.ts';
 export { createMesh, type Mesh, type MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';
 export type { Libp2pOptions, MeshLibp2p } from './p2p/libp2p-options.ts';

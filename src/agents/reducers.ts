@@ -9,6 +9,7 @@ import { MeshMaps } from '../work/endings/mesh-maps.ts';
 import { EndingsReducer } from '../work/endings/reducer.ts';
 import { validHoldOf } from '../work/holds.ts';
 import { hostsOf } from '../work/host-rules.ts';
+import { LinksReducer } from '../work/links/reducer.ts';
 import { alarmsOf } from '../work/schedules/alarm-names.ts';
 import { SchedulesReducer } from '../work/schedules/reducer.ts';
 import { schedules } from '../work/schedules/store.ts';
@@ -69,6 +70,7 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new HomesReducer(),
     new InviteesReducer(),
     new ChannelsReducer(),
+    new LinksReducer(),
     new RoundsReducer(),
   ];
 }

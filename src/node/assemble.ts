@@ -59,6 +59,8 @@ import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { channelFindings } from './health/channels.ts';
 import { announceUnready } from './health/health.ts';
+import type { Host } from './host.ts';
+import { NodeLinks } from './links/node-links.ts';
 import type { PlatformReport } from './parts.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
 import { agentsOver } from './wiring/agents.ts';
@@ -105,7 +107,7 @@ export interface Platform<Custom> {
   readonly replicationLag: (() => number) | undefined;
   readonly report: PlatformReport;
   /** Undefined when there are no other nodes. */
-  readonly member?: MemberParts;
+  readonly member?: MemberParts & Pick<Host, 'linkTransport'>;
   /** Read after `join`. */
   readonly libp2p?: MeshParts<Custom>['libp2p'];
 }
@@ -192,10 +194,15 @@ export async function assemble<Custom>(
   const coordination: PlatformCoordination = platform.coordination({
     locate: (agent) => agents.lookup(agent),
     isListed: (home) => homes.listed().some(({ name }) => name === home),
+    isLinked: (home) => links.site === undefined && links.has(home),
     sleepers: sleepersOver({ messaging, entries, homes: () => homes }, of('agents')),
   });
   lifecycle.add('coordination', () => coordination.stop());
+  const links = new NodeLinks({ ...of('membership'), entries, policies, networking: platform.member }, platform.former);
+  // Agents that stop may still need the other side.
+  lifecycle.add('links', () => links.stop());
   const homes: KnownHomes = new KnownHomes({
+    links: () => links,
     clock: of('agents').clock,
     groups: coordination.groups,
     isEdge: options.mode === 'hybrid',
@@ -246,6 +253,7 @@ export async function assemble<Custom>(
   const services: FlowServices = {
     holdUps: new HoldUps(homes.root.store.clock),
     homes,
+    links,
     deadlocks,
     workflows: () => workflows,
     observe: variables.observe,
@@ -373,8 +381,12 @@ export async function assemble<Custom>(
     subjects: { agents: supervised, workflows, streams, documents, warn },
     signAsNode: (bytes) => coordination.store.sign(bytes),
   });
+  const channelStatuses = () => [...channels.values()].flatMap(({ statuses }) => statuses);
+  await links.start({ homes, definitions, channels: channelStatuses });
   return {
     ...report,
+    traffic: () => links.addTraffic(report.traffic()),
+    links,
     access,
     id: self,
     libp2p: platform.libp2p,
@@ -393,10 +405,11 @@ export async function assemble<Custom>(
       ...hostsFindings(policies, entries),
       ...homesFindings(homes),
       ...channelFindings(channels.get(homes.root.name)?.statuses ?? []),
+      ...links.findings(),
       ...standIns.findings(),
       ...services.holdUps.findings(),
     ],
-    channels: () => [...channels.values()].flatMap(({ statuses }) => statuses),
+    channels: channelStatuses,
     agentsHeld: () => platform.resumption?.warning,
     workflows,
     rounds: new HomeRounds(homes),

@@ -32,6 +32,7 @@ import type { Workflows } from '../work/workflows/workflows.ts';
 import { assemble } from './assemble.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
 import type { MeshStatus } from './health/status.ts';
+import type { MeshLinks } from './links/mesh-links.ts';
 import { localPlatform } from './modes/local.ts';
 import type { SecondNode } from './neighbours/standby-validator.ts';
 import { type Environment, Node } from './node.ts';
@@ -88,6 +89,13 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * for (const { id } of await mesh.rounds.list({ subject: 'ada' })) await mesh.rounds.answer(id, 'yes', { subject: 'ada' });
    */
   readonly rounds: Rounds;
+  /**
+   * Invites sites and partners, which may do only what they were granted, and lists them. See docs/guide/sites.md.
+   *
+   * @example
+   * const line = await mesh.links.invite('shop-7', { grant: { agents: ['ledger/all'] } });
+   */
+  readonly links: MeshLinks;
   /**
    * Starts a workflow, adds a task or calls an agent at certain times: once for each tick in the whole mesh.
    *

@@ -41,6 +41,7 @@ import type { Workflows } from '../work/workflows/workflows.ts';
 import { HealthWatch } from './health/health.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
 import type { MeshStatus } from './health/status.ts';
+import type { MeshLinks } from './links/mesh-links.ts';
 import type { ResolvedOptions } from './options.ts';
 import { type Assembly, checkEventName, type MeshEvents, type MeshParts } from './parts.ts';
 import type { NodeTelemetry } from './telemetry/figures.ts';
@@ -186,6 +187,10 @@ export class Node<Custom> {
     return this.#running.workflows;
   }
 
+  get links(): MeshLinks {
+    return this.#running.links.api;
+  }
+
   get rounds(): Rounds {
     return this.#running.rounds;
   }
@@ -274,6 +279,7 @@ export class Node<Custom> {
     const { name, zone, home } = parts.membership.get(parts.id) as Member;
     const members: Record<MemberState, number> = { alive: 0, suspect: 0, unreachable: 0, removed: 0, left: 0 };
     for (const member of parts.membership.members()) members[member.state] += 1;
+    const links = parts.links.status();
     const calls = parts.messaging.status();
     const coordination = parts.coordination.status();
     return {
@@ -309,6 +315,7 @@ export class Node<Custom> {
       infrastructure: parts.infrastructure.status(),
       lag: parts.lag(),
       traffic: parts.traffic(),
+      ...(links && { links }),
       joinFailures: parts.joinFailures(),
       refused: parts.refused(),
       lastRefused: parts.lastRefused(),

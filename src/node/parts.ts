@@ -35,6 +35,7 @@ import type { Rounds } from '../work/workflows/rounds/rounds.ts';
 import type { Workflows } from '../work/workflows/workflows.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
 import type { FeedStatus, MeshStatus, PeerStatus } from './health/status.ts';
+import type { NodeLinks } from './links/node-links.ts';
 import type { ResolvedOptions } from './options.ts';
 import type { NodeTelemetry } from './telemetry/figures.ts';
 
@@ -158,6 +159,8 @@ export interface MeshParts<Custom> extends PlatformReport {
   readonly schedules: Schedules;
   readonly streams: Streams;
   readonly access: Access;
+  /** @internal Its type would lead the published declarations to valibot. */
+  readonly links: NodeLinks;
   readonly outbox: Outbox;
   readonly documents: Documents & { problems(): DocumentProblems };
   readonly variables: Variables;

@@ -27,6 +27,10 @@ export interface LinkPeer {
   readonly origin: string;
   /** The Ed25519 key with which the peer signs. */
   readonly publicKey: Uint8Array;
+  /** The kinds that a site says it hosts in its home. A hub names none. */
+  readonly kinds: readonly string[];
+  /** The grant behind `principal`. Undefined for the hub of a site that has no `offer`. */
+  readonly grant: AccessGrant | undefined;
   /** What the peer may do here. */
   readonly principal: Principal;
 }
@@ -39,9 +43,11 @@ export interface LinkContext {
 
 export interface LinkCallOptions {
   readonly signal?: AbortSignal | undefined;
+  /** The peer starts such requests of one node in their order. Otherwise a small one overtakes a large one. */
+  readonly inOrder?: boolean | undefined;
 }
 
-interface StoreOptions extends LinkCallOptions {
+interface StoreOptions extends Pick<LinkCallOptions, 'signal'> {
   readonly timeoutMs?: number | undefined;
 }
 
@@ -55,6 +61,7 @@ export interface Links {
    * and at once in a mesh without links. Rejects as queries do.
    */
   ready(options?: StoreOptions): Promise<void>;
+  readonly isReady: boolean;
   /** Like `ready`, but the copy then has all that was stored before the call. It costs a query. */
   refresh(options?: StoreOptions): Promise<void>;
   /** Returns the peers, also those that are only invited, absent or banned. */
@@ -63,6 +70,8 @@ export interface Links {
   /** Returns undefined until the invitation has been redeemed. */
   peer(name: string): LinkPeer | undefined;
   isUp(peer: string): boolean;
+  /** Returns true if this node has the connection. */
+  holds(peer: string): boolean;
   /** Returns what this side may do at a peer, as that has last said. It explains and routes, and guards nothing. */
   grantAt(peer: string): AccessGrant | undefined;
   /** Calls the listener when a peer was added or removed, has connected or left, or a grant has changed. */
@@ -88,6 +97,11 @@ export interface Links {
     input: Input,
     options?: LinkCallOptions,
   ): AsyncIterable<Reply>;
+  /**
+   * Calls `use` once, if this node belongs to a hub or a site, and awaits it before any request is served. Call this
+   * while the node is assembled.
+   */
+  whenUsed(use: () => unknown): void;
   /** The handler runs on the node that holds the connection. It gets checked input, and must check the peer's grant. */
   serve<Input, Reply>(
     request: LinkRequest<Input, Reply>,

@@ -22,3 +22,11 @@ export const signature = v.custom<Uint8Array>((given) => given instanceof Uint8A
 /** A digest, a random id or a version. Its characters are safe to print. */
 export const word = v.pipe(v.string(), v.regex(/^[\w.+-]{1,64}$/));
 export const addresses = v.pipe(v.array(v.pipe(v.string(), v.regex(/^\/[!-~]{1,320}$/))), v.maxLength(maxAddresses));
+
+/**
+ * Kinds that a hub learns from one site. It reaches further ones only if its own code defines them.
+ * @limit Links
+ */
+export const maxKinds = 64;
+export const kind = v.pipe(v.string(), v.regex(/^[\w.@-]{1,30}$/));
+export const kinds = v.pipe(v.array(kind), v.maxLength(maxKinds));

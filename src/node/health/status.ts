@@ -100,6 +100,8 @@ export interface MeshStatus {
   readonly variables: readonly VariableStatus[];
   /** The breakers, limits and monitors that this process created. */
   readonly infrastructure: InfrastructureStatus;
+  /** Absent in a mesh without links. `site` is a site's own name, and `addresses` are where this node accepts links. */
+  readonly links?: { readonly site: string | undefined; readonly addresses: readonly string[] };
   readonly traffic: { readonly bytesSent: number; readonly bytesReceived: number };
   /**
    * How often input from outside was refused, by reason. `unknown-epoch` and `not-a-member` are normal while the

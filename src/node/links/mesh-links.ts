@@ -17,7 +17,7 @@ export interface InviteOptions extends OrderingOptions {
   readonly replace?: boolean | undefined;
 }
 
-/** The other side of one link. Times are milliseconds since 1970, by the hub's clock. */
+/** The other side of one link. Times are milliseconds since 1970. */
 export interface LinkStatus {
   /** The name of a site, or `hub`. */
   readonly name: string;
@@ -64,6 +64,6 @@ export interface MeshLinks {
    * Take a backup afterwards: sites refuse a hub that was restored with an earlier key.
    */
   rotateKey(options?: OrderingOptions): Promise<void>;
-  /** Resolves with this side's public key. A hub has one after its first invitation, and a site once it has redeemed one. */
-  key(options?: OrderingOptions): Promise<string | undefined>;
+  /** Resolves with this side's public key. A site gets one with each invitation that it redeems, and waits for its first. */
+  key(options?: OrderingOptions): Promise<string>;
 }

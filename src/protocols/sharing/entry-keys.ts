@@ -35,6 +35,9 @@ export const entryKeys = {
   zone: family('zone/'),
   homeReport: family('report/'),
 
+  hub: single('hub'),
+  uplink: single('uplink'),
+
   supervisor: single('supervisor'),
   kind: family('kind '),
   spec: family('agent '),

@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { decodeValue } from '../../base/encoding/codec.ts';
 import { decodedAs, name, type RowCommandContext } from '../../protocols/store/declare.ts';
 import { bans } from '../ended-work.ts';
+import { followBanOfPeer } from '../links/reducer.ts';
 import { bansTopic, type EndCommand } from './commands.ts';
 
 export const banPrefix = 'ban/';
@@ -10,9 +11,13 @@ export const banPrefix = 'ban/';
 const maxEntryBytes = 2_048;
 const entrySchema = v.object({ banned: name, at: v.number(), workEndedAt: v.optional(v.number()) });
 
+/** Returns undefined for a ban that is lifted. */
+const entryIn = (stored: Uint8Array | undefined): v.InferOutput<typeof entrySchema> | undefined =>
+  stored && decodedAs(entrySchema, stored, maxEntryBytes, decodeValue);
+
 /** Returns undefined for a ban that is lifted, or that ends only tokens. */
 function banIn(stored: Uint8Array | undefined): v.InferOutput<typeof entrySchema> | undefined {
-  const entry = stored && decodedAs(entrySchema, stored, maxEntryBytes, decodeValue);
+  const entry = entryIn(stored);
   return entry?.workEndedAt === entry?.at ? entry : undefined;
 }
 
@@ -23,6 +28,9 @@ export function followBan(
   context: RowCommandContext,
 ): void {
   const { rows, time, client } = context;
+  const banned = entryIn(now)?.banned;
+  const subject = banned ?? entryIn(before)?.banned;
+  if (subject !== undefined) followBanOfPeer(subject, banned !== undefined, context);
   const former = banIn(before);
   const ban = banIn(now);
   if (former !== undefined && former.banned !== ban?.banned) rows.delete(bans, [former.banned]);

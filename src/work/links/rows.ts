@@ -1,6 +1,6 @@
 /** The rows of links. A hub has its key and its sites in the root, and a site has its *uplink* in its home. */
 import * as v from 'valibot';
-import { addresses, count, key, secret, signature, word } from '../../base/links/shapes.ts';
+import { addresses, count, key, kinds, secret, signature, word } from '../../base/links/shapes.ts';
 import { bytes, node, type RowReader, table } from '../../protocols/store/declare.ts';
 import { ratchetSchema } from './ratchet.ts';
 
@@ -33,13 +33,16 @@ export const hubSchema = v.object({
 export type Hub = v.InferOutput<typeof hubSchema>;
 
 /** The connection of a site: at which process it ends, and its random id. */
-const holderSchema = v.object({ node, process: word, connection: word });
+export const holderSchema = v.object({ node, process: word, connection: word });
 
 const deviceSchema = v.object({
   key,
   origin: word,
+  /** The digest of the invitation that it has redeemed. */
+  redeemed: word,
   ratchet: ratchetSchema,
   offer: encodedGrant,
+  kinds,
   version: word,
   backlog: count,
   /** When its last connection began or ended. */
@@ -50,7 +53,7 @@ const deviceSchema = v.object({
 });
 export type Device = v.InferOutput<typeof deviceSchema>;
 
-/** A forgotten site keeps only its `change`. */
+/** A forgotten site has no `grant`. */
 export const siteSchema = v.object({
   /** Its key in `changes`. */
   change: count,
@@ -58,6 +61,8 @@ export const siteSchema = v.object({
   /** `restores` is the hub's at the time. */
   invitation: v.optional(v.object({ digest: word, expiresAt: v.number(), restores: count })),
   device: v.optional(deviceSchema),
+  /** The key of the device that was replaced or forgotten last, which is told so. */
+  formerKey: v.optional(key),
 });
 export type Site = v.InferOutput<typeof siteSchema>;
 

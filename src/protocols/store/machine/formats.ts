@@ -106,6 +106,8 @@ export const featureFormats = {
   gone: 9,
   /** A run asks many participants one question, and the validators keep their answers. */
   rounds: 9,
+  /** A hub keeps its sites, and a site its link. */
+  links: 9,
   /** A worker without runs can stay registered without a lease. */
   restingWorkers: 9,
 } as const;
