@@ -59,7 +59,6 @@ import type { MemberParts } from './access/members.ts';
 import { accessOver } from './access/mesh-access.ts';
 import { channelFindings } from './health/channels.ts';
 import { announceUnready } from './health/health.ts';
-import type { Host } from './host.ts';
 import { NodeLinks } from './links/node-links.ts';
 import type { PlatformReport } from './parts.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
@@ -107,7 +106,7 @@ export interface Platform<Custom> {
   readonly replicationLag: (() => number) | undefined;
   readonly report: PlatformReport;
   /** Undefined when there are no other nodes. */
-  readonly member?: MemberParts & Pick<Host, 'linkTransport'>;
+  readonly member?: MemberParts;
   /** Read after `join`. */
   readonly libp2p?: MeshParts<Custom>['libp2p'];
 }

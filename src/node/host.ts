@@ -1,6 +1,5 @@
 import type { OpenStates } from '../agents/supervised/saves/own-store.ts';
 import type { Identity } from '../base/identity/identity.ts';
-import type { LinkTransport } from '../p2p/link/transport.ts';
 import type { Network } from '../p2p/network.ts';
 import type { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import type { FeedJournal } from '../protocols/replication/feed-journal.ts';
@@ -18,8 +17,6 @@ export interface Host {
   readonly epoch: number;
   /** Not started yet. */
   readonly network: Network;
-  /** Default: one on libp2p. */
-  readonly linkTransport?: LinkTransport | undefined;
   /** The storage of the root's group. */
   readonly files: ValidatorFiles;
   /** The storage for the group of this node's home. Default: in memory. */

@@ -16,6 +16,7 @@ import type { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import type { Lifecycle } from '../base/runtime/lifecycle.ts';
 import { Deadline } from '../base/runtime/waiting.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
+import type { LinkTransport } from '../p2p/link/transport.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { DocumentProblems, Documents } from '../protocols/documents/documents.ts';
 import type { BreakerChange } from '../protocols/infrastructure/breaker/breaker.ts';
@@ -180,6 +181,8 @@ export interface Assembly<Custom> {
   readonly suspects: Suspects;
   /** Undefined in a simulation, where work takes no time. */
   readonly load?: LoadControl | undefined;
+  /** Default: one on libp2p. */
+  readonly linkTransport?: LinkTransport | undefined;
   readonly events: Emitter<MeshEvents>;
   /** Called with the addresses once the network is listening, and awaited before any dial. */
   readonly onListening?: (addresses: readonly string[]) => Promise<void>;

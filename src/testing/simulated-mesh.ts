@@ -13,6 +13,7 @@ import { refuseUnknown } from '../base/checks/arguments.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { deploysOf } from '../base/forwarding.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
+import { hubName } from '../base/links/links.ts';
 import { backoffDelay } from '../base/runtime/backoff.ts';
 import { type Latency, pause, type Rng } from '../base/runtime/clock.ts';
 import { version } from '../base/version.ts';
@@ -20,10 +21,12 @@ import { loadMigrations } from '../migrate/reducers.ts';
 import { assemble } from '../node/assemble.ts';
 import type { Host } from '../node/host.ts';
 import { networkName } from '../node/link-options.ts';
-import type { MeshLinks } from '../node/links/mesh-links.ts';
+import { loadLinks } from '../node/links/load-side.ts';
+import { linksOf } from '../node/links/node-links.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
 import { ClusterPlatform } from '../node/modes/cluster.ts';
 import { verifyWith } from '../node/wiring/store.ts';
+import { SimulatedLinkTransport } from '../p2p/link/simulated-transport.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
 import { SimulatedWorld } from '../p2p/simulated/world.ts';
 import { asStateMachine } from '../protocols/coordination/primitives/state-machines/define.ts';
@@ -145,7 +148,7 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
 
 /** Starts a simulation whose options are already checked. @internal */
 export async function startSimulation(options: ResolvedSimulation, extend?: ExtendHost): Promise<SimulatedMesh> {
-  await Promise.all([loadCron(), loadProvider(), loadMigrations(), loadJsonValidator(), loadSolver()]);
+  await Promise.all([loadCron(), loadProvider(), loadMigrations(), loadJsonValidator(), loadSolver(), loadLinks()]);
   const simulation = new Simulation(options, extend);
   try {
     await simulation.start();
@@ -218,6 +221,10 @@ class Simulation implements SimulatedMesh {
     for (const [name, site] of this.#sites) {
       for (const machine of site.machines) await this.#boot(machine);
       await this.#until(() => site.hasMet, `The nodes of '${name}' have not found each other`);
+      const sees = ({ machines }: Circle, peer: string): boolean =>
+        machines.every(({ mesh, options }) => options.replicate === 'zone' || (mesh && linksOf(mesh.links).isUp(peer)));
+      if (site.invitation !== undefined)
+        await this.#until(() => sees(site, hubName) && sees(hub, name), `The site '${name}' has not reached its hub`);
     }
   }
 
@@ -438,7 +445,7 @@ class Simulation implements SimulatedMesh {
       const text = `No running node can invite '${name}'. Give a node without a link the option acceptLinks: true.`;
       throw new QuorateError('INVALID_ARGUMENT', text);
     }
-    site.invitation = (hub as unknown as { links: MeshLinks }).links.invite(name, { grant, replace });
+    site.invitation = hub.links.invite(name, { grant, replace });
     return site.invitation;
   }
 
@@ -492,7 +499,11 @@ class Simulation implements SimulatedMesh {
       clock,
       rng: network.rng,
       assemble: async (assembly) => {
-        const parts = await assemble(assembly, new ClusterPlatform(assembly, { ...host, ...this.#extend?.(host) }));
+        const linkTransport = new SimulatedLinkTransport(this.#world, network);
+        const parts = await assemble(
+          { ...assembly, linkTransport },
+          new ClusterPlatform(assembly, { ...host, ...this.#extend?.(host) }),
+        );
         // A node that has crashed hands nothing over.
         assembly.lifecycle.add('stepping down', () =>
           network.listening && !this.#isEnding ? parts.stepDown?.() : undefined,

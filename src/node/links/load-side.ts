@@ -1,9 +1,15 @@
 import type { Side, SideParts } from './side.ts';
 
+let hub: Promise<typeof import('./hub/hub.ts')> | undefined;
+let site: Promise<typeof import('./site/site.ts')> | undefined;
+const loadHub = () => (hub ??= import('./hub/hub.ts'));
+const loadSite = () => (site ??= import('./site/site.ts'));
+
+/** A simulation loads the code first, because its virtual time does not wait for an import. */
+export const loadLinks = (): Promise<unknown> => Promise.all([loadHub(), loadSite()]);
+
 /** Undefined in a page, which has no links. */
 export const loadSide: ((parts: SideParts) => Promise<Side>) | undefined = async (parts) => {
   const { link } = parts.options;
-  return link === undefined
-    ? new (await import('./hub/hub.ts')).HubSide(parts)
-    : new (await import('./site/site.ts')).SiteSide(parts, link);
+  return link === undefined ? new (await loadHub()).HubSide(parts) : new (await loadSite()).SiteSide(parts, link);
 };

@@ -11,6 +11,11 @@ import { loadSide } from './load-side.ts';
 import type { MeshLinks } from './mesh-links.ts';
 import { hubEntry, type LateParts, type NodeParts, relayProtocol, type Served, type Side } from './side.ts';
 
+const byApi = new WeakMap<MeshLinks, Links>();
+
+/** Returns what is behind `mesh.links`, for the layers above a node. */
+export const linksOf = (api: MeshLinks): Links => byApi.get(api) as Links;
+
 export class NodeLinks implements Links {
   readonly site: string | undefined;
   readonly #parts: NodeParts;
@@ -26,6 +31,7 @@ export class NodeLinks implements Links {
 
   constructor(parts: NodeParts, former: readonly FormerFeed[]) {
     this.#parts = parts;
+    byApi.set(this.api, this);
     this.site = parts.options.link?.name;
     this.#events = new Emitter((error) => parts.onError(error, 'following links'));
     this.#wasHub = former.some(({ entries }) => entries.has(hubEntry));

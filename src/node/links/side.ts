@@ -11,7 +11,6 @@ import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Homes } from '../../work/homes/homes.ts';
 import type { MemberParts } from '../access/members.ts';
-import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { MeshLinks } from './mesh-links.ts';
 
@@ -29,13 +28,14 @@ export interface Served {
 }
 
 /** What a single process lacks. */
-type Networking = Pick<MemberParts, 'network' | 'membership'> & Pick<Host, 'linkTransport'>;
+type Networking = Pick<MemberParts, 'network' | 'membership'>;
 
 export interface NodeParts extends Runtime {
   readonly options: Pick<ResolvedOptions, 'mesh' | 'logger' | 'link' | 'acceptLinks'>;
   readonly version: string;
   readonly entries: SharedEntries;
   readonly policies: Policies;
+  readonly linkTransport?: LinkTransport | undefined;
   readonly networking: Networking | undefined;
 }
 
