@@ -17,7 +17,7 @@ import type { KindRules } from '../protocols/messaging/limits.ts';
 import type { AgentManager } from '../protocols/messaging/managed-agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { NamedValue } from '../protocols/replication/feed-journal.ts';
-import { acrossLink } from '../work/homes/across-link.ts';
+import { acrossLink, needsRoot } from '../work/homes/across-link.ts';
 import { agentNamed, isAgentDefinition } from '../work/workflows/flow/addressing.ts';
 import type { HomeWorkflows } from '../work/workflows/home-workflows.ts';
 import type { MeshFlow } from '../work/workflows/mesh-flow.ts';
@@ -211,10 +211,11 @@ export class MeshAgents implements Agents {
 
   /** Returns the function that ends the hosting. Any kind may have supervised agents, such as the children of others. */
   #host(config: KindConfig, factory: HostedKind['factory']): () => Promise<void> {
-    const { policies, onError } = this.#parts;
+    const { policies, homes, onError } = this.#parts;
     const { supervisor } = this.#supervised;
     const { sleep } = this.#durable;
     const { name, idleMs } = config;
+    if (!homes.hasRoot && idleMs !== undefined && (config.home ?? homes.ruleOf(name)) !== 'zone') throw needsRoot(name);
     const sleeping = idleMs === undefined ? undefined : sleep.kindOf(config, idleMs, factory);
     const kind: HostedKind = sleeping ?? { config, factory };
     const former = this.#hosted.byName.get(name);

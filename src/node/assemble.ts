@@ -193,7 +193,7 @@ export async function assemble<Custom>(
   const coordination: PlatformCoordination = platform.coordination({
     locate: (agent) => agents.lookup(agent),
     isListed: (home) => homes.listed().some(({ name }) => name === home),
-    isLinked: (home) => links.site === undefined && links.has(home),
+    isLinked: (home) => homes.isLinked(home),
     sleepers: sleepersOver({ messaging, entries, homes: () => homes }, of('agents')),
   });
   lifecycle.add('coordination', () => coordination.stop());
@@ -201,7 +201,7 @@ export async function assemble<Custom>(
   // Agents that stop may still need the other side.
   lifecycle.add('links', () => links.stop());
   const homes: KnownHomes = new KnownHomes({
-    links: () => links,
+    links,
     clock: of('agents').clock,
     groups: coordination.groups,
     isEdge: options.mode === 'hybrid',
@@ -340,6 +340,7 @@ export async function assemble<Custom>(
   const scheduleDrivers = fireSchedules(of('coordination'), homes, messaging, entries);
   const homeDirectory = watchHomes(of('coordination'), {
     homes,
+    links,
     groups: coordination.groups,
     entries,
     hosts,

@@ -31,6 +31,7 @@ export function readLink(
   env: NodeJS.ProcessEnv,
   read: ReadInvitation = decodeInvitation,
 ): LinkReading {
+  if (typeof options !== 'object') return { problems: {} };
   const { mode = 'hybrid' } = options;
   const line = (mode !== 'local' && env[linkVariable]) || undefined;
   const { link: given = line } = options;

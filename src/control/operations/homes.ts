@@ -28,7 +28,7 @@ const askedAtOnce = 16;
 const maxNamed = 3;
 
 async function ask({ homes }: Mesh, home: HomeStatus, options: WaitOptions): Promise<AskedHome> {
-  if (home.state !== 'up') return { ...home, answers: false };
+  if (home.state !== 'up' || home.isAcrossLink) return { ...home, answers: home.state === 'up' };
   try {
     const { usedBytes, quotaBytes, level } = await homes.at(home.name).storage(options);
     return { ...home, storage: { usedBytes, quotaBytes, level }, answers: true };
@@ -45,6 +45,7 @@ export const homes: readonly Operation[] = [
     isReading: true,
     isDefault: true,
     summary: 'ask each home whether it answers, and show its validators, storage and hosts',
+    help: "\n'quorate links' shows the linked sites.",
     input: { timeoutMs: timeout('3000') },
     run(mesh, { timeoutMs = 3_000 }, { signal }) {
       const turns = new Semaphore(askedAtOnce);
@@ -119,7 +120,7 @@ function describeHomes(all: readonly AskedHome[], { nameOf }: Reader): string {
     const seats = validators.map((id) => (present.includes(id) ? nameOf(id) : paint.red(`${nameOf(id)} (away)`)));
     const hosted = kinds.map(({ kind, hosts }) => `${kind} (${hosts.length})`);
     return [
-      `${homeInWords(home.name)}${isOwn && all.length > 1 ? ' (this node)' : ''}`,
+      `${home.isAcrossLink ? 'the hub' : homeInWords(home.name)}${isOwn && all.length > 1 ? ' (this node)' : ''}`,
       (answers ? paint.green : isEdge ? paint.yellow : paint.red)(state),
       seats.join(', ') || '–',
       home.quorum === 0 ? '–' : String(home.quorum),

@@ -14,7 +14,7 @@ import { Alarm } from '../../base/runtime/alarm.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { isRetryable } from '../../protocols/store/store.ts';
 import { banPrefix } from '../../work/endings/bans.ts';
-import { type Home, type Homes, PerHome } from '../../work/homes/homes.ts';
+import { type Home, type Homes, PerHome, widestOf } from '../../work/homes/homes.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import { adoptedBan, HomeKeys } from './home-keys.ts';
 import { Leads } from './leads.ts';
@@ -93,6 +93,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   readonly #parts: AuthorityParts;
   readonly #providers: Providers;
   readonly #leads: Leads;
+  /** At a site without a root, this is the ledger of its home. */
   readonly #root: Ledger;
   readonly #signer: Signer;
   readonly #homeKeys: PerHome<HomeKeys>;
@@ -114,11 +115,12 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
       ledger.onChange(() => this.#checkIn(gatherMs));
       return ledger;
     };
-    this.#root = ledgerOf(homes.root);
+    this.#root = ledgerOf(widestOf(homes));
     this.#leads = new Leads(this.#root, parts.clock);
     this.#signer = new Signer(parts);
     this.#homeKeys = new PerHome((home) => new HomeKeys(home, ledgerOf(home), this.#root, parts));
     homes.whenUsed(() => {
+      if (!homes.hasRoot) return;
       this.#own = homes.own && this.#homeKeys.at(homes.own);
       if (homes.own === undefined || !parts.mirrorAccess) return;
       this.#mirror = new Mirror(homes.own, this.#root, parts);
@@ -185,7 +187,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   /** Gives a home the root's ban of a subject, or its lifting, without waiting for the home to fetch it. */
   async passBan(subject: string, { name, coordination }: Home): Promise<void> {
     const key = keyOfBan(subject);
-    const entry = name === this.#parts.homes.root.name ? undefined : await this.#root.read(key);
+    const entry = name === widestOf(this.#parts.homes).name ? undefined : await this.#root.read(key);
     if (entry !== undefined)
       await new Ledger({ ...this.#parts, coordination }).update(key, (here) => adoptedBan(entry, here));
   }
@@ -357,8 +359,10 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   }
 
   /** No signature is checked yet, so the name must not make this node follow a group that it does not know. */
-  #keysOfHome(name: unknown): HomeKeys {
+  #keysOfHome(name: unknown): HomeKeys | undefined {
     const { homes } = this.#parts;
+    // A site has signed such tokens while it was a member.
+    if (!homes.hasRoot && name === homes.own?.name) return undefined;
     const home = [homes.own, ...homes.all()].find((one) => one !== homes.root && one?.name === name);
     if (home === undefined) throw tokens.refusedToken('token');
     return this.#homeKeys.at(home);

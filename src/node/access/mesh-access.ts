@@ -63,7 +63,7 @@ export function accessOver(parts: AccessParts): Access {
     await (await authority()).follow();
   };
   const { own } = homes;
-  if (own !== undefined) {
+  if (own !== undefined && homes.hasRoot) {
     const report = reportUnless(onError, 'following revocations', isExpected);
     homes.whenUsed(() => void followIfGranted(own).catch(report));
     followIfBanned().catch(report);

@@ -20,7 +20,7 @@ import { Leads } from './leads.ts';
 import { type Entry, isSameEntry, Ledger, type LedgerParts, maxClockErrorMs } from './ledger.ts';
 
 interface MirrorParts extends Omit<LedgerParts, 'coordination'> {
-  readonly homes: Pick<Homes, 'at' | 'isAlone' | 'isForgotten'>;
+  readonly homes: Pick<Homes, 'at' | 'isLinked' | 'isAlone' | 'isForgotten'>;
   readonly policies: Pick<Policies, 'self' | 'directory'>;
   readonly stopping: AbortSignal;
 }
@@ -57,7 +57,9 @@ export async function updateMirrors(
   const { homes, clock } = parts;
   if (homes.isAlone) return;
   const registered = (await root.list(registrationPrefix)).flatMap(({ home, until }) =>
-    home === undefined || homes.isForgotten(home) || until + maxClockErrorMs < clock.wallNow() ? [] : homes.at(home),
+    home === undefined || homes.isForgotten(home) || homes.isLinked(home) || until + maxClockErrorMs < clock.wallNow()
+      ? []
+      : homes.at(home),
   );
   const update = async (home: Home): Promise<void> => {
     const mirror = mirrorIn(home, parts);

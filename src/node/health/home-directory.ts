@@ -8,6 +8,7 @@ import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { latest } from '../../base/forwarding.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Links } from '../../base/links/links.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import type { Value } from '../../base/value.ts';
@@ -31,6 +32,7 @@ type Hosts = ReadonlyMap<string, readonly NodeId[]>;
 export interface HomeDirectoryParts {
   readonly homes: Homes;
   readonly groups: Pick<Groups, 'announced' | 'seatsOf' | 'isAlone'>;
+  readonly links: Pick<Links, 'isUp'>;
   readonly entries: SharedEntries;
   /** Undefined on a node that holds only its zone. */
   readonly hosts: KindHosts | undefined;
@@ -80,6 +82,10 @@ export class HomeDirectory implements MeshHomes {
       isEdge: false,
       isClosed: this.#parts.homes.isClosed(rootName),
       state: stateOf(status),
+      ...(root.link !== undefined && {
+        isAcrossLink: true,
+        state: this.#parts.links.isUp(root.link) ? 'up' : 'absent',
+      }),
       validators,
       present,
       quorum,
@@ -109,6 +115,7 @@ export class HomeDirectory implements MeshHomes {
   async of(id: string, given?: Parameters<MeshHomes['of']>[1]): Promise<string> {
     checkCall('of', ofArguments, given, { id });
     const { settle, ...options } = given ?? {};
+    await this.#parts.homes.whenRouted(options);
     return (await this.#parts.homes[settle ? 'settle' : 'find'](id, options)).name;
   }
 
@@ -134,7 +141,8 @@ export class HomeDirectory implements MeshHomes {
 
   #require(name: string): Home {
     const names = [...this.#known().keys()].sort();
-    if (name === rootName || names.includes(name)) return this.#parts.homes.at(name);
+    if (name === rootName || names.includes(name) || this.#parts.homes.isLinked(name))
+      return this.#parts.homes.at(name);
     const text = `This node knows no home '${name}'${didYouMean(String(name), names)}. 'quorate homes' lists them.`;
     throw new QuorateError('NOT_FOUND', printable(text), { home: String(name) });
   }

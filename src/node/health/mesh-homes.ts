@@ -13,6 +13,7 @@ export interface MeshHomes {
   /**
    * Returns the root, whose name is `''`, and then the other homes by name. It sends nothing: it reads what their
    * validators announce. A node with `replicate: 'zone'` hears only those of its own home.
+   * `links.list()` has the linked sites, whose validators a hub does not know.
    */
   list(): readonly HomeStatus[];
   /** Returns the validators of one home, to ask or change them. Throws `NOT_FOUND` unless `list` has that name. */
@@ -34,6 +35,8 @@ export interface MeshHomes {
    * Gives up a home that is gone for good, so that health and listings no longer wait for it. Its agents are lost,
    * and its `spread` keys begin anew in other homes. If it returns, it dissolves as soon as it reaches the root, and
    * stores nothing more. Rejects with `CONFLICT` while its validators run, and `NOT_FOUND`.
+   *
+   * A linked site loses its link and the messages that wait for it. It keeps its own data.
    */
   forget(name: string, options?: OrderingOptions): Promise<void>;
   /**
@@ -80,6 +83,8 @@ export interface HomeStatus {
   readonly isOwn: boolean;
   /** Whether it is a site of `hybrid` nodes, which is made to be offline at times. */
   readonly isEdge: boolean;
+  /** Set for the root of a linked site, which is the hub's. `state` then says whether the link is up. */
+  readonly isAcrossLink?: true;
   /** Whether an operator has closed it to new `spread` keys. */
   readonly isClosed: boolean;
   /**

@@ -21,6 +21,7 @@ import { documentsProtocol } from '../../protocols/documents/limits.ts';
 import { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
 import type { DocumentsParts } from '../../protocols/documents/parts.ts';
 import { answerCheckups } from '../../protocols/membership/checkup.ts';
+import { formerNodesOf } from '../../protocols/membership/entries.ts';
 import { holdsAll } from '../../protocols/membership/membership.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { ClusterMessaging } from '../../protocols/messaging/cluster.ts';
@@ -41,6 +42,7 @@ import { Gatekeeper } from '../gatekeeper/gatekeeper.ts';
 import { IsolationMonitor } from '../health/isolation-monitor.ts';
 import { feedStatus, peerStatus, RefusalCounts } from '../health/status.ts';
 import type { Host } from '../host.ts';
+import { isRootless } from '../link-options.ts';
 import type { PlatformReport } from '../parts.ts';
 import { type Assembly, partOf } from '../parts.ts';
 import { findOthers, openFeeds, registryHeads } from '../wiring/feeds.ts';
@@ -84,6 +86,9 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     this.#assembly = assembly;
     this.#host = host;
     this.self = host.identity.id;
+    // A site that was a member keeps nothing of the nodes outside it.
+    if (isRootless(options))
+      host.journal?.keepOnly(new Set([this.self, ...formerNodesOf(host.journal.former, options.zone)]));
     this.#reputation = new Reputation(clock);
     this.#refusals = new RefusalCounts(clock);
     const store = new OwnStore(

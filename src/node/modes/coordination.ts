@@ -101,7 +101,16 @@ export function clusterCoordination<Custom>(
       onAnnounced: (listener) => onAnnouncement(parts.entries, listener),
     },
     coordination: {
-      ...scoped({ zone, home, ofCluster, ofZone: ofZone?.home.coordination, rng, homeOf, checkZone }),
+      ...scoped({
+        zone,
+        home,
+        ofCluster,
+        ofZone: ofZone?.home.coordination,
+        isRootless: !ownRoot,
+        rng,
+        homeOf,
+        checkZone,
+      }),
       ...(own && {
         status: () => ({
           ...ofCluster.status(),

@@ -62,7 +62,10 @@ export function linkedGroup<Custom>(
       name,
       link,
       get store() {
-        store ??= storeFor(assembly, ordering, host, (node) => membership.nameOf(node), directory, { home: name });
+        store ??= {
+          ...storeFor(assembly, ordering, host, (node) => membership.nameOf(node), directory, { home: name }),
+          isAcrossLink: true,
+        };
         return store;
       },
       get coordination() {

@@ -96,6 +96,8 @@ export interface NeighbourhoodOptions extends FolderNames {
   readonly dialsOut: boolean;
   /** Whether this node may run the validator of this machine: its options name no validators. */
   readonly mayDecide: boolean;
+  /** Whether this node's zone is a linked site, which has nothing to do with the nodes beside it. */
+  readonly isLinked?: boolean;
   /** The home of a cluster node. */
   readonly home?: string | undefined;
   /** Whether this node may run the validator of that home. Default true. */
@@ -128,7 +130,7 @@ export async function openNeighbourhood(state: string, options: NeighbourhoodOpt
     const given = dataDir === undefined ? undefined : resolve(dataDir);
     // A node that dials other machines and names its validators may be of another mesh than the local nodes.
     const isApart = dialsOut && !mayDecide;
-    const beside = isApart ? [] : await neighboursBeside(whole, folder);
+    const beside = isApart || options.isLinked ? [] : await neighboursBeside(whole, folder);
     const mayFound = mayDecide && isAlone && beside.length === 0;
     const { first, root, otherDir } = await placeOf(folder, { state, dataDir: given, mayFound });
     const running = join(root, 'running');
@@ -157,7 +159,8 @@ export async function openNeighbourhood(state: string, options: NeighbourhoodOpt
       await replaceWhole(join(seatFolder(root, decided), 'seat'), own.path);
     const isOwnerRunning = neighbours.length > 0 && !(await isKept(root));
     if (mayDecide) tellWhereabouts({ mesh, dataDir: given, validatorDir, isOwnerRunning, otherDir }, logger);
-    const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}${dialsOut ? dialsOutMark : ''}`);
+    const mark = options.isLinked ? linkedMark : dialsOut ? dialsOutMark : '';
+    const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}${mark}`);
     return {
       dataDir: own.path,
       lost: own.lock.lost,
@@ -400,7 +403,8 @@ async function neighboursBeside(whole: string, own: string): Promise<Neighbour[]
     if (found.length >= maxNeighbours) break;
     // A node that dialled two sets would connect them.
     const [root] = await runningSets(first);
-    if (root !== undefined) found.push(...(await neighboursIn(join(root, 'running'))));
+    if (root !== undefined)
+      found.push(...(await neighboursIn(join(root, 'running'))).filter(({ isLinked }) => !isLinked));
   }
   return found;
 }
@@ -412,10 +416,13 @@ interface Neighbour {
   readonly address: string;
   readonly dataDir: string;
   readonly dialsOut: boolean;
+  readonly isLinked: boolean;
 }
 
 /** Ends the name of a node's file in `running`, if its bootstrap list names another machine. */
 const dialsOutMark = '-guest';
+/** The same for a node of a linked site. */
+const linkedMark = '-linked';
 const markedFirst = (a: string, b: string): number =>
   Number(b.endsWith(dialsOutMark)) - Number(a.endsWith(dialsOutMark));
 
@@ -449,7 +456,13 @@ async function neighboursIn(
     if (onlyStaying && (await ifThere(readFile(stopMarkOf(file)))) !== undefined) continue;
     // A crash may have truncated the file.
     const isRunning = end > 0 && (await hasIdentity(dataDir)) && !(await isFree(dataDir));
-    if (isRunning) found.push({ address: text.slice(0, end), dataDir, dialsOut: name.endsWith(dialsOutMark) });
+    if (isRunning)
+      found.push({
+        address: text.slice(0, end),
+        dataDir,
+        dialsOut: name.endsWith(dialsOutMark),
+        isLinked: name.endsWith(linkedMark),
+      });
     else if (tidies) await unlist(file);
   }
   return found;

@@ -18,9 +18,11 @@ import { loadOrCreateIdentity } from '../../storage/key-file.ts';
 import { stateDirectory, stateDirectoryIn } from '../../storage/state-directory.ts';
 import { assemble } from '../assemble.ts';
 import { checkAddresses } from '../check-addresses.ts';
+import { leaveFormerMesh } from '../files/former-member.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { type Opening, openDataDir } from '../files/open-data-dir.ts';
 import { groupMemory } from '../files/validator-files.ts';
+import { isRootless } from '../link-options.ts';
 import { ClusterPlatform } from '../modes/cluster.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly, MeshParts } from '../parts.ts';
@@ -37,14 +39,17 @@ import { shareKeysBeside } from './shared-keys.ts';
 import { type SecondNode, StandbyValidator } from './standby-validator.ts';
 import { stoppedBeside } from './stopped-beside.ts';
 
-const assembleCluster = async <Custom>(
+async function assembleCluster<Custom>(
   assembly: Assembly<Custom>,
   keys: EncryptionKeys | undefined,
-): Promise<MeshParts<Custom>> =>
-  assemble(
-    assembly,
-    new ClusterPlatform(assembly, await realHost(assembly, (dataDir) => openDataDir(dataDir, keys, assembly.options))),
-  );
+): Promise<MeshParts<Custom>> {
+  const host = await realHost(assembly, async (dataDir) => {
+    const cipher = await openDataDir(dataDir, keys, assembly.options);
+    if (isRootless(assembly.options)) await leaveFormerMesh(dataDir);
+    return cipher;
+  });
+  return assemble(assembly, new ClusterPlatform(assembly, host));
+}
 
 async function assembleApart<Custom>(
   assembly: Assembly<Custom>,
@@ -92,7 +97,12 @@ export async function assembleOnMachine<Custom>(
   const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
   const dialsOut = (await untilAborted(local, options.signal)).includes(false);
   const isAlone = options.bootstrap.length + options.libp2p.peerDiscovery.length === 0;
-  const here = await openUsable(state, options, { dialsOut, isAlone, mayDecide: !isTold });
+  const here = await openUsable(state, options, {
+    dialsOut,
+    isAlone,
+    mayDecide: !isTold,
+    isLinked: isRootless(options),
+  });
   // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
   if (here === undefined) return assembleApart(assembly, keys);
   // Closed last, so that other nodes can find this one until it has stopped.
@@ -104,6 +114,7 @@ export async function assembleOnMachine<Custom>(
   // Founding needs the node's id, and its key must not reach the disk in the clear.
   if (keys !== undefined) await loadOrCreateIdentity(here.dataDir, await openDataDir(here.dataDir, keys, options));
   const decides = !isTold && here.validatorDir === here.dataDir;
+  if (isRootless(options) && !isTold && !decides && options.listen.length === 0) throw needsPort(options.zone, here);
   if (decides) await here.declareMachines();
   const founding = isHybrid || isTold ? undefined : { founder: await prepareFounding(here, options, dialsOut) };
   const assembled = await assembleCluster<Custom>(
@@ -188,7 +199,7 @@ function standBy<Custom>(
 async function openUsable<Custom>(
   state: string,
   { mesh, mode, zone, home, dataDir, bootstrap, coordination, signal, logger }: ResolvedOptions<Custom>,
-  role: Pick<NeighbourhoodOptions, 'dialsOut' | 'isAlone' | 'mayDecide'>,
+  role: Pick<NeighbourhoodOptions, 'dialsOut' | 'isAlone' | 'mayDecide' | 'isLinked'>,
 ): Promise<Neighbourhood | undefined> {
   const machines = coordination.machines.map(({ name }) => name);
   const place = mode === 'hybrid' ? { zone } : { home, mayDecideHome: coordination.zoneValidators === undefined };
@@ -218,6 +229,12 @@ async function openUsable<Custom>(
 function secondProcess({ validatorDir }: Neighbourhood): QuorateError {
   const problem = `allows one process in a container, and this mesh belongs to another${validatorDir ? `, in ${validatorDir}` : ''}. Stop that one first, or connect to it as a client`;
   return wrongOptions({ 'archive.takeOver': problem });
+}
+
+function needsPort(site: string, { validatorDir }: Neighbourhood): QuorateError {
+  return wrongOptions({
+    listen: `is needed, because the site '${site}' has its data in ${validatorDir}, which belongs to another process. Run one process with that directory, or give each of them listen: ['127.0.0.1:0']`,
+  });
 }
 
 function cannotFound(): QuorateError {
@@ -303,6 +320,7 @@ function secondNodeOptions<Custom>(
     listen: listen.filter((address) => port.test(address)).map((address) => address.replace(port, '/$1/0')),
     libp2p: { transports: options.libp2p.transports, peerDiscovery: [], services: {} },
     announce: [],
+    acceptLinks: undefined,
     bootstrap: directOnes(addresses()),
     discover: false,
     coordination: { ...options.coordination, found: 'majority' },

@@ -1,5 +1,6 @@
 /** Connects the homes with health: this node reports on the one that it validates, and reads the reports on all. */
 import type { KindHosts } from '../../agents/shared/hosts/kind-hosts.ts';
+import type { Links } from '../../base/links/links.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { ChannelDriver } from '../../work/channels/driver.ts';
@@ -15,6 +16,7 @@ import { watchStuckWork } from './stuck-work.ts';
 
 interface WatchedHomes {
   readonly homes: Homes;
+  readonly links: Links;
   readonly groups: Groups;
   readonly entries: SharedEntries;
   readonly hosts: KindHosts | undefined;

@@ -21,6 +21,8 @@ export interface Scopes {
   readonly ofCluster: Coordination;
   /** Undefined if one group of validators serves all zones. */
   readonly ofZone?: Coordination | undefined;
+  /** `ofCluster` is across a link, so what asks all groups leaves it out. */
+  readonly isRootless?: boolean;
   readonly rng: Rng;
   /** Returns the validators of another zone, if it is a home that this node can reach. */
   readonly homeOf?: (zone: string) => Coordination | undefined;
@@ -39,8 +41,9 @@ export function scoped(scopes: Scopes): Coordination {
     if (home === undefined) checkZone?.(name, zoneIn(name));
     return home ?? ofCluster;
   };
-  const all = [...new Set([ofCluster, ownerOf(prefixes.home)])];
-  const listed = [...new Set([ofCluster, ofZone])];
+  const widest = scopes.isRootless ? ofZone : ofCluster;
+  const all = [...new Set([widest, ownerOf(prefixes.home)])];
+  const listed = [...new Set([widest, ofZone])];
   return {
     ...ofCluster,
     ...scopedMethods({ prefixes, newId: () => newId({ rng }), all, ownerOf }),

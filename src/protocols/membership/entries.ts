@@ -131,3 +131,9 @@ export function formerMembers(feeds: readonly FormerFeed[], self: NodeId): Map<N
   }
   return members;
 }
+
+/** Returns the authors of former feeds that belonged to a home. */
+export const formerNodesOf = (feeds: readonly FormerFeed[], home: string): NodeId[] =>
+  feeds.flatMap(({ author, store, entries }) =>
+    store === 'members' && parseSelf(author, entries.get(selfKey))?.info.home === home ? [author] : [],
+  );

@@ -117,6 +117,11 @@ export class FeedJournal implements JournalMirror {
     return this.#former;
   }
 
+  /** Drops the former feeds of all other authors, from the file too. Call it before `start`. */
+  keepOnly(authors: ReadonlySet<NodeId>): void {
+    this.#former = this.#former.filter(({ author }) => authors.has(author));
+  }
+
   /** The error that currently prevents writing, if any. */
   get failure(): QuorateError | undefined {
     return this.#failure;

@@ -103,6 +103,8 @@ export interface HeldLock {
 export interface Store extends Runtime {
   /** The name of the group's home. That of the whole mesh is empty. */
   readonly home: string;
+  /** The group is across a link, so `client` refuses everything. */
+  readonly isAcrossLink?: boolean;
   readonly self: NodeId;
   /** Higher at each start of this node. */
   readonly epoch: number;

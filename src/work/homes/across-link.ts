@@ -9,3 +9,8 @@ export function acrossLink(link: string): QuorateError {
       : `This needs the validators of '${link}', which is a linked site and offers only its agents. Call one of those, or send it a message.`;
   return new QuorateError('NOT_PERMITTED', text, { reason: 'across-link', link });
 }
+
+export function needsRoot(kind: string): QuorateError {
+  const text = `A linked site cannot host the kind '${kind}', whose agents live at the hub. Give it home: 'byKey', or host it at the hub.`;
+  return new QuorateError('NOT_PERMITTED', text, { reason: 'across-link', link: hubName, kind });
+}

@@ -54,6 +54,12 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   linkOf(name: string): string | undefined;
   /** Returns the peers that may have agents of a kind, or of any kind. */
   linksOf(kind?: string): readonly string[];
+  /** Whether a home is a linked site of this hub. */
+  isLinked(home: string): boolean;
+  /** Notes that this node's code uses a kind with `home: 'byKey'`. A hub then needs no site's word for it. */
+  expectAtSites(kind: string): void;
+  /** Resolves when `linkOf` goes by the stored links, a moment after the start. Rejects as queries do. */
+  whenRouted(options?: OrderingOptions): Promise<void>;
   /** Returns undefined for a kind that lives in the root. */
   ruleOf(kind: string): HomeRule | undefined;
   /** Returns false while a kind has neither a rule nor a host. Its first host may then still give it a home. */
@@ -109,6 +115,9 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
 /** Returns the homes whose agents may run on this node. */
 export const servedBy = ({ root, own }: Pick<Homes, 'root' | 'own'>): readonly Home[] =>
   (own ? [root, own] : [root]).filter(({ link }) => link === undefined);
+
+/** Returns the group that all nodes of this mesh share: the root, or the home of a site without one. */
+export const widestOf = (homes: Pick<Homes, 'root' | 'own'>): Home => servedBy(homes)[0] as Home;
 
 /** Makes a part for each home, at its first use. */
 export class PerHome<Part> {

@@ -24,9 +24,10 @@ export async function homesUnder(homes: Homes, prefix: string, options?: Orderin
   const kind = kindAbove(prefix);
   if (kind === '') {
     const kinds = [...homes.kinds()].filter((one) => one.startsWith(prefix));
-    return distinct([homes.root, ...kinds.flatMap((one) => homes.all(one))]);
+    return distinct([...(homes.hasRoot ? [homes.root] : []), ...kinds.flatMap((one) => homes.all(one))]);
   }
   const isZone = homes.ruleOf(kind) === 'zone';
+  if (!isZone && !homes.hasRoot) return [homes.root];
   if (unitOf(prefix) === prefix)
     return homes.all(kind).filter(({ name }) => !isZone || name === rootName || name.startsWith(zoneIn(prefix)));
   // While the root is away, only the homes can tell which has a spread name.

@@ -120,6 +120,7 @@ export class SleepingKinds implements KnownSleepers {
   /** Lets messages to a kind without a live host wait for one, or fail as across a cut. */
   expect(kind: string, defined: KindFacts | undefined): void {
     if (this.hosts.of(kind).length > 0) return;
+    if (defined?.home === 'zone') this.#parts.homes.expectAtSites(kind);
     // A name alone may be a mistake. It counts only while this node cannot have heard of the kind.
     const mayBeCutOff = this.mayCrossHomes(kind, defined) && (defined || this.#parts.reach.lacksQuorum(rootName));
     const isAwaitedByRun = defined !== undefined && inRun.getStore() !== undefined;

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ignoring } from '../../../base/catching.ts';
 import { QuorateError, stopped } from '../../../base/errors.ts';
-import { hubName, type Links } from '../../../base/links/links.ts';
+import type { Links } from '../../../base/links/links.ts';
 import { Emitter } from '../../../base/runtime/emitter.ts';
 import type { Runtime } from '../../../base/runtime/runtime.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
@@ -24,6 +24,7 @@ import { type Policies, patienceMs } from '../policy/policies.ts';
 import { refusalOf } from '../policy/policy.ts';
 import { hasUsed } from '../policy/usage.ts';
 import { Enrolment, originOf } from './enrolment.ts';
+import { LinkRoutes } from './link-routes.ts';
 import type { Delay } from './new-keys.ts';
 import { PinCache } from './pin-cache.ts';
 import { Pins } from './pins.ts';
@@ -35,7 +36,7 @@ export interface KnownHomesParts extends Pick<Runtime, 'clock' | 'onError'> {
   readonly entries: SharedEntries;
   readonly registry: Pick<LocalRegistry, 'query' | 'lookup'>;
   readonly policies: Policies;
-  readonly links?: () => Links | undefined;
+  readonly links: Links;
 }
 
 /** A delayed search is repeated after each change, and this often. Milliseconds. */
@@ -56,6 +57,8 @@ export class KnownHomes implements Homes {
   readonly #events: Emitter<{ change: undefined }>;
   /** The kinds for which `isDeclared` has seen a host. They stay declared while this node is cut off. */
   readonly #onceHosted = new Set<string>();
+  readonly #expected = new Set<string>();
+  #routes: LinkRoutes | undefined;
   #rules: ReadonlyMap<string, HomeRule> = new Map();
   /** The term and the listings on which the cached pins rest. */
   #cachedFor: Pick<Directory, 'term' | 'homes'> = { term: undefined, homes: new Map() };
@@ -91,6 +94,7 @@ export class KnownHomes implements Homes {
     const hosting = (kind: string): Set<string> => this.#homesOfHosts(kind);
     this.#pins = new Pins({ groups, directory, cache, facts: this.#facts, hosting, enrolment: this.enrolment });
     policies.on('homes', () => this.#update());
+    parts.links.whenUsed(() => this.#useLinks());
   }
 
   stop(): void {
@@ -162,31 +166,33 @@ export class KnownHomes implements Homes {
     return this.#rules.keys();
   }
 
-  linkOf(name: string): string | undefined {
-    const links = this.#parts.links?.();
-    if (links === undefined) return undefined;
-    const kind = kindAbove(name);
-    const home = this.#rules.get(kind) === 'zone' ? zoneIn(name) : undefined;
-    if (links.site === undefined) return home !== undefined && links.has(home) ? home : undefined;
-    if (home !== undefined) return this.#exists(home) ? undefined : hubName;
-    if (this.#parts.registry.lookup(name) !== undefined) return undefined;
-    return !this.hasRoot || (!this.#isOfThisMesh(kind) && this.#isGranted(links, kind || name)) ? hubName : undefined;
+  #useLinks(): void {
+    const onChange = (): void => this.#events.emit('change', undefined);
+    this.#routes = new LinkRoutes({ ...this.#parts, root: this.root, expected: this.#expected, onChange });
+    // A member may have become a site.
+    this.#parts.links.onChange((peer) => this.#facts.of('home').has(peer) && this.#update());
   }
 
-  /** A partner's own kind may lack a host for a while, so the hub has only the kinds that it has granted. */
-  #isGranted(links: Links, kind: string): boolean {
-    return (links.grantAt(hubName)?.agents ?? []).some((permission) => {
-      const { name, prefix }: { name?: string; prefix?: string } =
-        typeof permission === 'string' ? { name: permission } : permission;
-      return (name ?? prefix)?.split('/', 1)[0] === kind || (prefix !== undefined && kind.startsWith(prefix));
-    });
+  linkOf(name: string): string | undefined {
+    return this.#routes?.linkOf(name);
   }
 
   linksOf(kind?: string): readonly string[] {
-    const links = this.#parts.links?.();
-    if (links?.site === undefined)
-      return kind === undefined || this.ruleOf(kind) === 'zone' ? [...(links?.names() ?? [])] : [];
-    return kind === undefined || this.linkOf(`${kind}/`) !== undefined ? [hubName] : [];
+    return this.#routes?.linksOf(kind) ?? [];
+  }
+
+  isLinked(home: string): boolean {
+    return this.#routes?.isSite(home) === true;
+  }
+
+  expectAtSites(kind: string): void {
+    this.#expected.add(kind);
+  }
+
+  async whenRouted(options?: OrderingOptions): Promise<void> {
+    if (!this.hasRoot) return;
+    await this.#parts.links.ready(options);
+    await this.#routes?.whenChecked(options);
   }
 
   known(name: string): Home | undefined {
@@ -206,7 +212,7 @@ export class KnownHomes implements Homes {
   }
 
   #exists(home: string): boolean {
-    return home === this.own?.name || (this.hasRoot && this.#facts.of('home').has(home));
+    return home === this.own?.name || this.#facts.of('home').has(home);
   }
 
   find(name: string, options?: OrderingOptions): Promise<Home> {
@@ -264,7 +270,7 @@ export class KnownHomes implements Homes {
     if (homeName.test(home)) {
       const text = `${lives}. This node knows none of that name, and cannot ask the root. See 'quorate doctor'.`;
       if (!hasQuorum(this.root.coordination.status())) throw new QuorateError('NO_QUORUM', text, { home });
-      await this.directory.loadHomes(options);
+      await Promise.all([this.directory.loadHomes(options), this.#parts.links.refresh(options)]);
     }
     const known = this.known(name);
     if (known !== undefined) return known.name;
@@ -337,13 +343,15 @@ export class KnownHomes implements Homes {
 
   listed(): readonly ListedHome[] {
     const names = this.#rules.size === 0 || this.isAlone ? [] : [...this.#facts.of('home')].sort();
-    return names.map((name) => ({ name, isEdge: !this.#facts.of('shard').has(name) }));
+    return names
+      .filter((name) => !this.isLinked(name))
+      .map((name) => ({ name, isEdge: !this.#facts.of('shard').has(name) }));
   }
 
   isForgotten(name: string): boolean {
-    const links = this.#parts.links?.();
-    if (links?.has(name)) return false;
-    return links?.isForgotten(name) === true || this.directory.homes.get(name)?.isForgotten === true;
+    const { links } = this.#parts;
+    if (links.has(name)) return false;
+    return this.directory.homes.get(name)?.isForgotten ?? links.isForgotten(name);
   }
 
   isClosed(name: string): boolean {
@@ -371,7 +379,13 @@ export class KnownHomes implements Homes {
     const NOT_FOUND = (): string => `The mesh lists no home '${name}'. 'quorate homes' names them.`;
     if (typeof name !== 'string' || !homeName.test(name))
       throw new QuorateError('NOT_FOUND', NOT_FOUND(), { home: name });
-    await this.directory.loadHomes(options);
+    const { links } = this.#parts;
+    await Promise.all([this.directory.loadHomes(options), links.refresh(options)]);
+    if (links.site === undefined && links.has(name)) {
+      await links.forget(name, options);
+      // The root still lists a site that was once a member.
+      if (!this.directory.homes.has(name)) return;
+    }
     const listed = this.directory.homes.get(name)?.origin;
     if (groups.announced().includes(name)) {
       // A node learns which group runs under a name when it first asks that group.

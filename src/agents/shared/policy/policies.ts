@@ -68,6 +68,10 @@ export class Policies {
         else this.facts.take(key, value, author === this.self);
       }
     }
+    // A site that was a member forgets the other homes.
+    if (groups.root.link !== undefined)
+      for (const sort of ['home', 'shard'] as const)
+        for (const name of this.facts.of(sort)) this.facts.delete(sort, name);
     // The facts come first, because the claim of a rule that a root has had needs no wait.
     for (const key of entries.keys()) this.facts.hear(key);
     for (const key of entries.keys()) isNews(key);

@@ -5,7 +5,14 @@
 import { ignoring, reportUnless } from '../../../base/catching.ts';
 import { type Finding, fail } from '../../../base/reporting/finding.ts';
 import { graceTopic } from '../../../protocols/coordination/primitives/locks/grace.ts';
-import { type Following, isExpected, isReleased, parseReply, unwrap } from '../../../protocols/store/store.ts';
+import {
+  type CommandClient,
+  type Following,
+  isExpected,
+  isReleased,
+  parseReply,
+  unwrap,
+} from '../../../protocols/store/store.ts';
 import type { Home, Homes } from '../../homes/homes.ts';
 import type { StandInRequest } from '../flow/stand-in-requests.ts';
 import {
@@ -24,6 +31,9 @@ import { repairOf } from './stand-in-repairs.ts';
 /** How often a node compares its own home, and a validator an awaited one. Milliseconds. */
 const ownMs = 10_000;
 const awaitedMs = 2_000;
+
+const beliefsIn = (client: CommandClient, signal: AbortSignal) =>
+  client.pages({ kind: 'standIns.list' }, beliefsPage, ({ beliefs }) => beliefs[pageSize - 1]?.id, { signal });
 
 export class StandInReconciler {
   readonly #homes: Homes;
@@ -45,6 +55,10 @@ export class StandInReconciler {
 
   start(): void {
     const { root, own } = this.#homes;
+    if (own !== undefined && !this.#homes.hasRoot) {
+      this.#following.push(this.#follow(own, [], ownMs, (signal) => this.#giveUpAll(own, signal)));
+      return;
+    }
     const onSign = (): void => void this.#signs++;
     this.#unsubscribe = root.store.client.subscribe(graceTopic, { onEvent: onSign, onGap: onSign });
     this.#following.push(this.#follow(root, [graceTopic], awaitedMs, (signal) => this.#readAwaited(signal)));
@@ -101,9 +115,23 @@ export class StandInReconciler {
     const home = this.#homes.at(name);
     // Validators of 0.3.0 cannot say what their runs hold.
     const isReady =
-      !(await home.store.client.supports('reclaims', { signal })) || (await this.#compare(home, signal, term));
+      home.link !== undefined ||
+      !(await home.store.client.supports('reclaims', { signal })) ||
+      (await this.#compare(home, signal, term));
     if (isReady)
       unwrap(await this.#homes.root.store.client.repeat({ kind: 'standIns.report', home: name, term }, { signal }));
+  }
+
+  /** A member that has become a linked site loses what its runs have held in the root, and can take nothing more. */
+  async #giveUpAll({ store: { client } }: Home, signal: AbortSignal): Promise<void> {
+    if (!(await client.supports('reclaims', { signal }))) return;
+    for await (const { beliefs } of beliefsIn(client, signal)) {
+      for (const { id, state } of beliefs) {
+        const repair = state === 'holds' || state === 'unconfirmed' ? 'displace' : 'answer';
+        unwrap(await client.repeat({ kind: `standIns.${repair}`, id }, { signal }));
+      }
+    }
+    this.stop();
   }
 
   async #reconcile(own: Home, signal: AbortSignal): Promise<void> {
@@ -115,11 +143,8 @@ export class StandInReconciler {
   async #compare(home: Home, signal: AbortSignal, awaitedIn?: number): Promise<boolean> {
     const { client } = home.store;
     const root = this.#homes.root.store.client;
-    const pages = client.pages({ kind: 'standIns.list' }, beliefsPage, ({ beliefs }) => beliefs[pageSize - 1]?.id, {
-      signal,
-    });
     let isReady = true;
-    for await (const { fence, isInGrace, beliefs } of pages) {
+    for await (const { fence, isInGrace, beliefs } of beliefsIn(client, signal)) {
       // A stand-in may still be acting on what it has read in the home's former group.
       if (isInGrace || (beliefs.length === 0 && awaitedIn === undefined)) return false;
       if (!(await root.supports('reclaims', { signal }))) return false;

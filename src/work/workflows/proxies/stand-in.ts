@@ -2,7 +2,8 @@
  * A lock, barrier, vote or auction of the whole mesh is in the root, and no command spans two homes. So a run in another
  * home has a *stand-in*: a run in the root that takes the thing for it, and ends when the first run frees its holding.
  * While that home is cut off, the stand-in keeps what it has, because the run may still rely on it. It also ends
- * when an operator gives that home up. After a restore, `stand-in-reconciler.ts` brings the two together again.
+ * when an operator gives that home up, or it becomes a linked site.
+ * After a restore, `stand-in-reconciler.ts` brings the two together again.
  */
 import * as v from 'valibot';
 import { ignoring, reportUnless } from '../../../base/catching.ts';
@@ -28,6 +29,7 @@ const readMs = 10_000;
 
 export function defineStandIn(homes: Homes, workflows: Workflows): void {
   const context = new OwnContext();
+  const hasLeft = (home: string): boolean => homes.isForgotten(home) || homes.isLinked(home);
   const code = async (flow: MeshFlow, request: StandInRequest): Promise<StandInOutcome | undefined> => {
     const { coordinator } = partsOfFlow(flow);
     const { client } = homes.at(request.home).store;
@@ -63,7 +65,7 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
     const soon = { timeoutMs: graceMs / 2 };
     /** A barrier tells a lost participant from one that has left by whether its run was cancelled. */
     const end = async (signal: AbortSignal): Promise<void> => {
-      const isLost = run !== undefined && (homes.isForgotten(home) || (await isGone(client, run, { ...soon, signal })));
+      const isLost = run !== undefined && (hasLeft(home) || (await isGone(client, run, { ...soon, signal })));
       const ending = isLost ? workflows.get(id).cancel(soon) : workflows.get(id).signal('freed', undefined, soon);
       await ending.catch(ignoring('NOT_PERMITTED', 'NOT_FOUND'));
     };
@@ -74,11 +76,11 @@ export function defineStandIn(homes: Homes, workflows: Workflows): void {
       async read(signal) {
         const isHeld = async (): Promise<boolean> =>
           parseReply(v.boolean(), unwrap(await client.query({ kind: 'standIns.isHeld', id }, { signal })));
-        if (homes.isForgotten(home) || !(await isHeld())) await end(signal);
+        if (hasLeft(home) || !(await isHeld())) await end(signal);
       },
       onError: reportUnless(onError, `the stand-in '${id}'`, isExpected),
     });
-    const unsubscribe = homes.onChange(() => homes.isForgotten(home) && following.read());
+    const unsubscribe = homes.onChange(() => hasLeft(home) && following.read());
     tenure.over.listen(() => {
       following.stop();
       unsubscribe();

@@ -68,7 +68,7 @@ export class WorkerRegistration {
     this.#idleRenewals = 0;
     this.#resting?.abort();
     if (this.hasBegun) await this.#attend(options).catch((error: unknown) => this.#report(error));
-    else void this.#serve();
+    else if (!this.#parts.store.isAcrossLink) void this.#serve();
   }
 
   /** Call it when steps begin to wait for slots. Other nodes must not hand runs to slots that are no longer spare. */

@@ -1,0 +1,131 @@
+/**
+ * Decides which names are across a link.
+ *
+ * A site without a root has its own home, and all else is the hub's. A mesh with a root asks its own rules first. What a
+ * peer says about its kinds never becomes a rule: it counts only for a kind of which this mesh has nothing, and a site's
+ * word counts only for the keys that begin with its own name.
+ */
+import { reportUnless } from '../../../base/catching.ts';
+import { hubName, type Links } from '../../../base/links/links.ts';
+import { untilAborted, within } from '../../../base/runtime/waiting.ts';
+import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
+import type { SharedEntries } from '../../../protocols/sharing/shared-entries.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import { isExpected } from '../../../protocols/store/store.ts';
+import type { Home } from '../../../work/homes/homes.ts';
+import { zoneIn } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
+import { isKindKey, kindOfKey, specKey } from '../hosts/entries.ts';
+import type { Policies } from '../policy/policies.ts';
+import { describesKind, keepsKind } from '../policy/usage.ts';
+
+interface LinkRoutesParts {
+  readonly links: Links;
+  readonly root: Home;
+  readonly policies: Policies;
+  readonly entries: SharedEntries;
+  readonly registry: Pick<LocalRegistry, 'lookup'>;
+  /** The kinds that this node's own code has used with `home: 'byKey'`. */
+  readonly expected: ReadonlySet<string>;
+  readonly onChange: () => void;
+}
+
+const forever = { retryUnsent: true, withinMs: Number.POSITIVE_INFINITY };
+
+export class LinkRoutes {
+  readonly #parts: LinkRoutesParts;
+  /** The kinds that have had a host in this mesh while this node ran. */
+  readonly #hosted = new Set<string>();
+  /** For each kind that a peer has named, whether the root is known to have nothing of it. */
+  readonly #isVacant = new Map<string, boolean>();
+  #checks = Promise.resolve();
+
+  constructor(parts: LinkRoutesParts) {
+    const { links, entries } = parts;
+    this.#parts = parts;
+    const noteHost = (key: string): void => {
+      if (isKindKey(key)) this.#hosted.add(kindOfKey(key));
+    };
+    for (const key of entries.keys()) noteHost(key);
+    entries.onAnyKey(noteHost);
+    if (!this.#hasRoot) return;
+    for (const peer of links.names()) this.#check(peer);
+    links.onChange((peer) => this.#check(peer));
+  }
+
+  get #hasRoot(): boolean {
+    return this.#parts.root.link === undefined;
+  }
+
+  /** A member that was invited stays a member until it redeems the invitation. */
+  isSite(home: string): boolean {
+    const { links, policies } = this.#parts;
+    if (links.site !== undefined || !links.has(home)) return false;
+    return !policies.facts.of('home').has(home) || links.peer(home) !== undefined;
+  }
+
+  linkOf(name: string): string | undefined {
+    const { links, policies, registry, entries } = this.#parts;
+    const kind = kindAbove(name);
+    const home = zoneIn(name);
+    const peer = links.site === undefined ? home : hubName;
+    if (links.site === undefined && !this.isSite(home)) return undefined;
+    if (policies.byKind.get(kind)?.home === 'zone') {
+      const isOfThisSite = home === links.site || (this.#hasRoot && policies.facts.of('home').has(home));
+      return links.site !== undefined && isOfThisSite ? undefined : peer;
+    }
+    if (!this.#mayHave(peer, kind || name)) return undefined;
+    return registry.lookup(name) === undefined && entries.of(specKey(name)).size === 0 ? peer : undefined;
+  }
+
+  linksOf(kind: string | undefined): string[] {
+    const { links, policies } = this.#parts;
+    const peers = [...links.names()].filter((peer) => links.site !== undefined || this.isSite(peer));
+    if (kind === undefined || policies.byKind.get(kind)?.home === 'zone') return peers;
+    return peers.filter((peer) => this.#mayHave(peer, kind));
+  }
+
+  /** Returns the kinds that a peer says it has. A hub says so with its grant. */
+  kindsOf(peer: string): readonly string[] {
+    const { links } = this.#parts;
+    if (links.site === undefined) return links.peer(peer)?.kinds ?? [];
+    return (links.grantAt(peer)?.agents ?? []).flatMap((granted) => {
+      if (typeof granted !== 'string' && 'prefix' in granted) return kindAbove(granted.prefix) || [];
+      const name = typeof granted === 'string' ? granted : granted.name;
+      return kindAbove(name) || name;
+    });
+  }
+
+  async whenChecked(options: OrderingOptions = {}): Promise<void> {
+    const { clock, timeoutMs } = this.#parts.root.store;
+    await untilAborted(within(clock, options.timeoutMs ?? timeoutMs, this.#checks), options.signal);
+  }
+
+  /** Whether a peer may have agents of a kind that has no rule `zone` here. */
+  #mayHave(peer: string, kind: string): boolean {
+    const { links, policies, expected } = this.#parts;
+    if (this.#hosted.has(kind)) return false;
+    if (!this.#hasRoot) return true;
+    if (policies.byKind.has(kind)) return false;
+    if (links.site === undefined && expected.has(kind)) return true;
+    return this.#isVacant.get(kind) === true && this.kindsOf(peer).includes(kind);
+  }
+
+  /** All hosts of one of this mesh's kinds may be down, so only the root can tell that it is not one. */
+  #check(peer: string): void {
+    const { root, onChange } = this.#parts;
+    const { client, onError } = root.store;
+    for (const kind of this.kindsOf(peer)) {
+      if (this.#isVacant.has(kind)) continue;
+      this.#isVacant.set(kind, false);
+      const ask = async (options: OrderingOptions): Promise<void> => {
+        if ((await keepsKind(root, kind, options)) || (await describesKind(root, kind, options))) return;
+        this.#isVacant.set(kind, true);
+        onChange();
+      };
+      this.#checks = this.#checks
+        .then(() => client.retry(ask, forever))
+        .catch(reportUnless(onError, 'looking up the kinds of a link', isExpected));
+    }
+  }
+}
