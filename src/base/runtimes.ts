@@ -84,3 +84,20 @@ const oldSpaceMBIn = (flags: string): number =>
   Number(/.*--max.old.space.size=([1-9]\d*)/.exec(flags)?.[1] ?? Number.POSITIVE_INFINITY);
 
 export const heapUsedBytes = (): number => heapStatistics().used_heap_size;
+
+/** That needs the inspector of Node.js, which a build may lack, and which its permission model forbids. */
+export function canReleaseFreeHeap(): boolean {
+  const { bun, deno } = process.versions;
+  return (bun ?? deno) === undefined && process.features.inspector && process.permission === undefined;
+}
+
+/** Collects all garbage, and returns the free pages to the system. It opens no port, and changes no setting. */
+export async function releaseFreeHeap(): Promise<void> {
+  const session = new (process.getBuiltinModule('node:inspector/promises').Session)();
+  session.connect();
+  try {
+    await session.post('HeapProfiler.collectGarbage');
+  } finally {
+    session.disconnect();
+  }
+}

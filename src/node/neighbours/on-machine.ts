@@ -6,6 +6,7 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { validatorNameAt } from '../../base/identity/node-name.ts';
 import { directOnes } from '../../base/identity/relayed-address.ts';
+import { releaseMemoryWhenIdle } from '../../base/load/spare-memory.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import { isOfThisMachine } from '../../p2p/own-address.ts';
 import { defineGroup, encodeDefinition } from '../../protocols/store/group/definition.ts';
@@ -70,6 +71,7 @@ export async function assembleOnMachine<Custom>(
 ): Promise<MeshParts<Custom>> {
   const { options, lifecycle } = assembly;
   checkAddresses(options);
+  if (isRootless(options)) lifecycle.add('spare memory', releaseMemoryWhenIdle(assembly.clock));
   const keys = readEncryptionKeys(options.encryptionKey);
   // A wrong key is refused before the neighbourhood or a lock is written.
   if (options.dataDir !== undefined) await readDirectoryKey(options.dataDir, keys);

@@ -8,7 +8,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Invitation } from '../../../base/links/invitation.ts';
 import { hubName } from '../../../base/links/links.ts';
 import { Backoff } from '../../../base/runtime/backoff.ts';
-import { delay } from '../../../base/runtime/clock.ts';
+import { delay, type Rng } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { LinkSession } from '../../../p2p/link/session.ts';
 import type { LinkTransport } from '../../../p2p/link/transport.ts';
@@ -30,6 +30,8 @@ const maxPauseMs = 30_000;
 const stableMs = 10_000;
 /** Each device waits this much longer than the one before it, so that two rarely dial at once. */
 const turnMs = 2_000;
+
+export const dialBackoff = (rng: Rng): Backoff => new Backoff(rng, firstPauseMs, maxPauseMs);
 
 interface DialerParts extends SideParts, Pick<HandshakeParts, 'name' | 'offer' | 'describe'> {
   readonly invitation: Invitation;
@@ -91,7 +93,7 @@ export class Dialer {
 
   async #run(transport: LinkTransport): Promise<void> {
     const { clock, rng, entries, stored } = this.#parts;
-    const backoff = new Backoff(rng, firstPauseMs, maxPauseMs);
+    const backoff = dialBackoff(rng);
     let pauseMs = 0;
     while (!this.#hasStopped) {
       this.#step = new AbortController();
