@@ -18,7 +18,7 @@ from quorate._line import Line
 LEFT_OUT = {
     "They run the mesh, which the command does.": """
         status outbox members members/end homes/close homes/open homes/forget homes/unset
-        channels/list channels/acknowledge channels/discard
+        channels/list channels/acknowledge channels/discard links/invite links/list links/grant links/key
         watch storage monitors limits/resume
         validators/list validators/add validators/remove validators/replace
         tasks/pause tasks/resume tasks/groups tasks/limit""",

@@ -107,8 +107,11 @@ function typedFor({ input, arrange }: CliCommand, built: Command): Typed {
 type Files = ReadonlyMap<string, string>;
 
 function filesOf({ input, largeField }: CliCommand, typed: Typed, fromFile: boolean): Files {
-  const piped = Object.keys(typed).filter((name) => input[name]?.piped && String(typed[name]) === '-');
-  const files = new Map(piped.map((name) => [name, '-']));
+  const files = new Map<string, string>();
+  for (const [name, { piped, isFile }] of Object.entries(input)) {
+    const word = typed[name]?.toString();
+    if (piped && word !== undefined && (word === '-' || isFile?.(word))) files.set(name, word);
+  }
   if (fromFile && largeField !== undefined) {
     const file = typed[largeField];
     if (typeof file !== 'string') {
@@ -157,6 +160,10 @@ function withCommands(error: unknown): unknown {
 
 /** The options whose fields have other names than in the library. */
 const otherNames: Readonly<Record<string, RegExp>> = {
+  announceLinks: /\bacceptLinks\.announce\b/g,
+  acceptLinks: /\bacceptLinks\.listen\b/g,
+  link: /\blink\.invitation\b/g,
+  offer: /\blink\.offer\b/g,
   archiveKeep: /\barchive\.keepMs\b/g,
   encryptionKeyFile: /\bencryptionKey\b/g,
 };

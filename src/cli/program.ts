@@ -82,6 +82,8 @@ const otherWords = new Map<string, string>([
   ['regions', 'homes'],
   ['shards', 'homes'],
   ['zones', 'homes'],
+  ['sites', 'links'],
+  ['fleet', 'links'],
   ['query', 'agents'],
   ['start', 'up'],
   ['ps', 'status'],

@@ -7,6 +7,8 @@ import type { Mesh } from '../node/mesh.ts';
 import { parseTerms } from './criteria-syntax.ts';
 import { parseMessage } from './json.ts';
 import { jsonFault } from './json-faults.ts';
+import { isFields } from './json-form.ts';
+import { unitMs } from './shell/join-line.ts';
 
 type Schema<T> = v.GenericSchema<unknown, T>;
 
@@ -17,6 +19,8 @@ export interface Kind<T> {
   parse(...words: string[]): unknown;
   /** Converts the text of standard input to a value. With it, the command line reads standard input for `-`. */
   readonly piped?: (text: string) => unknown;
+  /** Reports whether a word names a file, which the command line then reads and passes to `piped`. */
+  readonly isFile?: (word: string) => boolean;
   /** The JSON Schema of the value, where it cannot be derived from `schema`. */
   readonly jsonSchema?: Readonly<Record<string, unknown>>;
 }
@@ -95,6 +99,16 @@ export const milliseconds: Kind<number> = {
   parse: number,
 };
 
+/** Milliseconds. The unit is required, because a bare 30 may mean days. */
+export const period: Kind<number> = {
+  schema: v.number("must be a time with its unit, such as 30s, 10m, 1h or 7d; or 'never'"),
+  parse(typed) {
+    if (typed === 'never') return Number.POSITIVE_INFINITY;
+    const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)(ms|[smhd])$/.exec(typed) ?? [];
+    return Math.round(Number(amount) * Number(unitMs[unit]));
+  },
+};
+
 const inBytes = 'must be a size such as 500MB, 50GB or 1.5TiB';
 /** A number of bytes. `GB` is a power of ten, and `GiB` a power of two. */
 export const size: Kind<number> = {
@@ -160,12 +174,29 @@ export function parseJson(typed: string): Value {
   const clean = withoutMark(typed);
   const parsed = parseMessage(clean);
   if (parsed !== undefined) return parsed.value;
-  const { line = 1, column = 1, cause = 'it is too large', near = '' } = jsonFault(clean) ?? {};
-  throw new QuorateError(
-    'INVALID_ARGUMENT',
-    `This begins like JSON, but is not valid at line ${line}, column ${column}: ${cause}.\nNear: ${near}\nIf it is meant as plain text, write it as a JSON string.`,
-    { line, column },
-  );
+  throw invalidJson(clean, 'This begins like JSON, but', 'If it is meant as plain text, write it as a JSON string.');
+}
+
+function invalidJson(typed: string, subject: string, advice: string): QuorateError {
+  const { line = 1, column = 1, cause = 'it is too large', near = '' } = jsonFault(typed) ?? {};
+  const message = `${subject} is not valid at line ${line}, column ${column}: ${cause}.\nNear: ${near}\n${advice}`;
+  return new QuorateError('INVALID_ARGUMENT', message, { line, column });
+}
+
+/** A JSON object in a file, or typed in place of the file. Its receiver validates the fields. */
+export function objectInFile<T>(example: string): Kind<T> {
+  const problem = `must be an object, as in ${example}`;
+  const parse = (typed: string): Value => {
+    if (jsonFault(typed) !== undefined) throw invalidJson(typed, 'The JSON', `It ${problem}.`);
+    return parseJson(typed);
+  };
+  return {
+    schema: v.custom<T>(isFields, problem),
+    jsonSchema: { type: 'object', additionalProperties: true },
+    parse,
+    piped: parse,
+    isFile: (typed) => !typed.trimStart().startsWith('{'),
+  };
 }
 
 type Criteria = NonNullable<Parameters<Mesh['registry']['query']>[0]>;

@@ -24,6 +24,7 @@ import { homes } from './operations/homes.ts';
 import { infrastructure } from './operations/infrastructure.ts';
 import { keyedAgents } from './operations/keyed-agents.ts';
 import { leases } from './operations/leases.ts';
+import { links } from './operations/links.ts';
 import { locks } from './operations/locks.ts';
 import { endMember, members } from './operations/members.ts';
 import { outbox } from './operations/outbox.ts';
@@ -57,6 +58,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     endMember,
     ...homes,
     ...channels,
+    ...links,
     ...access,
     ...forGranted(operationNamed),
     agents,
@@ -97,6 +99,7 @@ export const groups: Readonly<Record<string, string>> = {
   access: 'grant and revoke access, and rotate keys',
   homes: 'show the sites, regions and shards in which agents live',
   channels: 'show the messages that wait between homes',
+  links: 'show and manage the sites that are linked to a hub',
   tasks: 'add, inspect and manage tasks and their queues',
   validators: 'show and change the validators',
   map: 'read and write shared key-value maps',

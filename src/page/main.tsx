@@ -3,6 +3,7 @@ import { render } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Channels } from './channels.tsx';
 import { Decisions } from './decisions.tsx';
+import { Fleet } from './fleet.tsx';
 import { Homes } from './homes.tsx';
 import type { LinkState } from './link.ts';
 import { Nodes } from './nodes.tsx';
@@ -94,6 +95,7 @@ function App() {
             <div class="wide">
               <Now isLost={link === 'lost'} />
               <Nodes />
+              <Fleet />
               <Homes />
               <Channels />
               <Held />

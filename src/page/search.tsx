@@ -3,6 +3,7 @@
 import { printable } from '../base/reporting/printable.ts';
 import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { FoundPage, KeyedRow } from '../control/overview/details.ts';
+import { toneOfLink } from '../control/overview/fleet.ts';
 import type { Overview } from '../control/overview/overview.ts';
 import { kindInWords, type Tone, toneOf, toneOfRound, toneOfSchedule } from '../control/overview/words.ts';
 import { keysPerPage } from './keyed.tsx';
@@ -111,6 +112,12 @@ function everything(mesh: Overview): Found[] {
     ...mesh.members.map(({ id, name, state, zone }) => {
       return { sort: 'node', name, about: `${state}, zone ${zone}`, tone: toneOf(state), href: linkTo('node', id) };
     }),
+    ...(mesh.links ?? []).map((link) => ({
+      sort: 'link',
+      name: link.name,
+      about: [link.state, link.version, link.problem].filter(Boolean).join(', '),
+      tone: toneOfLink(link),
+    })),
     ...mesh.agents.map(({ id, state, capabilities, node }) => {
       return {
         sort: 'agent',

@@ -6,19 +6,20 @@ import {
   names,
   oneOf,
   option,
+  period,
   size,
   text,
   wholeFrom,
   words,
 } from '../../control/field.ts';
 import { given, type Input } from '../../control/operation.ts';
+import { linkGrant } from '../../control/operations/links.ts';
 import { networkKeyIn, networkKeyVariable, readNetworkKey } from '../../control/shell/network-key.ts';
 import type { Logger, MeshOptions } from '../../index.ts';
 import { anyListenAddress, listenAddress } from '../../integrations/web/mounts.ts';
 import { addresses } from '../addresses.ts';
 import { encryptionKeyFile, keyIn } from '../encryption-key.ts';
 import { isStandardInput } from '../input.ts';
-import { period } from '../times.ts';
 
 /** Log levels, written as `info` or `membership=debug,rest=warn`. `createMesh` validates them. */
 const levels: Kind<NonNullable<MeshOptions['logLevel']>> = {
@@ -34,6 +35,19 @@ export const input = {
   home: option('--home <name>', 'the region or shard whose agents this node runs and keeps', text),
   mirrorAccess: option('--mirror-access', "keep serving this home's clients while the root is down", flag),
   hybrid: option('--hybrid', 'keep this zone working while it is cut off from the rest of the mesh', flag),
+  link: option('--link <line>', "run as a site, with the line from 'quorate invite' (or in QUORATE_LINK)", text),
+  offer: option(
+    '--offer <file>',
+    "what the hub may do at this site, as JSON (default: use its home's agents)",
+    linkGrant,
+  ),
+  partner: option('--partner', "with a link: run in mode 'cluster', with locks and kinds of its own", flag),
+  acceptLinks: option(
+    '--accept-links <address...>',
+    'run as a hub, which sites dial here, e.g. 0.0.0.0:4710',
+    addresses,
+  ),
+  announceLinks: option('--announce-links <address...>', 'tell sites to dial these addresses instead', addresses),
   replicate: option(
     '--replicate <part>',
     "'all' (default), or 'zone' to keep only this zone's data, which needs --hybrid",
@@ -154,6 +168,16 @@ export const input = {
 };
 export type Options = Input<typeof input>;
 
+function modeAndLinks(options: Options): Pick<MeshOptions, 'mode' | 'link' | 'acceptLinks'> {
+  const { hybrid, link, offer, partner, acceptLinks, announceLinks } = options;
+  const isSite = (link ?? offer ?? partner) !== undefined || Boolean(process.env['QUORATE_LINK']);
+  return {
+    mode: hybrid || (isSite && !partner) ? 'hybrid' : 'cluster',
+    ...(isSite && { link: given({ invitation: link, offer }) }),
+    ...(acceptLinks && { acceptLinks: { listen: acceptLinks, ...given({ announce: announceLinks }) } }),
+  };
+}
+
 /** Converts the flags to mesh options. Does not validate them, because `createMesh` does. */
 export function meshOptions(options: Options, logger: Logger, piped: string): MeshOptions {
   const { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow } = options;
@@ -179,7 +203,7 @@ export function meshOptions(options: Options, logger: Logger, piped: string): Me
     takeOver: options.takeOver,
   });
   return {
-    mode: options.hybrid ? 'hybrid' : 'cluster',
+    ...modeAndLinks(options),
     logger,
     logLevel: options.log ?? 'warn',
     ...(options.mirrorAccess && { mirrorAccess: true }),

@@ -54,9 +54,9 @@ export function announce(
   { control, web }: { readonly control: string | undefined; readonly web: readonly MountServer[] },
   { terminal, json }: Pick<CommandContext, 'terminal' | 'json'>,
 ): void {
-  const { mesh: meshName, name, zone, addresses, version, dataDir, discoverable, coordination } = mesh.status();
+  const { mesh: meshName, name, zone, addresses, version, dataDir, discoverable, coordination, links } = mesh.status();
   const hasNetworkKey = options.networkKeyFile !== undefined || Boolean(process.env[networkKeyVariable]);
-  const join = joinLine({
+  const joining = joinLine({
     ...options,
     mesh: meshName,
     addresses,
@@ -65,6 +65,8 @@ export function announce(
     load: options.load ?? [],
     hasNetworkKey,
   });
+  const isSite = links?.site !== undefined;
+  const join = joining && isSite ? `QUORATE_LINK=… ${joining}${options.partner ? ' --partner' : ''}` : joining;
   const [http] = web.flatMap(({ address, api }) => (api ? [{ ...api, url: `${address}${api.path}` }] : []));
   if (json) {
     const facts = {
@@ -75,6 +77,7 @@ export function announce(
       version,
       pid: process.pid,
       addresses,
+      links,
       join,
       control,
       web: web.map(({ address }) => address),
@@ -95,6 +98,8 @@ export function announce(
   const archive = (coordination.zone ?? coordination).archive?.location;
   if (archive !== undefined) row('archive', printable(archive));
   for (const address of addresses) row('address', address);
+  if (isSite) row('link', `the site ${links.site}; 'quorate links' shows whether it reaches its hub`);
+  for (const address of links?.addresses ?? []) row('links at', address);
   for (const { address, page, path } of web) row(page === undefined ? 'web' : 'page', page ?? `${address}${path}`);
   if (http !== undefined) row('api', `${http.url} (its token is in ${http.tokenIn})`);
   const command = invocation();
@@ -103,7 +108,7 @@ export function announce(
     const others = 'members, agents, validators, watch, doctor';
     terminal.out(`\nTo query this node:\n\n  ${paint.cyan(`${command} status`)} (or ${others})\n`);
   }
-  if (addresses.every(isLoopback)) {
+  if (links === undefined && addresses.every(isLoopback)) {
     const listen = paint.cyan('--listen 0.0.0.0:4700');
     terminal.out(`\nOther machines reach this node only if you start it with ${listen}.\n`);
   }

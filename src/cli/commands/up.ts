@@ -43,7 +43,13 @@ Nodes on one machine find each other by themselves. Try it in three terminals:
   hint: "to choose a port, type '--listen 4700'",
   input,
   isOffline: true,
-  check({ mcp, control, untilIdle, http, httpTokenFile, httpAdmin, httpOrigins }) {
+  check({ mcp, control, untilIdle, http, httpTokenFile, httpAdmin, httpOrigins, ...links }) {
+    if (links.announceLinks !== undefined && links.acceptLinks === undefined) {
+      throw new QuorateError('INVALID_ARGUMENT', '--announce-links needs a port: add --accept-links 0.0.0.0:4710.');
+    }
+    if (links.partner && links.hybrid) {
+      throw new QuorateError('INVALID_ARGUMENT', '--partner and --hybrid are different modes: leave one out.');
+    }
     if (http === undefined && (httpTokenFile ?? httpAdmin ?? httpOrigins) !== undefined) {
       throw new QuorateError('INVALID_ARGUMENT', 'The flags of the HTTP API need its address: add --http 8080.');
     }

@@ -3,6 +3,7 @@
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { figure } from '../../base/reporting/figures.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
+import { countLinks, fleetInWords, toneOfLink } from '../../control/overview/fleet.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
 import {
@@ -204,7 +205,7 @@ function runRow(
 }
 
 function aside(
-  { events, agreement, members, storage = [], homes = [], channels = [] }: Overview,
+  { events, agreement, members, storage = [], homes = [], channels = [], links = [] }: Overview,
   width: number,
   now: number,
 ): string[] {
@@ -238,6 +239,17 @@ function aside(
           },
           width,
         ),
+    ),
+    ...few(`Links: ${fleetInWords(countLinks(links))}`, links, (link) =>
+      row(
+        {
+          tone: toneOfLink(link),
+          name: link.name,
+          about: link.problem ?? link.state,
+          end: link.lastSeenAt === undefined ? '' : ago(link.lastSeenAt, now),
+        },
+        width,
+      ),
     ),
     ...few('Channels', channels, (one) =>
       row({ tone: toneOfChannel(one), name: channelInWords(one), about: backlogOfChannel(one) }, width),

@@ -38,7 +38,7 @@ export async function diagnoseAgreement(
 }
 
 /** Checks the validators of the node's own home. A lost quorum is reported by `mesh.health()`, not here. */
-function checkZone(
+export function checkZone(
   { group, validators, present, quorum }: NonNullable<Status['zone']>,
   noun: 'zone' | 'home',
   nameOf: (id: string) => string,

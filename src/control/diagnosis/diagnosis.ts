@@ -16,8 +16,9 @@ import { isKeyExposed, isOpenToOthers, type System, systemOf } from '../../base/
 import { describeVersion, tooOld } from '../../base/version.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import type { MeshOptions } from '../../node/options.ts';
-import { diagnoseAgreement } from './agreement.ts';
+import { checkZone, diagnoseAgreement } from './agreement.ts';
 import { describeArchive } from './archive.ts';
+import { checkLinks, lacksRoot } from './links.ts';
 import { checkRefusals } from './refusals.ts';
 import { diagnoseTuning } from './tuning.ts';
 
@@ -53,11 +54,20 @@ export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortS
     ...checkRefusals(status),
     checkMailboxes(status),
     ...checkArchives(status),
-    ...(await diagnoseAgreement(mesh, status.coordination, signal, mode !== 'cluster')),
+    ...(await checkValidators(mesh, status, signal)),
+    ...(await checkLinks(mesh, signal)),
     ...diagnoseTuning(status, mesh.variables.announced(), (node) => mesh.membership.nameOf(node)),
   ];
   // Findings from continuous health monitoring take precedence over these one-off checks.
   return [...findings, ...checks.filter(({ check }) => !findings.some((known) => known.check === check))];
+}
+
+async function checkValidators(mesh: Mesh, status: Status, signal: AbortSignal): Promise<Finding[]> {
+  const { coordination, mode } = status;
+  if (lacksRoot(status) && coordination.zone !== undefined) {
+    return [checkZone(coordination.zone, 'home', (id) => mesh.membership.nameOf(id))];
+  }
+  return diagnoseAgreement(mesh, coordination, signal, mode !== 'cluster');
 }
 
 function checkArchives({ coordination, mode }: Status): Finding[] {
@@ -175,10 +185,11 @@ async function timerLatenessMs(signal: AbortSignal): Promise<number> {
   return performance.now() - dueAt;
 }
 
-function checkListening({ addresses, mode }: Status, checkups: Checkups): Finding {
+function checkListening({ addresses, mode, links }: Status, checkups: Checkups): Finding {
   if (mode === 'local') return ok('port', 'one process: listens nowhere');
   const direct = directOnes(addresses);
   if (direct.length === 0 && addresses.length > 0) return ok('port', 'listens nowhere; members relay for it');
+  if (direct.length === 0 && links?.site !== undefined) return ok('port', 'listens nowhere; a site dials its hub');
   if (direct.length === 0) {
     return fail('port', 'listens nowhere', 'No node can join through this one. Give it an address with --listen.');
   }

@@ -5,6 +5,7 @@ import { type Finding, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import { checkHomes } from '../diagnosis/homes.ts';
+import { lacksRoot } from '../diagnosis/links.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { operation } from '../operation.ts';
 import { Absence } from '../overview/absence.ts';
@@ -76,7 +77,8 @@ async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
 
 /** Reads the tasks and workflow runs. Rejects at once if there is not a quorum, instead of waiting for a timeout. */
 async function readWork(mesh: Mesh, signal: AbortSignal, absence: Absence): ReturnType<typeof readHeld> {
-  const { present, quorum } = mesh.coordination.status();
+  const status = mesh.status();
+  const { present, quorum } = (lacksRoot(status) && status.coordination.zone) || status.coordination;
   if (present.length < Math.max(1, quorum) && absence.homes.length === 0)
     throw new Error('too few validators are reachable');
   return readHeld(mesh, signal, absence);

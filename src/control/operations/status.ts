@@ -1,5 +1,6 @@
 /** One screen about a node, its mesh, and the validators. */
 import { ignoring } from '../../base/catching.ts';
+import { messageOf } from '../../base/errors.ts';
 import { figure } from '../../base/reporting/figures.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { founding } from '../diagnosis/agreement.ts';
@@ -7,6 +8,7 @@ import { describeArchive } from '../diagnosis/archive.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { timeout } from '../field.ts';
 import { operation, type Reader } from '../operation.ts';
+import { countLinks, fleetInWords, type LinkCounts } from '../overview/fleet.ts';
 import { ago, inUse, milliseconds, paint, plural, seconds, usedOf } from '../text.ts';
 import { askValidators, describeValidators } from './validators.ts';
 
@@ -18,6 +20,8 @@ interface Status extends MeshStatus {
   readonly health: ReturnType<Mesh['health']>;
   /** All but the root. Absent if there are none. */
   readonly homes?: readonly Pick<HomeStatus, 'name' | 'isOwn' | 'state'>[];
+  /** The number of links in each state, or why they could not be read. Absent without links. */
+  readonly fleet?: LinkCounts | string;
 }
 
 export const status = operation({
@@ -30,10 +34,21 @@ export const status = operation({
     const totals = mesh.infrastructure.limits(); // Refreshes the totals that `mesh.status` returns.
     // Refreshes the usage in `mesh.status`. If the validators do not answer, the rest of the screen says so.
     const usage = readStorage(mesh, { timeoutMs: 1_000, ...options, signal });
+    const counting = mesh.links.list({ timeoutMs: 1_000, ...options, signal }).then(countLinks, messageOf);
     const validators = (await askValidators(mesh, { ...options, signal }).catch(ignoring('NO_VALIDATORS'))) ?? null;
-    await Promise.all([totals, usage]);
-    const [, ...homes] = mesh.homes.list().map(({ name, isOwn, state }) => ({ name, isOwn, state }));
-    return { ...mesh.status(), validators, health: mesh.health(), ...(homes.length > 0 && { homes }) };
+    const [fleet] = await Promise.all([counting, totals, usage]);
+    const homes = mesh.homes
+      .list()
+      .filter(({ name }) => name !== '')
+      .map(({ name, isOwn, state }) => ({ name, isOwn, state }));
+    const own = mesh.status();
+    return {
+      ...own,
+      validators,
+      health: mesh.health(),
+      ...(homes.length > 0 && { homes }),
+      ...(own.links && { fleet }),
+    };
   },
   text: describe,
 });
@@ -58,6 +73,7 @@ function describe(found: Status, reader: Reader): string {
     row('lag', `timers ${milliseconds(lag.eventLoopMs)} late, ${behind}`),
     ...describeAgreement(found.coordination, mode === 'hybrid' ? 'zone' : 'home'),
     ...describeHomes(found.homes),
+    ...describeLinks(found),
     ...describeTuning(found),
   ];
   const none = `No validators yet, so there are no locks, votes and maps. ${founding}`;
@@ -100,6 +116,16 @@ function describeHomes(homes: Status['homes']): string[] {
   const own = homes.find(({ isOwn }) => isOwn);
   const up = homes.filter(({ state }) => state === 'up').length;
   return [row('homes', `${up} of ${homes.length} up${own === undefined ? '' : `; this node belongs to ${own.name}`}`)];
+}
+
+function describeLinks({ links, fleet = {} }: Status): string[] {
+  if (links === undefined) return [];
+  const addresses = links.addresses.map((address) => row('links at', address));
+  if (typeof fleet === 'string') return [row('links', paint.yellow(`unknown: ${fleet}`)), ...addresses];
+  if (links.site === undefined) return [row('links', fleetInWords(fleet)), ...addresses];
+  return [
+    row('link', `the site ${links.site} is ${fleet.online ? 'connected' : paint.yellow('not connected')} to its hub`),
+  ];
 }
 
 /** Summarizes the node's variables, breakers, limits and monitors, with details only for problems. */

@@ -3,6 +3,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { founding, inFlight } from '../diagnosis/agreement.ts';
+import { lacksRoot } from '../diagnosis/links.ts';
 import { argument, type Field, option, text, timeout, wholeFrom } from '../field.ts';
 import { findNode } from '../find-node.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
@@ -25,6 +26,8 @@ interface ValidatorsAnswer {
   readonly zone?: Zone;
   /** The name of that home, unless the node is hybrid. */
   readonly home?: string;
+  /** Set at a linked site, which has no other validators. */
+  readonly isRootless?: true;
 }
 
 /** Returns the validators and their health. Throws `NO_VALIDATORS` if there are none. */
@@ -36,6 +39,7 @@ export async function askValidators(
   const { group, zone } = coordination.status();
   const home = mesh.homes.list().find(({ isOwn, isEdge }) => isOwn && !isEdge)?.name;
   const own = zone && { zone, ...(home && { home }) };
+  if (lacksRoot(mesh.status())) return { self, set: null, health: [], ...own, isRootless: true };
   if (zone !== undefined && group === undefined) return { self, set: null, health: [], ...own };
   const set = coordination.validators.list();
   return { self, set, health: await coordination.validators.health(options), ...own };
@@ -127,7 +131,11 @@ export const validators: readonly Operation[] = [
   }),
 ];
 
-export function describeValidators({ self, set, health, zone, home }: ValidatorsAnswer, reader: Reader): string {
+export function describeValidators(
+  { self, set, health, zone, home, isRootless }: ValidatorsAnswer,
+  reader: Reader,
+): string {
+  if (isRootless && zone !== undefined) return describeZone(zone, self, reader);
   const ofMesh =
     set === null ? `${paint.dim(`None is known. ${founding}`)}\n` : describeSet(self, set, health, reader, zone);
   if (zone === undefined) return ofMesh;

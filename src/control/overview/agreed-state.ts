@@ -4,6 +4,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { lacksRoot } from '../diagnosis/links.ts';
 import { plainValue } from '../json.ts';
 import { Absence } from './absence.ts';
 import { act } from './actions.ts';
@@ -23,10 +24,12 @@ const maxHolds = 500;
 /** Tasks in these states are listed individually. */
 const shownStates = ['asking', 'failed', 'running'] as const;
 
-/** Queries the health of each validator. */
-export async function readAgreement({ coordination }: Mesh, signal: AbortSignal): Promise<Agreement> {
-  const { pending } = coordination.status();
+/** Queries the health of each validator of the root, or of a site that has no root. */
+export async function readAgreement(mesh: Mesh, signal: AbortSignal): Promise<Agreement> {
+  const status = mesh.status();
+  const { pending } = status.coordination;
   try {
+    const coordination = lacksRoot(status) ? mesh.homes.at(status.zone) : mesh.coordination;
     const { group, epoch, f, quorum } = coordination.validators.list();
     const health = await coordination.validators.health({ timeoutMs, signal });
     const validators = health.map(({ id, primary: isPrimary, health: found }) => {
@@ -48,7 +51,7 @@ export const nothingHeld: Held = { holds: [], queues: [], runs: [], rounds: [], 
 export async function readHeld(mesh: Mesh, signal: AbortSignal, absence = new Absence(mesh)): Promise<Held> {
   const acrossHomes = { timeoutMs, signal, onAbsent: absence.onAbsent };
   const [ofRoot, runs, rounds, kinds] = await Promise.all([
-    absence.or('', readRoot(mesh, signal), nothingHeld),
+    lacksRoot(mesh.status()) ? nothingHeld : absence.or('', readRoot(mesh, signal), nothingHeld),
     absence.or('', readRuns(mesh, acrossHomes), []),
     absence.or('', readRounds(mesh, acrossHomes), []),
     absence.or('', mesh.agents.kinds(acrossHomes), []),

@@ -4,6 +4,7 @@
  */
 import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { Value } from '../../base/value.ts';
+import type { LinkStatus } from '../../node/links/mesh-links.ts';
 
 /** All parts of the overview. The first reply has every part, and later replies have only the changed ones. */
 export interface Overview {
@@ -20,6 +21,8 @@ export interface Overview {
   readonly homes: readonly HomeRow[];
   /** The channels from the homes that the queried node validates, worst first. */
   readonly channels: readonly ChannelStatus[];
+  /** The sites of a hub, or the hub of a site, worst first. */
+  readonly links?: readonly LinkRow[];
   /** The homes that did not answer, and so are missing from `kinds`, `runs` and `decisions`. */
   readonly absent: readonly string[];
   readonly agents: readonly AgentRow[];
@@ -131,6 +134,8 @@ export interface HomeRow {
   readonly kinds: readonly { readonly kind: string; readonly hosts: readonly string[] }[];
   readonly findings: readonly { readonly level: string; readonly found: string; readonly advice?: string }[];
 }
+
+export type LinkRow = Pick<LinkStatus, 'name' | 'state' | 'lastSeenAt' | 'version' | 'backlog' | 'problem'>;
 
 export interface AgentRow {
   readonly id: string;

@@ -17,6 +17,7 @@ import { nothingHeld, readAgreement, readHeld } from './agreed-state.ts';
 import { CallLog } from './call-log.ts';
 import { concernOf, concernsOf, workAbsent, workUnread } from './concerns.ts';
 import { noDecisions, readDecisions } from './decisions.ts';
+import { notableLinksFirst, rowOfLink } from './fleet.ts';
 import {
   agentsOf,
   breakersOf,
@@ -36,6 +37,7 @@ const lookMs = 1_000;
 const askMs = 2_000;
 /** With more homes than this, the pause grows, so that watching costs the node no more. */
 const homesPerAsk = 10;
+const linksPerAsk = 500;
 const diagnoseMs = 5_000;
 /** The time used for concerns is rounded down to a multiple of this, so that they change rarely. */
 const stepMs = 10_000;
@@ -133,6 +135,8 @@ class OverviewPoller {
     const pauseMs = (): number => askMs * Math.max(1, (this.#value('homes')?.length ?? 0) / homesPerAsk);
     const asking = this.#ask(signal);
     this.#first = asking;
+    const linksPauseMs = (): number => askMs * Math.max(1, (this.#value('links')?.length ?? 0) / linksPerAsk);
+    void repeat('the links', () => this.#readLinks(signal), linksPauseMs);
     void repeat('this node', look, () => lookMs);
     void whenSettled(asking).then(() => repeat('the agreed state', () => this.#ask(signal), pauseMs));
     void repeat(
@@ -209,6 +213,11 @@ class OverviewPoller {
     this.#set('kinds', this.#held.kinds);
     this.#set('holds', [...this.#held.holds]);
     this.#judge();
+  }
+
+  async #readLinks(signal: AbortSignal): Promise<void> {
+    const links = await this.#mesh.links.list({ signal });
+    this.#set('links', notableLinksFirst(links.map(rowOfLink)));
   }
 
   /** Adds to each hold the time when it was first seen. The validators do not record when it began. */

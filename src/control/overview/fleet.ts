@@ -1,0 +1,46 @@
+/** The links of a hub or a site, in the words that the command line and the dashboard share. Pure. */
+import { hubName } from '../../base/links/links.ts';
+import type { LinkStatus } from '../../node/links/mesh-links.ts';
+import type { LinkRow } from './overview.ts';
+import type { Tone } from './words.ts';
+
+export const linkStates = ['online', 'offline', 'invited', 'expired', 'banned'] as const;
+
+/** The row of an online link has no time, so that it changes rarely. */
+export function rowOfLink({ name, state, lastSeenAt, version, backlog, problem }: LinkStatus): LinkRow {
+  return { name, state, lastSeenAt: state === 'online' ? undefined : lastSeenAt, version, backlog, problem };
+}
+
+/** Being off is normal for a site, so by itself that is not doubtful. */
+export function toneOfLink({ name, state, backlog, problem }: LinkRow): Tone {
+  if (problem !== undefined) return name === hubName ? 'doubtful' : 'bad';
+  if (state === 'online') return 'good';
+  return state === 'expired' || (state === 'offline' && backlog.outgoing > 0) ? 'doubtful' : 'quiet';
+}
+
+const worstFirst: readonly Tone[] = ['bad', 'doubtful', 'quiet', 'good'];
+const byNumber = new Intl.Collator('en', { numeric: true });
+
+/** Compares so that `shop-9` comes before `shop-10`. */
+export const byLinkName = (a: LinkRow, b: LinkRow): number => byNumber.compare(a.name, b.name);
+
+export function notableLinksFirst(links: readonly LinkRow[]): LinkRow[] {
+  const rankOf = (link: LinkRow): number => worstFirst.indexOf(toneOfLink(link));
+  return links.toSorted((a, b) => rankOf(a) - rankOf(b) || byLinkName(a, b));
+}
+
+export type LinkCounts = Partial<Record<LinkRow['state'], number>>;
+
+export function countLinks(links: readonly LinkRow[]): LinkCounts {
+  const counts: LinkCounts = {};
+  for (const { state } of links) counts[state] = (counts[state] ?? 0) + 1;
+  return counts;
+}
+
+/** Returns, for example, `1,990 online, 10 offline`. */
+export function fleetInWords(counts: LinkCounts): string {
+  const found = linkStates.flatMap((state) =>
+    counts[state] ? `${counts[state].toLocaleString('en-US')} ${state}` : [],
+  );
+  return found.join(', ') || 'no site is invited';
+}

@@ -1,0 +1,84 @@
+/** The commands that run a fleet, on a hub and a site that `quorate up` has started. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { directory } from '../mesh/mesh-nodes.ts';
+import { run, runUntil } from './ran.ts';
+import { runtimeFolder } from './runtime-folder.ts';
+
+async function up(...flags: readonly string[]) {
+  const interrupt = new AbortController();
+  const ready = Promise.withResolvers<string>();
+  const onPrint = (out: string): void => {
+    if (out.includes('Ctrl-C stops')) ready.resolve(out);
+  };
+  const running = runUntil(interrupt.signal, onPrint, 'up', '--data-dir', await directory(), ...flags);
+  void running.then(({ err }) => ready.reject(new Error(err)));
+  const stop = async (): Promise<void> => {
+    interrupt.abort();
+    await running;
+  };
+  onTestFinished(stop);
+  return { banner: await ready.promise, stop };
+}
+
+const quorate = (line: string, node = 'office') => run(...line.split(' '), '--node', node);
+const out = async (line: string, node?: string): Promise<string> => {
+  const ran = await quorate(line, node);
+  return ran.out + ran.err;
+};
+
+it('invite a site, show it on both sides, change its grant and replace it', async () => {
+  const runtime = runtimeFolder('quorate-links-');
+  onTestFinished(() => runtime.remove());
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const office = await up('--name', 'office', '--accept-links', '127.0.0.1:0');
+  expect(office.banner).toMatch(/links at +\/ip4\/127\.0\.0\.1\/tcp\/[1-9]/);
+  expect(await out('links')).toContain('There are no links');
+
+  // PowerShell saves a file in this form.
+  const file = join(await directory(), 'shop.json');
+  await writeFile(file, '\ufeff{\r\n  "agents": ["ledger/all"]\r\n}\r\n', 'utf16le');
+  const { out: line } = await run('invite', 'shop-7', '--grant', file, '--expires-in', '3d');
+  expect(line).toMatch(/^\S+\n$/);
+  expect(await out('links')).toMatch(/^shop-7 +invited .* ends in 3 days$/m);
+
+  const shop = await up('--link', line);
+  expect(shop.banner).not.toContain(line.trim());
+  await expect.poll(() => out('links')).toMatch(/^shop-7 +online +now +0 +0 +\d+\.\d+/m);
+  expect(await out('status')).toMatch(/links +1 online/);
+  expect(await out('doctor')).toMatch(/✓ fleet +1 online/);
+  await expect.poll(() => out('status', 'shop-7')).toContain('the site shop-7 is connected to its hub');
+  const checked = await out('doctor', 'shop-7');
+  expect(checked).toMatch(/✓ link +connected to the hub/);
+  expect(checked).not.toMatch(/^[!✗] (port|mesh|agreement|work|homes)/m);
+
+  expect(await out('links grant shop-7 --grant {"maps":["prices"]}')).toContain('in force');
+  expect(await out('links shop-7')).toContain(`${await out('links key', 'shop-7')}grant  {"maps":["prices"]}`);
+  expect(await out('links shop-8')).toContain("no link 'shop-8'");
+  expect(await out('links rotate')).toContain((await out('links key')).trim());
+
+  await shop.stop();
+  await expect.poll(() => out('links --state offline')).toMatch(/^shop-7 +offline .* ago/m);
+  expect(await out('doctor')).toMatch(/✓ fleet +1 offline/);
+  expect(await out('invite shop-7')).toContain('--replace');
+  vi.stubEnv('QUORATE_LINK', await out('invite shop-7 --replace'));
+  await up();
+  await expect.poll(() => out('links', 'shop-7')).toMatch(/^hub +online/m);
+
+  await office.stop();
+  await expect.poll(() => out('doctor', 'shop-7')).toMatch(/^! link .*connection refused/m);
+});
+
+it.each([
+  ['invite shop-7 --grant missing.json', "'missing.json' cannot be read"],
+  ['invite shop-7 --grant {"agents":[],}', 'line 1, column 14'],
+  ['invite shop-7 --expires-in 30', 'with its unit'],
+  ['up --announce-links hub.example:4710', 'add --accept-links'],
+  ['up --partner --hybrid', 'different modes'],
+  ['up --offer {}', '--link'],
+  ['up --link nonsense', '--link'],
+])('explains the mistake in: %s', async (line, hint) => {
+  expect(await run(...line.split(' '))).toMatchObject({ code: exitCodes.usage, err: expect.stringContaining(hint) });
+});
