@@ -23,6 +23,7 @@ const groups = [
   'Coordination',
   'Settings',
   'Clients and HTTP',
+  'Links',
   'Nodes',
   'Storage',
 ];

@@ -126,6 +126,7 @@ const wrapping = { minWidthToWrap: 20 };
 export function createProgram({ terminal, interrupted }: Shell, exit: (code: number) => void): Command {
   const program = new Command('quorate')
     .addHelpText('before', 'Durable agents, with no server or database to run.')
+    .usage('<command> [options] | -h, --help | -V, --version')
     .version(describeVersion({ version, commit: currentCommit(), formats }))
     .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock show`.
     .showHelpAfterError('(add --help for usage)')
@@ -150,8 +151,7 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
   program.configureHelp({
     ...wrapping,
     subcommandTerm: (command) => command.name(),
-    // Without --help, which the command 'help' stands for.
-    visibleOptions: (command) => [...command.options],
+    visibleOptions: () => [], // The usage line names both.
     // The list of commands fits a screen only without blank lines.
     formatHelp: (command, help) => Help.prototype.formatHelp.call(help, command, help).replaceAll('\n\n', '\n'),
   });

@@ -33,7 +33,7 @@ it('invite a site, show it on both sides, change its grant and replace it', asyn
   const runtime = runtimeFolder('quorate-links-');
   onTestFinished(() => runtime.remove());
   onTestFinished(() => void vi.unstubAllEnvs());
-  const office = await up('--name', 'office', '--accept-links', '127.0.0.1:0');
+  const office = await up('--name', 'office', '--validators', 'self', '--accept-links', '127.0.0.1:0');
   expect(office.banner).toMatch(/links at +\/ip4\/127\.0\.0\.1\/tcp\/[1-9]/);
   expect(await out('links')).toContain('There are no links');
 

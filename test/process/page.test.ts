@@ -1,6 +1,6 @@
 /** The page that a node serves, in a real browser. */
 import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type Dashboard, serveDashboard } from '../../src/http.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
@@ -55,6 +55,27 @@ describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {
     await page.getByText('txt.exe\\u{202e}').waitFor();
     await page.getByText(markup).click();
     await page.getByText(about.description).waitFor();
+  });
+
+  it('shows a large fleet with its troubles first, and filters it', async () => {
+    const fleet = Array.from({ length: 2_000 }, (_, index) => ({
+      name: `shop-${index}`,
+      state: index % 100 === 0 ? ('offline' as const) : ('online' as const),
+      lastSeenAt: Date.now(),
+      version: index === 1_234 ? '<img src=x>\u202e' : '0.3.0',
+      key: undefined,
+      backlog: { outgoing: index === 900 ? 12 : 0, incoming: 0 },
+      grant: {},
+      invitationExpiresAt: undefined,
+      problem: index === 1_999 ? 'A copy was refused.' : undefined,
+    }));
+    using _ = vi.spyOn(mesh.links, 'list').mockResolvedValue(fleet);
+    const links = page.getByRole('region', { name: 'Links' });
+    await links.getByText('1,980 online, 20 offline').waitFor();
+    const names = await links.locator('li b').allTextContents();
+    expect(names).toEqual([1_999, 900, 0, 100, 200, 300, 400, 500].map((index) => `shop-${index}`));
+    await links.getByLabel('Filter the links').fill('1234 online');
+    await links.getByText('<img src=x>\\u{202e}').waitFor();
   });
 
   it('finds sleeping agents by a capability and by criteria', async () => {
