@@ -31,7 +31,9 @@ export function KindSheet({ id: kind }: { readonly id: string }) {
   /** `ends` has the last key of each earlier page. */
   const [{ prefix, ends }, setRange] = useState({ prefix: '', ends: [] as readonly string[] });
   const input = { kind, prefix, after: ends.at(-1), limit: keysPerPage + 1 };
-  const { answer, problem } = useAnswer<readonly KeyedRow[]>('agents find', input);
+  // Polling would spend the uplinks of sites.
+  const version = useMesh().mesh.links?.length ? prefix : undefined;
+  const { answer, problem } = useAnswer<readonly KeyedRow[]>('agents find', input, version);
   const end = answer?.[keysPerPage] && answer[keysPerPage - 1]?.key;
   return (
     <>

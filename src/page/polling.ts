@@ -11,9 +11,9 @@ const againMs = 2_000;
 
 /**
  * Polls an operation. `answer` is undefined until the first reply arrives. With `version`, it asks again only when
- * that changes, or after a failure.
+ * that changes, or after a failure. With `delayMs`, it asks only once the input has stayed the same for that long.
  */
-export function useAnswer<Answer>(operation: string, input: object, version?: string): Polled<Answer> {
+export function useAnswer<Answer>(operation: string, input: object, version?: string, delayMs = 0): Polled<Answer> {
   const [state, setState] = useState<Polled<Answer>>({});
   const text = JSON.stringify(input);
   useEffect(() => {
@@ -32,8 +32,11 @@ export function useAnswer<Answer>(operation: string, input: object, version?: st
         await nextChange(Math.max(againMs, 10 * Math.min(againMs, performance.now() - began)));
       }
     };
-    void look();
-    return () => over.abort();
-  }, [operation, text, version]);
+    const timer = setTimeout(look, delayMs);
+    return () => {
+      clearTimeout(timer);
+      over.abort();
+    };
+  }, [operation, text, version, delayMs]);
   return state;
 }

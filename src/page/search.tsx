@@ -5,7 +5,14 @@ import { nameOfWorkflow } from '../base/reporting/run-names.ts';
 import type { FoundPage, KeyedRow } from '../control/overview/details.ts';
 import { toneOfLink } from '../control/overview/fleet.ts';
 import type { Overview } from '../control/overview/overview.ts';
-import { kindInWords, type Tone, toneOf, toneOfRound, toneOfSchedule } from '../control/overview/words.ts';
+import {
+  absenceInWords,
+  kindInWords,
+  type Tone,
+  toneOf,
+  toneOfRound,
+  toneOfSchedule,
+} from '../control/overview/words.ts';
 import { keysPerPage } from './keyed.tsx';
 import { Dot, Few, linkTo, Problem, useMesh } from './pieces.tsx';
 import { useAnswer } from './polling.ts';
@@ -17,6 +24,9 @@ interface Found {
   readonly tone: Tone;
   readonly href?: string;
 }
+
+/** A search may ask every linked site, so it waits for a pause in the typing. */
+const typingPauseMs = 500;
 
 const rowOf = ({ id, capabilities, node, custom }: FoundPage['agents'][number]): Found => {
   const state = node === undefined ? 'asleep' : 'awake';
@@ -34,10 +44,12 @@ export function Results({ of, onLeave }: { readonly of: string; readonly onLeave
     return words.every((word) => text.includes(word));
   });
   const prefix = of.trim();
+  const delayMs = mesh.links?.length ? typingPauseMs : 0;
   const { answer = [], problem } = useAnswer<readonly KeyedRow[]>(
     'agents find',
     { prefix, limit: keysPerPage },
     prefix,
+    delayMs,
   );
   // The answer may still be that to an earlier text.
   const keyed = answer
@@ -54,7 +66,8 @@ export function Results({ of, onLeave }: { readonly of: string; readonly onLeave
   // Text with an operator is criteria, as on the command line. Any other text may be a capability.
   const isTyped = /[=<>~{]/.test(prefix);
   const where = isTyped ? prefix : { capabilities: prefix };
-  const searched = useAnswer<FoundPage>('agents search', { where, limit: keysPerPage }, prefix);
+  const searched = useAnswer<FoundPage>('agents search', { where, limit: keysPerPage }, prefix, delayMs);
+  const absence = absenceInWords(searched.answer?.absent);
   const page = searched.problem === undefined ? searched.answer : undefined;
   const matching = (page?.agents ?? []).filter(
     ({ capabilities }) => isTyped || capabilities.includes(printable(prefix)),
@@ -83,6 +96,7 @@ export function Results({ of, onLeave }: { readonly of: string; readonly onLeave
       </p>
       <Problem text={problem && `Agents that sleep were not searched. ${problem}`} />
       <Problem text={problem === undefined ? searched.problem : undefined} />
+      <Problem text={absence && `Searched ${absence}.`} />
       {page?.indexing.map((kind) => (
         <Problem key={kind} text={`The metadata of “${kind}” is still being indexed, so its agents may be missing.`} />
       ))}

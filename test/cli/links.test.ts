@@ -44,7 +44,14 @@ it('invite a site, show it on both sides, change its grant and replace it', asyn
   expect(line).toMatch(/^\S+\n$/);
   expect(await out('links')).toMatch(/^shop-7 +invited .* ends in 3 days$/m);
 
-  const shop = await up('--link', line);
+  const code = join(await directory(), 'shop.mjs');
+  const till = "defineAgent({ name: 'till', home: 'byKey', actions: { sell: () => 1 } })";
+  const library = new URL('../../src/index.ts', import.meta.url);
+  await writeFile(
+    code,
+    `import { defineAgent } from '${library}';\nexport default (mesh) => void mesh.agents.host(${till});`,
+  );
+  const shop = await up('--link', line, '--load', code);
   expect(shop.banner).not.toContain(line.trim());
   await expect.poll(() => out('links')).toMatch(/^shop-7 +online +now +0 +0 +\d+\.\d+/m);
   expect(await out('status')).toMatch(/links +1 online/);
@@ -52,7 +59,8 @@ it('invite a site, show it on both sides, change its grant and replace it', asyn
   await expect.poll(() => out('status', 'shop-7')).toContain('the site shop-7 is connected to its hub');
   const checked = await out('doctor', 'shop-7');
   expect(checked).toMatch(/✓ link +connected to the hub/);
-  expect(checked).not.toMatch(/^[!✗] (port|mesh|agreement|work|homes)/m);
+  expect(checked).not.toMatch(/^[!✗] (port|mesh|agreement|work|homes|deploy)/m);
+  for (const command of ['storage', 'channels']) expect(await quorate(command, 'shop-7')).toMatchObject({ err: '' });
 
   expect(await out('links grant shop-7 --grant {"maps":["prices"]}')).toContain('in force');
   expect(await out('links shop-7')).toContain(`${await out('links key', 'shop-7')}grant  {"maps":["prices"]}`);

@@ -16,9 +16,10 @@ import { isKeyExposed, isOpenToOthers, type System, systemOf } from '../../base/
 import { describeVersion, tooOld } from '../../base/version.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import type { MeshOptions } from '../../node/options.ts';
+import { lacksRoot } from '../default-home.ts';
 import { checkZone, diagnoseAgreement } from './agreement.ts';
 import { describeArchive } from './archive.ts';
-import { checkLinks, lacksRoot } from './links.ts';
+import { checkLinks } from './links.ts';
 import { checkRefusals } from './refusals.ts';
 import { diagnoseTuning } from './tuning.ts';
 

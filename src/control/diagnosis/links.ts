@@ -9,10 +9,6 @@ import { few, plural } from '../text.ts';
 const timeoutMs = 3_000;
 const maxNamed = 5;
 
-/** Reports whether the node belongs to a linked site that has only its home's validators. */
-export const lacksRoot = ({ mode, links }: Pick<ReturnType<Mesh['status']>, 'mode' | 'links'>): boolean =>
-  mode === 'hybrid' && links?.site !== undefined;
-
 export async function checkLinks(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
   const { links } = mesh.status();
   if (links === undefined) return [];

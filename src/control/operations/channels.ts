@@ -1,14 +1,16 @@
 /** The channels that carry messages between homes. */
+
 import { type ChannelStatus, notesOn } from '../../base/reporting/channel-status.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { printable } from '../../base/reporting/printable.ts';
+import { defaultHome } from '../default-home.ts';
 import { argument, option, text, timeout } from '../field.ts';
 import { type Operation, operation } from '../operation.ts';
 import { channelInWords, homeInWords } from '../overview/words.ts';
 import { plural, table } from '../text.ts';
 
 const ofSender = {
-  home: option('--home <name>', 'the home that sends the messages (default: the root)', text),
+  home: option('--home <name>', 'the home that sends the messages (default: the root, or a linked site itself)', text),
   timeoutMs: timeout(),
 };
 
@@ -21,7 +23,8 @@ export const channels: readonly Operation[] = [
     summary: 'show how many messages wait for each other home, and which were lost',
     help: '\nA validator of the sending home also shows why they wait.',
     input: ofSender,
-    run: (mesh, { home = '', ...options }, { signal }) => mesh.homes.at(home).channels.list({ ...options, signal }),
+    run: (mesh, { home = defaultHome(mesh), ...options }, { signal }) =>
+      mesh.homes.at(home).channels.list({ ...options, signal }),
     text: describeChannels,
   }),
   operation({
@@ -29,7 +32,7 @@ export const channels: readonly Operation[] = [
     access: 'administration',
     summary: 'end the warning about lost or forgotten messages to a home',
     input: { to: argument('<to>', "the name of the receiving home, or '' for the root", text), ...ofSender },
-    async run(mesh, { to, home = '', ...options }, { signal }) {
+    async run(mesh, { to, home = defaultHome(mesh), ...options }, { signal }) {
       return { to, acknowledged: await mesh.homes.at(home).channels.acknowledge(to, { ...options, signal }) };
     },
     text: ({ to, acknowledged }) =>
@@ -41,7 +44,7 @@ export const channels: readonly Operation[] = [
     summary: 'give up a message that blocks its channel, or those whose home is not known',
     help: '\nAn unknown home covers all agents of the kind whose keys have the same first segment. Callers fail.',
     input: { receiver: argument('<receiver>', "the agent or run that 'quorate channels' names", text), ...ofSender },
-    async run(mesh, { receiver, home = '', ...options }, { signal }) {
+    async run(mesh, { receiver, home = defaultHome(mesh), ...options }, { signal }) {
       return { discarded: await mesh.homes.at(home).channels.discard(receiver, { ...options, signal }) };
     },
     text: ({ discarded }) => `Discarded ${plural(discarded, 'message')}.\n`,

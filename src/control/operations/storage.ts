@@ -1,6 +1,8 @@
 /** What the validators store, and how near they are to their quota. */
+
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
+import { defaultHome } from '../default-home.ts';
 import { timeout } from '../field.ts';
 import { operation } from '../operation.ts';
 import { ago, inUse, paint, table } from '../text.ts';
@@ -12,7 +14,7 @@ export const storage = operation({
   isReading: true,
   summary: 'show what the mesh stores, and its quota',
   input: { home: homeOption, timeoutMs: timeout() },
-  run: (mesh, { home, ...options }, { signal }) =>
+  run: (mesh, { home = defaultHome(mesh) || undefined, ...options }, { signal }) =>
     (home === undefined ? mesh.coordination : mesh.homes.at(home)).storage({ ...options, signal }),
   text(usage, { nameOf }) {
     const { level, largest, nodes, forgotten, forgottenAt, refusedAt } = usage;

@@ -1,6 +1,8 @@
 /** Operations on all that one user has caused. */
+
 import * as v from 'valibot';
 import type { SubjectItem } from '../../base/access/subjects.ts';
+import { subjectOfLink } from '../../base/links/links.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { argument, flag, option, text, wholeFrom } from '../field.ts';
@@ -51,7 +53,8 @@ export const users: readonly Operation[] = [
     summary: 'lift the ban of a user',
     input: { subject },
     run: ({ access }, { subject: user }) => access.unban(user),
-    text: () => 'The ban is lifted. The user needs a new token.\n',
+    text: (_answer, _reader, { subject: user }) =>
+      `The ban is lifted. ${user.startsWith(subjectOfLink('')) ? 'The site connects at its next attempt' : 'The user needs a new token'}.\n`,
   }),
   operation({
     name: 'access banned',

@@ -2,8 +2,8 @@
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Mesh } from '../../node/mesh.ts';
+import { lacksRoot } from '../default-home.ts';
 import { founding, inFlight } from '../diagnosis/agreement.ts';
-import { lacksRoot } from '../diagnosis/links.ts';
 import { argument, type Field, option, text, timeout, wholeFrom } from '../field.ts';
 import { findNode } from '../find-node.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';

@@ -4,7 +4,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { lacksRoot } from '../diagnosis/links.ts';
+import { lacksRoot } from '../default-home.ts';
 import { plainValue } from '../json.ts';
 import { Absence } from './absence.ts';
 import { act } from './actions.ts';

@@ -2,7 +2,7 @@
 import { latest } from '../../base/forwarding.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { lacksRoot } from '../diagnosis/links.ts';
+import { defaultHome } from '../default-home.ts';
 import { preview, toJson } from '../json.ts';
 import { plural } from '../text.ts';
 import { Absence } from './absence.ts';
@@ -31,8 +31,7 @@ export async function readDecisions(mesh: Mesh, signal: AbortSignal, absence = n
   const read = async (home: string): Promise<Latest[]> =>
     (await mesh.homes.at(home)[latest]?.({ timeoutMs, signal, consistency: 'local' })) ?? [];
   const own = mesh.homes.list().filter(({ isOwn }) => isOwn);
-  const homes = new Set(['', ...[...own, ...absence.homes].map(({ name }) => name)]);
-  if (lacksRoot(mesh.status())) homes.delete('');
+  const homes = new Set([defaultHome(mesh), ...[...own, ...absence.homes].map(({ name }) => name)]);
   const groups = (await Promise.all([...homes].map((home) => absence.or(home, read(home), [])))).flat();
   const rows = groups.flatMap(({ votes, auctions }) => [...votes.map(voteRow), ...auctions.map(auctionRow)]);
   rows.sort((a, b) => Number(b.isOpen) - Number(a.isOpen) || (a.endsAt - b.endsAt) * (a.isOpen ? 1 : -1));

@@ -20,6 +20,7 @@ export interface FoundPage {
   }[];
   readonly next?: string | undefined;
   readonly indexing: readonly string[];
+  readonly absent?: readonly string[] | undefined;
 }
 
 export interface RunPage extends Pick<RunRow, 'workflow' | 'state' | 'node' | 'startedAt' | 'endedAt'> {

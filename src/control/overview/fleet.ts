@@ -26,7 +26,8 @@ export const byLinkName = (a: LinkRow, b: LinkRow): number => byNumber.compare(a
 
 export function notableLinksFirst(links: readonly LinkRow[]): LinkRow[] {
   const rankOf = (link: LinkRow): number => worstFirst.indexOf(toneOfLink(link));
-  return links.toSorted((a, b) => rankOf(a) - rankOf(b) || byLinkName(a, b));
+  const stateOf = (link: LinkRow): number => linkStates.indexOf(link.state);
+  return links.toSorted((a, b) => rankOf(a) - rankOf(b) || stateOf(a) - stateOf(b) || byLinkName(a, b));
 }
 
 export type LinkCounts = Partial<Record<LinkRow['state'], number>>;

@@ -87,7 +87,7 @@ export function agentsOf({ registry, agents }: Mesh): AgentRow[] {
 }
 
 export function homesOf({ homes }: Mesh): Overview['homes'] {
-  const all = homes.list();
+  const all = homes.list().filter(({ isAcrossLink }) => !isAcrossLink);
   return all.length > 1 ? all : [];
 }
 

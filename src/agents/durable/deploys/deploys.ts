@@ -189,7 +189,10 @@ export class Deploys implements DeployControl {
   }
 
   async #replayParked(): Promise<Answer> {
-    const { root, own } = this.#parts.homes;
+    const { root, own, hasRoot } = this.#parts.homes;
+    if (own !== undefined && !hasRoot) {
+      return { runs: 0, isWhole: true, problems: [], own: [own.name, await this.#replayParkedIn(own)] };
+    }
     if (own === undefined || this.#parts.homes.all().length === 1) return this.#replayParkedIn(root);
     // A home that is cut off still answers for its own calls.
     const inHome = (home: Home): Promise<Parked> =>
