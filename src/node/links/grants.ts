@@ -7,10 +7,13 @@ import { parseReply } from '../../protocols/store/store.ts';
 import { maxGrantBytes } from '../../work/links/rows.ts';
 import type { LinkGrant } from './mesh-links.ts';
 
-export const givenGrant = v.strictObject({
-  ...grantEntries,
-  subject: v.optional(v.never("must be left out, because the subject of a link is 'link:NAME'")),
-}) as v.GenericSchema<unknown, LinkGrant>;
+export const givenGrant = v.pipe(
+  v.custom<object>((given) => !Array.isArray(given), 'must be an object, such as { agents: [...] }'),
+  v.strictObject({
+    ...grantEntries,
+    subject: v.optional(v.never("must be left out, because the subject of a link is 'link:NAME'")),
+  }) as v.GenericSchema<object>,
+) as v.GenericSchema<unknown, LinkGrant>;
 
 const text = v.optional(v.string());
 const texts = v.optional(v.array(v.string()));

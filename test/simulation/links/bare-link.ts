@@ -31,7 +31,10 @@ export async function until(sim: SimulatedMesh, holds: () => unknown): Promise<v
     if (sim.now - began > 300_000) throw new Error(`This has not come true: ${holds}`);
 }
 
-export const untilUp = (sim: SimulatedMesh, site: Mesh): Promise<void> => until(sim, () => seam(site).isUp('hub'));
+export const untilUp = (sim: SimulatedMesh, site: Mesh): Promise<void> =>
+  until(sim, () => seam(site).isUp('hub')).catch(async (cause: unknown) => {
+    throw new Error(`The site has no link: ${(await site.links.list())[0]?.problem}`, { cause });
+  });
 
 export const findingOf = (mesh: Mesh, name = 'link') => mesh.health().findings.find(({ check }) => check === name);
 

@@ -4,7 +4,7 @@ import { QuorateError } from '../../../base/errors.ts';
 import { TokenBucket } from '../../../base/runtime/token-bucket.ts';
 import { Deadline } from '../../../base/runtime/waiting.ts';
 import { parseReply, unwrap } from '../../../protocols/store/store.ts';
-import { type Refusal, refusalOf } from '../../../work/links/admission.ts';
+import { type Claim, type Refusal, refusalOf } from '../../../work/links/admission.ts';
 import { admitAnswer, type CommandOf } from '../../../work/links/commands.ts';
 import { lastMark } from '../../../work/links/ratchet.ts';
 import { encodeGrant } from '../grants.ts';
@@ -53,14 +53,16 @@ export class HubHandshake {
     if (!isSignedBy(key, siteStatement(binding, name), hello.proof)) return 'unknown';
     const claim = { key, ratchet, digest: secret && digestOf('invitation', secret) };
     const site = this.#directory.sites.get(name);
-    const stored = { hub: this.#directory.hub, site, isBanned: site?.isBanned === true };
-    const refusal = refusalOf(claim, stored, clock.wallNow());
+    const refusal = this.#refusalOf(name, claim);
     const notedAt = site?.device?.copies?.seenAt ?? Number.NEGATIVE_INFINITY;
     if (refusal === 'copy' && Math.abs(clock.wallNow() - notedAt) >= noteCopyMs) await this.#noteCopy(hello);
     if (refusal !== undefined) return refusal;
 
     this.#pace(name);
     if (key === site?.device?.key && (await this.#isDisowned(hello))) {
+      // The site also lacks the mark if another of its devices has connected meanwhile.
+      await this.#directory.refresh();
+      if (this.#refusalOf(name, claim) !== undefined) return 'overtaken';
       await this.#noteCopy(hello, lastMark(ratchet));
       return 'copy';
     }
@@ -78,6 +80,12 @@ export class HubHandshake {
     this.#pace(name);
     unwrap(await this.#parts.homes.root.store.client.repeat({ kind: 'links.kinds', name, connection, kinds }));
     await this.#directory.refresh();
+  }
+
+  #refusalOf(name: string, claim: Claim): Refusal | undefined {
+    const { hub, sites } = this.#directory;
+    const site = sites.get(name);
+    return refusalOf(claim, { hub, site, isBanned: site?.isBanned === true }, this.#parts.clock.wallNow());
   }
 
   #pace(name: string): void {

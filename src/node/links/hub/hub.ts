@@ -112,7 +112,7 @@ export class HubSide implements Side {
     return offer && { ...decodeGrant(offer), subject: subjectOfLink(hubName) };
   }
 
-  /** A site that is off is no finding. */
+  /** It is normal for a site to be off. */
   findings(): readonly Finding[] {
     const findings: Finding[] = [];
     const now = this.#parts.clock.wallNow();
@@ -129,7 +129,13 @@ export class HubSide implements Side {
       );
     }
     if (this.#listeners.nodes().length === 0 && this.#directory.sites.keys().some((name) => this.has(name)))
-      findings.push(warn('links', 'no node accepts links, so no site can connect', 'Start a node with acceptLinks.'));
+      findings.push(
+        warn(
+          'links',
+          'no node within reach accepts links, so no site can be reached',
+          'Start a node with acceptLinks.',
+        ),
+      );
     return findings;
   }
 

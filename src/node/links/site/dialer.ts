@@ -8,7 +8,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Invitation } from '../../../base/links/invitation.ts';
 import { hubName } from '../../../base/links/links.ts';
 import { Backoff } from '../../../base/runtime/backoff.ts';
-import { delay, type Rng } from '../../../base/runtime/clock.ts';
+import { delay, pause, type Rng } from '../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { LinkSession } from '../../../p2p/link/session.ts';
 import type { LinkTransport } from '../../../p2p/link/transport.ts';
@@ -92,13 +92,12 @@ export class Dialer {
   }
 
   async #run(transport: LinkTransport): Promise<void> {
-    const { clock, rng, entries, stored } = this.#parts;
+    const { clock, rng, stored } = this.#parts;
     const backoff = dialBackoff(rng);
     let pauseMs = 0;
     while (!this.#hasStopped) {
       this.#step = new AbortController();
-      const turn = entries.nodes().filter((node) => node < entries.self).length;
-      await delay(clock, pauseMs + turn * turnMs, this.#step.signal);
+      await delay(clock, pauseMs, this.#step.signal);
       if (this.#hasStopped) return;
       if (stored.isBanned || this.holder !== undefined) {
         this.problem = stored.isBanned ? bannedHub() : connecting();
@@ -115,12 +114,15 @@ export class Dialer {
   }
 
   async #connect(transport: LinkTransport): Promise<void> {
-    const { invitation, stored } = this.#parts;
+    const { invitation, stored, entries, clock } = this.#parts;
     const { signal } = this.#step;
-    const row = await stored.read({ signal });
+    // The devices of a site that starts all wait for its validators, so their turns count from here.
+    await stored.read({ signal });
+    await pause(clock, turnMs * entries.nodes().filter((node) => node < entries.self).length, signal);
+    if (this.holder !== undefined) return;
     if (stored.isBanned) throw bannedHub();
     let first: LinkProblem | undefined;
-    for (const credential of credentialsOf(invitation, row)) {
+    for (const credential of credentialsOf(invitation, stored.row)) {
       const ready = Promise.withResolvers<void>();
       const handle: HandshakeParts['handle'] = (...request) =>
         this.session === undefined ? this.#serveLater(ready.promise, ...request) : this.#serve(...request);
