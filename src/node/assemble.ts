@@ -336,7 +336,7 @@ export async function assemble<Custom>(
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop(), shardWork.stop()]);
   });
-  const channels = connectHomes(of('coordination'), homes, coordination.groups, membership);
+  const channels = connectHomes(of('coordination'), { homes, groups: coordination.groups, membership, links, hosts });
   const scheduleDrivers = fireSchedules(of('coordination'), homes, messaging, entries);
   const homeDirectory = watchHomes(of('coordination'), {
     homes,

@@ -131,6 +131,10 @@ function rulesFor(
     });
 }
 
+/** Returns whether a grant has `call` for an agent, whatever methods it lists. */
+export const namesAgent = ({ agents }: AccessGrant, agent: string): boolean =>
+  rulesFor(agents, 'call', agent).length > 0;
+
 /** What the definition of a kind says about its methods. */
 export type KindMethods = Readonly<Record<'clients' | 'serverOnly' | 'sharedCalls', readonly string[]>>;
 

@@ -1,5 +1,7 @@
 /** The state of a channel, and the words in which health, the command line and the dashboard tell it. */
 import { homesInWords } from '../absent-homes.ts';
+import { hubName } from '../links/links.ts';
+import { type RefusalReason, refusals } from '../links/refusals.ts';
 import { duration } from './duration.ts';
 
 /** The messages that the agents and workflows of one home send to another. The name of the root is `''`. */
@@ -15,6 +17,13 @@ export interface ChannelStatus {
   readonly ageMs: number;
   /** Why they wait. Only a validator of `from` knows that, once it has tried to send them. */
   readonly why: string | undefined;
+  /** The link across which `to` lies. Only a validator of `from` states it. */
+  readonly link?: { readonly name: string; readonly isUp: boolean };
+  /**
+   * The one-way messages that the other side of a link has refused, with the receiver and the reason of one. They stay on
+   * disk, and are tried again with each connection and each change of a grant.
+   */
+  readonly refused?: { readonly count: number; readonly receiver: string; readonly reason: RefusalReason };
   /** They stay until an operator acknowledges them. */
   readonly losses: readonly ChannelLoss[];
 }
@@ -36,13 +45,24 @@ export interface ChannelLoss {
   readonly receiver?: string | undefined;
 }
 
+/** Returns true for a channel to a linked site that is off, which is normal. */
+const isToAbsentSite = ({ link }: ChannelStatus): boolean => link?.isUp === false && link.name !== hubName;
+
 /** Returns false for a young backlog, which may only be a burst, or a restart of its receiver. */
-export const isLate = ({ ageMs }: ChannelStatus): boolean => ageMs >= 30_000;
+export const isLate = (status: ChannelStatus): boolean => status.ageMs >= 30_000 && !isToAbsentSite(status);
 
 const messages = (count: number): string => (count === 1 ? '1 message' : `${count} messages`);
 
-const targetOf = ({ to }: ChannelStatus): string =>
-  to === undefined ? 'agents whose home is not known' : homesInWords([to]);
+function targetOf({ to, link }: ChannelStatus): string {
+  if (link !== undefined) return link.name === hubName ? 'the hub' : `the site '${link.name}'`;
+  return to === undefined ? 'agents whose home is not known' : homesInWords([to]);
+}
+
+export const refusedInWords = (status: ChannelStatus): string =>
+  `${targetOf(status)} has refused ${messages(status.refused?.count ?? 0)}`;
+
+export const detailsOfRefused = ({ receiver, reason }: NonNullable<ChannelStatus['refused']>): string =>
+  `One is for '${receiver}'. ${refusals[reason].text}`;
 
 export const backlogInWords = (status: ChannelStatus): string =>
   `a backlog of ${messages(status.backlog)} to ${targetOf(status)} is ${duration(status.ageMs)} old`;
@@ -62,10 +82,11 @@ export function detailsOfLoss({ since, until, receiver }: ChannelLoss): string {
 
 /** Returns sentences on why a channel waits, and on what it has lost. */
 export function notesOn(status: ChannelStatus): string[] {
-  const { receiver, why, losses } = status;
+  const { receiver, why, refused, losses } = status;
   return [
     ...(receiver === undefined ? [] : [`The oldest message is for '${receiver}'.`]),
     ...(why === undefined ? [] : [why]),
+    ...(refused === undefined ? [] : [`Set aside: ${refusedInWords(status)}. ${detailsOfRefused(refused)}`]),
     ...losses.map((loss) => `Not acknowledged: ${lossInWords(status, loss)}. ${detailsOfLoss(loss)}`),
   ];
 }

@@ -3,8 +3,10 @@ import {
   backlogInWords,
   type ChannelStatus,
   detailsOfLoss,
+  detailsOfRefused,
   isLate,
   lossInWords,
+  refusedInWords,
 } from '../../base/reporting/channel-status.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import { printable } from '../../base/reporting/printable.ts';
@@ -19,6 +21,7 @@ function commandFor({ from }: ChannelStatus, verb: string, name = ''): string {
 
 export const channelFindings = (statuses: readonly ChannelStatus[]): Finding[] => [
   ...ofBacklogs(statuses),
+  ...ofRefused(statuses),
   ...ofLosses(statuses),
 ];
 
@@ -32,6 +35,15 @@ function ofBacklogs(statuses: readonly ChannelStatus[]): Finding[] {
   const wayOut =
     receiver === undefined ? '' : ` If the oldest can never arrive: ${commandFor(oldest, 'discard', receiver)}`;
   return [warn('channels', found, printable(`The messages are on disk, and go on by themselves. ${why}${wayOut}`))];
+}
+
+function ofRefused(statuses: readonly ChannelStatus[]): Finding[] {
+  const all = statuses.filter(({ refused }) => refused !== undefined);
+  const [status] = all;
+  if (status?.refused === undefined) return [];
+  const wayOut = commandFor(status, 'discard', status.refused.receiver);
+  const advice = `${detailsOfRefused(status.refused)} They are on disk, and then go on by themselves. To give them up: ${wayOut}`;
+  return [warn('channels', refusedInWords(status) + andMore(all.length), printable(advice))];
 }
 
 function ofLosses(statuses: readonly ChannelStatus[]): Finding[] {

@@ -28,14 +28,17 @@ export const channelsOf = (home: Home, drivers: ReadonlyMap<string, Reasons>): H
     const { store, name: from } = home;
     const countOf = async (command: Sent): Promise<number> =>
       Number(accepted(await store.client.submit(command, options)));
+    const discardAll = async (to?: string): Promise<number> => {
+      const count = await countOf({ kind: 'channels.discard', unit: unitOfReceiver(receiver), from, to });
+      return count < batchSize ? count : count + (await discardAll(to));
+    };
     const { states } = await survey(store, options);
     let total = 0;
+    for (const { channel } of states.filter(({ refused }) => refused)) total += await discardAll(channel[0]);
+    if (total > 0) return total;
     for (const { channel, version } of states.filter((state) => state.receiver === receiver))
       total += await countOf({ kind: 'channels.skip', channel, version, from, receiver });
     // The messages behind one that has blocked its channel must stay.
-    if (total > 0) return total;
-    for (let count = batchSize; count === batchSize; total += count)
-      count = await countOf({ kind: 'channels.discard', unit: unitOfReceiver(receiver), from });
-    return total;
+    return total > 0 ? total : discardAll();
   },
 });

@@ -1,25 +1,37 @@
 /** Starts the parts with which validators carry news from one group to another. */
+
 import { MeshCarrier } from '../../agents/shared/homes/carrier.ts';
+import { originOf } from '../../agents/shared/homes/enrolment.ts';
 import type { KnownHomes } from '../../agents/shared/homes/known-homes.ts';
+import type { KindHosts } from '../../agents/shared/hosts/kind-hosts.ts';
+import type { Links } from '../../base/links/links.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
+import type { Carrier, SendingGroup } from '../../work/channels/carrier.ts';
 import { ChannelDriver } from '../../work/channels/driver.ts';
 import { type Groups, type Home, servedBy } from '../../work/homes/homes.ts';
 import { ZoneTicks } from '../../work/schedules/zone-ticks.ts';
 import { BarrierWatch } from '../../work/workflows/proxies/barrier-watch.ts';
 import { InviteeDriver } from '../../work/workflows/proxies/invitee-driver.ts';
 import { AbsentWorkers } from '../../work/workflows/worker/absent-workers.ts';
+import { loadMail } from '../links/load-side.ts';
 import type { Assembly } from '../parts.ts';
 
 interface Part {
   stop(): void;
 }
 
+interface Connected {
+  readonly homes: KnownHomes;
+  readonly groups: Groups;
+  readonly membership: Membership;
+  readonly links: Links;
+  readonly hosts: KindHosts | undefined;
+}
+
 /** Returns the drivers of the channels of the groups that this node validates at the time, by the name of the home. */
 export function connectHomes<Custom>(
-  { lifecycle }: Assembly<Custom>,
-  homes: KnownHomes,
-  groups: Groups,
-  membership: Membership,
+  { lifecycle, clock, options }: Assembly<Custom>,
+  { homes, groups, membership, links, hosts }: Connected,
 ): ReadonlyMap<string, ChannelDriver> {
   const hasHomes = (): boolean => groups.announced().length > 0;
   const whileValidator = (home: Home, start: () => Part | undefined): void => {
@@ -40,21 +52,27 @@ export function connectHomes<Custom>(
     update();
   };
   const drivers = new Map<string, ChannelDriver>();
+  let carrierOf = (from: SendingGroup): Carrier => new MeshCarrier(homes, from);
   const driveChannels = (home: Home): Part => {
-    const driver = new ChannelDriver(home, new MeshCarrier(homes, home));
-    drivers.set(home.name, driver);
+    const from = { name: home.name, origin: () => originOf(home) };
+    drivers.get(home.name)?.stop();
+    drivers.set(home.name, new ChannelDriver(home, carrierOf(from)));
     return {
       stop() {
-        driver.stop();
+        drivers.get(home.name)?.stop();
         drivers.delete(home.name);
       },
     };
   };
+  links.whenUsed(async () => {
+    carrierOf = (await loadMail?.())?.connectMail({ links, homes, hosts, clock }) ?? carrierOf;
+    for (const name of drivers.keys()) driveChannels(homes.at(name));
+  });
   // A mesh without homes pays only for its barriers, and for the channels, which also keep its delayed messages.
   whileValidator(homes.root, () => (hasHomes() ? new ZoneTicks(groups) : undefined));
   for (const home of servedBy(homes)) {
     whileValidator(home, () => (hasHomes() ? new InviteeDriver(homes, home) : undefined));
-    whileValidator(home, () => (hasHomes() ? new AbsentWorkers(home.store, membership) : undefined));
+    whileValidator(home, () => (options.mode === 'local' ? undefined : new AbsentWorkers(home.store, membership)));
     whileValidator(home, () => new BarrierWatch(homes, home));
     whileValidator(home, () => driveChannels(home));
   }

@@ -11,11 +11,30 @@ export interface Carrier {
    * cannot take messages. `origin` is that of the group which has answered before.
    */
   reach(home: string, origin: string | undefined, signal: AbortSignal): Promise<Receiver | undefined>;
+  /** Returns the link across which a home lies, if any. */
+  linkTo?(home: string): LinkState | undefined;
+  /** Calls the listener with the peer of each link whose state has changed, until unsubscribed. */
+  onLinkChange?(listener: (peer: string) => void): () => void;
+}
+
+/** A peer cannot be restored or replaced without a new connection. So its channels need no probes in between. */
+export interface LinkState {
+  readonly peer: string;
+  readonly isUp: boolean;
+  /** Rises with each connection, and each change of a grant. */
+  readonly changes: number;
+}
+
+export interface SendingGroup {
+  readonly name: string;
+  origin(): string | undefined;
 }
 
 export interface Receiver {
   /** Stays the same when the group is restored, and differs if another group has taken over the home's name. */
   readonly origin: string;
+  /** Set if the receiver takes less than the usual `batchBytes`. */
+  readonly batchBytes?: number;
   /** Resolves with undefined if the group has never heard of the channel. */
   cursor(lane: Lane): Promise<Mark | undefined>;
   /**

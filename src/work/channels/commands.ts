@@ -1,5 +1,6 @@
 /** The commands, queries and answers of channels. docs/protocol/channels.md describes them. */
 import * as v from 'valibot';
+import { refusalReasons } from '../../base/links/refusals.ts';
 import type { Value } from '../../base/value.ts';
 import { name, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';
@@ -20,7 +21,9 @@ export const pageSize = 64;
 /** Has an event with the `ChannelKey` of a channel that has work again, and with each unit that begins to be held back. */
 export const channelsTopic = 'channels';
 
-export const { accepted, refused } = defineRefusals({});
+export const { accepted, refused, tooMany } = defineRefusals({
+  limits: { 'channels-per-link': 'channels of one link' },
+});
 
 const home = v.union([v.literal(rootName), name]);
 /** Two groups have two channels each way, so that no result waits behind the calls that a full receiver refuses. */
@@ -34,12 +37,16 @@ export type ChannelKey = [to: string, lane: Lane];
 const source = v.strictTuple([home, lane, name]);
 export type Source = readonly [from: string, lane: Lane, origin: string];
 
+const refusal = v.picklist(refusalReasons);
+
 /** A place in a channel, just behind the row with this number. The digest covers all rows up to there. */
 export const mark = v.strictObject({
   epoch: whole(),
   number: whole(),
   date: whole(),
   digest: v.pipe(v.string(), v.maxLength(32)),
+  /** In a cursor: the rows of the last batch that the receiver has refused (`refused.ts`). */
+  refused: v.optional(v.pipe(v.array(v.strictTuple([whole(), refusal])), v.maxLength(batchSize))),
 });
 export type Mark = v.InferOutput<typeof mark>;
 
@@ -49,8 +56,24 @@ const envelope = v.strictObject({
   receiver: v.pipe(v.string(), v.nonEmpty()),
   subject: v.optional(name),
   message: v.custom<Value>((input) => input !== undefined),
+  /** The number of its row, by which a receiver can refuse it. */
+  number: v.optional(whole()),
 });
 export type Envelope = v.InferOutput<typeof envelope>;
+
+/** What the receiving mesh knows of the peer from which a batch has come. */
+const fromLink = v.strictObject({
+  peer: name,
+  /** Differs once an operator has admitted another device. */
+  device: name,
+  /** The home to which calls for the peer go. */
+  main: home,
+  /** The indexes of the envelopes whose home must first be settled. */
+  unsettled: v.array(whole()),
+  storedBytes: v.optional(whole(1)),
+  openWork: v.optional(whole(1)),
+});
+export type FromLink = v.InferOutput<typeof fromLink>;
 
 /** The rows that lead from one mark to another. A row whose message was erased or given up has no envelope. */
 export const batch = v.strictObject({
@@ -59,6 +82,7 @@ export const batch = v.strictObject({
   envelopes: v.pipe(v.array(envelope), v.maxLength(batchSize)),
   /** The receiver lacks results that were sent up to this date, and has now got all that are left. */
   gapUntil: v.optional(whole()),
+  link: v.optional(fromLink),
 });
 export type Batch = v.InferOutput<typeof batch>;
 
@@ -80,8 +104,8 @@ export const commands = v.variant('kind', [
   }),
   /** Passes on messages that are held back, to this group itself if `to` is `from`. Answers whether more are left. */
   v.strictObject({ kind: v.literal('channels.route'), unit: name, from: home, to: home }),
-  /** Gives up messages that are held back. Answers with their number. */
-  v.strictObject({ kind: v.literal('channels.discard'), unit: name, from: home }),
+  /** Gives up messages that are held back, or with `to`, those that this home has refused. Answers with their number. */
+  v.strictObject({ kind: v.literal('channels.discard'), unit: name, from: home, to: v.optional(home) }),
   /** Gives back the overdue calls to a unit whose kind the mesh does not know (`unknown-kinds.ts`). */
   v.strictObject({ kind: v.literal('channels.return'), unit: name, from: home }),
   /** Takes a batch that begins at the cursor, and answers with the cursor. */
@@ -92,6 +116,10 @@ export const commands = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.skip'), ...asRead, from: home, receiver: name }),
   /** Gives up a part of a channel whose receiver is gone for good, and in the end the channel. */
   v.strictObject({ kind: v.literal('channels.abandon'), ...asRead, from: home }),
+  /** Gives up a part of what a replaced receiver has taken, and in the end turns the channel to its successor. */
+  v.strictObject({ kind: v.literal('channels.replace'), ...asRead, from: home, origin: name }),
+  /** Appends a batch of the refused messages again, and has the cursor checked. Answers whether it has found any. */
+  v.strictObject({ kind: v.literal('channels.retry'), channel: channelKey }),
   /** Deletes the losses of the channels to a home. Answers whether there were any. */
   v.strictObject({ kind: v.literal('channels.dismiss'), to: home }),
 ]);
@@ -103,7 +131,13 @@ const lossKind = v.picklist(['gap', 'forgotten', 'undelivered']);
 export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.get'), channel: channelKey }),
   v.strictObject({ kind: v.literal('channels.list'), after: v.optional(channelKey) }),
-  v.strictObject({ kind: v.literal('channels.read'), ...asRead, after: whole(), until: whole() }),
+  v.strictObject({
+    kind: v.literal('channels.read'),
+    ...asRead,
+    after: whole(),
+    until: whole(),
+    maxBytes: v.optional(whole(1, batchBytes)),
+  }),
   v.strictObject({ kind: v.literal('channels.cursor'), source }),
   v.strictObject({ kind: v.literal('channels.held') }),
   /** A page of the messages that are delayed beyond this date. */
@@ -124,6 +158,8 @@ export const channelState = v.object({
   /** The date of the first row that waits, and the receiver of its message. */
   since: v.optional(whole()),
   receiver: v.optional(v.string()),
+  /** The messages that are set aside, with the unit and the reason of one. */
+  refused: v.optional(v.object({ count: whole(), receiver: v.string(), reason: refusal })),
 });
 export type ChannelState = v.InferOutput<typeof channelState>;
 
@@ -152,9 +188,9 @@ export const loss = v.object({
 export type Loss = v.InferOutput<typeof loss>;
 
 /**
- * Why a message comes back to the journal: a home was `forgotten` or `restored` with a gap, an operator gave it up, or
- * the kind of its agent is `unknown`.
+ * Why a message comes back to the journal: a home was `forgotten`, `replaced`, or `restored` with a gap, an operator gave
+ * it up, the kind of its agent is `unknown`, or the receiver has refused it.
  */
-export const bounceReasons = ['forgotten', 'restored', 'discarded', 'unknown'] as const;
+export const bounceReasons = ['forgotten', 'replaced', 'restored', 'discarded', 'unknown', ...refusalReasons] as const;
 export const bounceSchema = v.strictObject({ reason: v.picklist(bounceReasons), from: home, to: v.optional(home) });
 export type Bounce = v.InferOutput<typeof bounceSchema>;

@@ -3,7 +3,8 @@
  * is present acts at once. Each further one steps in after a longer time without progress, because the first may be
  * unable to reach a receiver. Two that act together do no harm.
  *
- * The driver looks at its own copy of the state, so a group without channels sends nothing for it.
+ * The driver looks at its own copy of the state, so a group without channels sends nothing for it. A channel across
+ * a link *rests* while it is idle or the link is down, and then costs nothing until an event concerns it.
  */
 import * as v from 'valibot';
 import { reportUnless } from '../../base/catching.ts';
@@ -15,21 +16,22 @@ import { Semaphore } from '../../base/runtime/semaphore.ts';
 import type { Value } from '../../base/value.ts';
 import { type Following, isExpected, parseReply } from '../../protocols/store/store.ts';
 import type { Home } from '../homes/homes.ts';
-import type { Carrier } from './carrier.ts';
-import { type ChannelKey, type ChannelState, channelKey, channelsTopic } from './commands.ts';
+import type { Carrier, LinkState } from './carrier.ts';
+import { type ChannelKey, channelKey, channelsTopic, pageSize } from './commands.ts';
 import { Forwarder, type ForwarderParts } from './forwarder.ts';
 import { Router } from './router.ts';
-import { type Reasons, statusesOf, survey } from './survey.ts';
+import { type Reasons, type Survey, statusesOf, survey } from './survey.ts';
 
-/** The intervals of the looks, while the group has channels and while it has none. Milliseconds. */
+/** The intervals of the looks, while a channel needs attention and while none does. Milliseconds. */
 const lookMs = 2_000;
-const unusedLookMs = 20_000;
+const restingLookMs = 20_000;
 /** How long a validator leaves a backlog to each one before it. Milliseconds. */
 const standbyMs = 10_000;
-/** How often an idle channel asks whether its receiver was restored. A hub with many asks less often. Milliseconds. */
+/** How often an idle channel asks whether its receiver was restored. A group with many asks less often. Milliseconds. */
 const probeMs = 15_000;
 const probeMsPerChannel = 200;
 const largeAtOnce = 4;
+const largeOfLinksAtOnce = 16;
 
 const eventSchema = v.union([v.string(), channelKey]);
 
@@ -46,13 +48,14 @@ class Stall {
 }
 
 interface Watched {
+  readonly channel: ChannelKey;
   readonly forwarder: Forwarder;
   readonly stall: Stall;
+  /** The version of the channel at the last survey, if that found a backlog. */
+  waiting?: number | undefined;
 }
 
 export class ChannelDriver implements Reasons {
-  /** The channels as the last look has found them. */
-  statuses: readonly ChannelStatus[] = [];
   readonly #home: Home;
   readonly #parts: ForwarderParts;
   readonly #stopping = new AbortController();
@@ -60,20 +63,36 @@ export class ChannelDriver implements Reasons {
   readonly #heldStall = new Stall();
   /** By the text of the channel's key. */
   #watched = new Map<string, Watched>();
+  /** The channels that each look visits. */
+  #active = new Set<Watched>();
+  /** The others, by the peer of their link. */
+  readonly #resting = new Map<string, Set<Watched>>();
   readonly #nextLook: Alarm;
   readonly #following: Following;
-  /** The replica's progress at the last look, if that found no channel. */
-  #unusedAt: number | undefined;
+  readonly #unsubscribe: (() => void) | undefined;
+  #found: Survey = { states: [], losses: [] };
+  /** The time of the last survey, with the replica's progress and this validator's rank. */
+  #surveyed: { readonly at: number; readonly executed: number | undefined; readonly rank: number } | undefined;
+  /** The last survey has found something that health shows. */
+  #hasFindings = false;
+  #statuses: readonly ChannelStatus[] | undefined;
 
   constructor(home: Home, carrier: Carrier) {
     const { store } = home;
     this.#home = home;
-    this.#parts = { store, carrier, large: new Semaphore(largeAtOnce), signal: this.#stopping.signal };
+    this.#parts = {
+      store,
+      carrier,
+      large: new Semaphore(largeAtOnce),
+      largeOfLinks: new Semaphore(largeOfLinksAtOnce),
+      signal: this.#stopping.signal,
+    };
     this.#router = new Router(this.#parts);
     this.#nextLook = new Alarm(store.clock, () => this.#following.read());
+    this.#unsubscribe = carrier.onLinkChange?.((peer) => this.#onLinkChange(peer));
     this.#following = store.client.follow({
       topics: [channelsTopic],
-      everyMs: unusedLookMs,
+      everyMs: restingLookMs,
       read: (signal) => this.#look(signal),
       onEvent: (event) => this.#onEvent(event),
       // This validator's copy may still lack what the missed events were about.
@@ -84,11 +103,19 @@ export class ChannelDriver implements Reasons {
 
   stop(): void {
     this.#following.stop();
+    this.#unsubscribe?.();
     this.#nextLook.cancel();
     this.#stopping.abort(stopped());
   }
 
+  /** The channels as the last survey has found them. */
+  get statuses(): readonly ChannelStatus[] {
+    this.#statuses ??= statusesOf(this.#home.store, this.#found, this);
+    return this.#statuses;
+  }
+
   whyWaiting(channel: ChannelKey): string | undefined {
+    if (this.linkTo(channel[0])?.isUp === false) return 'The link is down.';
     return this.#watched.get(String(channel))?.forwarder.why;
   }
 
@@ -96,12 +123,29 @@ export class ChannelDriver implements Reasons {
     return this.#router.oldest?.why;
   }
 
+  linkTo(home: string): LinkState | undefined {
+    return this.#parts.carrier.linkTo?.(home);
+  }
+
   #onEvent(event: Value): void {
     this.#lookSoon();
     if (this.#rank() > 0) return;
     const news = parseReply(eventSchema, event);
     if (typeof news === 'string') this.#router.onHeld(news);
-    else this.#watch(news).forwarder.wake();
+    else this.#activate(this.#watch(news));
+  }
+
+  #onLinkChange(peer: string): void {
+    const resting = this.#resting.get(peer);
+    if (resting === undefined) return;
+    this.#resting.delete(peer);
+    for (const watched of resting) this.#activate(watched);
+    this.#lookSoon();
+  }
+
+  #activate(watched: Watched): void {
+    this.#active.add(watched);
+    if (this.#rank() === 0 && this.linkTo(watched.channel[0])?.isUp !== false) watched.forwarder.wake();
   }
 
   #lookSoon(): void {
@@ -109,36 +153,69 @@ export class ChannelDriver implements Reasons {
   }
 
   async #look(signal: AbortSignal): Promise<void> {
-    const { store, coordination } = this.#home;
-    const executed = coordination.status().replica?.executed;
-    if (executed !== undefined && executed === this.#unusedAt) return;
-    const found = await survey(store, { signal, consistency: 'local' });
-    signal.throwIfAborted();
-    const { states, held } = found;
     const rank = this.#rank();
-    this.#watched = new Map(states.map(({ channel }) => [String(channel), this.#watch(channel)]));
-    for (const state of states) this.#wakeIfDue(state, rank, Math.max(probeMs, states.length * probeMsPerChannel));
+    const isCurrent = await this.#surveyIfDue(rank, signal);
+    const probed = [...this.#active].filter(({ channel }) => this.linkTo(channel[0]) === undefined);
+    const idleMs = (rank + 1) * Math.max(probeMs, probed.length * probeMsPerChannel);
+    for (const watched of this.#active) this.#visit(watched, rank, idleMs, isCurrent);
 
+    const { held } = this.#found;
     if (this.#router.oldest?.unit !== held?.unit) this.#router.oldest = held && { unit: held.unit };
-    const heldMs = this.#heldStall.lengthMs(held?.since, store.clock.now());
+    const heldMs = this.#heldStall.lengthMs(held?.since, this.#home.store.clock.now());
     if (held !== undefined && heldMs >= rank * standbyMs) void this.#router.sweep();
 
-    this.statuses = statusesOf(store, found, this);
-    this.#unusedAt = this.statuses.length === 0 ? executed : undefined;
-    if (this.statuses.length > 0) this.#lookSoon();
+    this.#statuses = undefined;
+    if (this.#active.size > 0 || this.#hasFindings) this.#lookSoon();
   }
 
-  #wakeIfDue({ channel, version, backlog }: ChannelState, rank: number, idleMs: number): void {
-    const { forwarder, stall } = this.#watch(channel);
+  /** Resolves with whether `#found` is current. On average, a look reads at most one page, however many there are. */
+  async #surveyIfDue(rank: number, signal: AbortSignal): Promise<boolean> {
+    const { store, coordination } = this.#home;
+    const executed = coordination.status().replica?.executed;
+    const at = store.clock.now();
+    const last = this.#surveyed;
+    if (last?.rank === rank) {
+      if (executed !== undefined && executed === last.executed) return true;
+      if (at < last.at + Math.floor(this.#found.states.length / pageSize) * lookMs) return false;
+    }
+    const found = await survey(store, { signal, consistency: 'local' });
+    signal.throwIfAborted();
+    const { states, losses, held } = found;
+    this.#found = found;
+    this.#surveyed = { at, executed, rank };
+    this.#hasFindings = held !== undefined || losses.length > 0 || states.some((one) => one.backlog > 0 || one.refused);
+    this.#watched = new Map(states.map(({ channel }) => [String(channel), this.#watch(channel)]));
+    for (const { channel, version, backlog } of states)
+      this.#watch(channel).waiting = backlog > 0 ? version : undefined;
+    this.#active = new Set(this.#watched.values());
+    this.#resting.clear();
+    return true;
+  }
+
+  #visit(watched: Watched, rank: number, idleMs: number, isCurrent: boolean): void {
+    const { channel, forwarder, stall, waiting } = watched;
+    const link = this.linkTo(channel[0]);
+    const isDown = link?.isUp === false;
     const now = this.#home.store.clock.now();
-    const stalledMs = stall.lengthMs(backlog > 0 ? version : undefined, now);
+    const stalledMs = stall.lengthMs(isDown ? undefined : waiting, now);
     // Another validator has made progress since this one failed.
     if (stalledMs === 0 && rank > 0) forwarder.why = undefined;
-    if (backlog > 0 ? stalledMs >= rank * standbyMs : now - forwarder.triedAt >= (rank + 1) * idleMs) forwarder.wake();
+    if (isDown) this.#rest(watched, link);
+    else if (waiting !== undefined && isCurrent) {
+      if (stalledMs >= rank * standbyMs) forwarder.wake();
+    } else if (link === undefined) {
+      if (now - forwarder.triedAt >= idleMs || (!isCurrent && forwarder.why !== undefined)) forwarder.wake();
+    } else if (rank > 0 || forwarder.isDoneWith(link)) this.#rest(watched, link);
+    else if (!forwarder.isRunning) forwarder.wake();
+  }
+
+  #rest(watched: Watched, { peer }: LinkState): void {
+    this.#active.delete(watched);
+    getOrInsert(this.#resting, peer, () => new Set()).add(watched);
   }
 
   #watch(channel: ChannelKey): Watched {
-    const make = (): Watched => ({ forwarder: new Forwarder(this.#parts, channel), stall: new Stall() });
+    const make = (): Watched => ({ channel, forwarder: new Forwarder(this.#parts, channel), stall: new Stall() });
     return getOrInsert(this.#watched, String(channel), make);
   }
 

@@ -9,12 +9,12 @@ import * as v from 'valibot';
 import { isOneOf } from '../../base/catching.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { storedApart } from '../../base/encoding/value-reference.ts';
-import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import { referencesIn } from '../../protocols/store/declare.ts';
 import { parseReply, type Sent, type Store } from '../../protocols/store/store.ts';
-import type { Carrier, Receiver } from './carrier.ts';
+import type { Carrier, LinkState, Receiver } from './carrier.ts';
 import {
   accepted,
   type Batch,
@@ -26,12 +26,14 @@ import {
   type RowsPage,
   rowsPage,
 } from './commands.ts';
-import { beginning, isSameMark } from './history.ts';
+import { beginning, isSameMark, isSameRow } from './history.ts';
 
 /** The most batches in flight. That bounds the memory of a backlog, and is 1,600 messages for each round trip. */
 const maxBatches = 16;
 /** A window ends with the batch that brings it to this size, large values included. */
 const windowBytes = 4 << 20;
+/** A restore makes a cursor jump once. Further jumps lead to a pause, so that no peer can keep this group busy. */
+const maxJumps = 3;
 
 const optionalState = v.optional(channelState);
 const optionalPage = v.optional(rowsPage);
@@ -44,6 +46,8 @@ export interface ForwarderParts {
   readonly carrier: Carrier;
   /** A window with large values holds a slot while it is in memory. */
   readonly large: Semaphore;
+  /** Links have their own slots, so that slow sites cannot hold up the homes. */
+  readonly largeOfLinks: Semaphore;
   readonly signal: AbortSignal;
 }
 
@@ -52,14 +56,16 @@ export class Forwarder {
   why: string | undefined;
   /** When the last attempt ended. */
   triedAt = Number.NEGATIVE_INFINITY;
+  isRunning = false;
   readonly #parts: ForwarderParts;
   readonly #channel: ChannelKey;
   readonly #backoff: Backoff;
   /** How many messages may be in flight. */
   #window = batchSize;
   #pausedUntil = Number.NEGATIVE_INFINITY;
-  #isRunning = false;
   #isDue = false;
+  /** The `changes` of the channel's link when the last successful exchange began. */
+  #checkedAt: number | undefined;
 
   constructor(parts: ForwarderParts, channel: ChannelKey) {
     this.#parts = parts;
@@ -70,17 +76,27 @@ export class Forwarder {
   /** Forwards all that waits. If nothing does, it checks that the receiver still has what it has acknowledged. */
   wake(): void {
     this.#isDue = true;
-    if (!this.#isRunning && this.#parts.store.clock.now() >= this.#pausedUntil) void this.#run();
+    if (!this.isRunning && this.#parts.store.clock.now() >= this.#pausedUntil) void this.#run();
+  }
+
+  /** Returns true if this forwarder has nothing to do until it is woken, or its link changes. */
+  isDoneWith({ changes }: LinkState): boolean {
+    return !this.isRunning && !this.#isDue && this.why === undefined && this.#checkedAt === changes;
+  }
+
+  get #link(): LinkState | undefined {
+    return this.#parts.carrier.linkTo?.(this.#channel[0]);
   }
 
   async #run(): Promise<void> {
     const { store } = this.#parts;
-    this.#isRunning = true;
+    this.isRunning = true;
     try {
       while (this.#isDue) {
         this.#isDue = false;
         await this.#forward();
       }
+      this.#backoff.reset();
     } catch (error) {
       this.why = explain(error);
       // Each refusal costs the receiver a commit. An absent one is tried at each look, so that its return is seen soon.
@@ -88,7 +104,7 @@ export class Forwarder {
       if (!isQuorateError(error)) store.onError(error, 'forwarding messages to another home');
     }
     this.triedAt = store.clock.now();
-    this.#isRunning = false;
+    this.isRunning = false;
   }
 
   /** Goes on until nothing waits, or another validator has changed the channel first, and so goes on itself. */
@@ -97,22 +113,38 @@ export class Forwarder {
     const [to] = this.#channel;
     const answer = await store.client.query({ kind: 'channels.get', channel: this.#channel }, { signal });
     let state = parseReply(optionalState, accepted(answer));
-    while (state !== undefined) {
+    for (let jumps = 0; state !== undefined; ) {
+      const link = this.#link;
+      const before: ChannelState = state;
       const receiver = await carrier.reach(to, state.origin, signal);
-      const isGone = receiver === undefined || receiver.origin !== (state.origin ?? receiver.origin);
-      state = await (isGone ? this.#tell(state, { kind: 'channels.abandon' }) : this.#exchange(state, receiver));
+      const origin = receiver?.origin;
+      if (receiver !== undefined && origin === (state.origin ?? origin)) {
+        state = await this.#exchange(state, receiver, link);
+        if (state !== undefined && state.acknowledged <= before.acknowledged) jumps += 1;
+        else if (jumps === 0) this.#backoff.reset();
+      } else if (link && receiver) state = await this.#tell(state, { kind: 'channels.replace', origin });
+      else state = await this.#tell(state, { kind: 'channels.abandon' });
+      if (link && jumps > maxJumps) throw new QuorateError('CONFLICT', "The receiver's cursor keeps going back.");
       this.why = undefined;
-      this.#backoff.reset();
     }
   }
 
   /** Resolves with the channel's next state if there is more to do. */
-  async #exchange(state: ChannelState, receiver: Receiver): Promise<ChannelState | undefined> {
+  async #exchange(state: ChannelState, receiver: Receiver, link?: LinkState): Promise<ChannelState | undefined> {
     const cursor = await (state.backlog === 0 ? this.#probe(receiver) : this.#send(state, receiver));
     const { origin } = receiver;
-    if (isSameMark(cursor, state.cursor) && origin === state.origin) return undefined;
-    const next = await this.#tell(state, { kind: 'channels.acknowledge', origin, cursor });
+    const isKnown = isSameMark(cursor, state.cursor) && origin === state.origin;
+    const next = isKnown ? undefined : await this.#tell(state, { kind: 'channels.acknowledge', origin, cursor });
+    // Only now are all messages set aside that were refused before the change.
+    if (link?.changes !== this.#checkedAt && (next ?? state).refused !== undefined) await this.#retryRefused();
+    this.#checkedAt = link?.changes;
     return next?.backlog === 0 && isSameMark(cursor, next.cursor) ? undefined : next;
+  }
+
+  async #retryRefused(): Promise<void> {
+    const { store, signal } = this.#parts;
+    const command = { kind: 'channels.retry', channel: this.#channel };
+    while (accepted(await store.client.submit(command, { signal })) === true) this.#isDue = true;
   }
 
   /** An empty batch tells a group of a channel that it has never heard of, or has forgotten in a restore. */
@@ -123,8 +155,9 @@ export class Forwarder {
 
   /** Sends one window, and resolves with the cursor. Rejects only if the first batch fails. */
   async #send(state: ChannelState, receiver: Receiver): Promise<Mark> {
-    const { large, signal } = this.#parts;
-    const batches = await this.#readWindow(state);
+    const { signal } = this.#parts;
+    const large = this.#link === undefined ? this.#parts.large : this.#parts.largeOfLinks;
+    const batches = await this.#readWindow(state, receiver.batchBytes);
     const hasLarge = referencesIn(batches).length > 0;
     if (hasLarge) await large.acquire(signal);
     const loads: Loads = new Map();
@@ -138,22 +171,24 @@ export class Forwarder {
     if (hasLarge) large.release();
 
     const cursors = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
-    const taken = batches.findLast(({ end }) => cursors.some((cursor) => isSameMark(cursor, end)));
+    const cursorAt = ({ end }: Batch): Mark | undefined => cursors.find((cursor) => isSameRow(cursor, end));
+    const taken = batches.findLast(cursorAt);
     if (taken === undefined) {
       this.#window = 1;
       return deliveries[0] ?? state.cursor;
     }
     const grown = Math.min(this.#window * 4, maxBatches * batchSize);
     this.#window = taken === batches.at(-1) ? grown : taken.end.number - state.acknowledged;
-    return taken.end;
+    return cursorAt(taken) as Mark;
   }
 
   /** Reads the batches of a window from this validator's own copy, unless that is behind. */
-  async #readWindow({ channel, version, cursor, acknowledged, backlog }: ChannelState): Promise<Batch[]> {
+  async #readWindow(state: ChannelState, maxBytes: number | undefined): Promise<Batch[]> {
+    const { channel, version, cursor, acknowledged, backlog } = state;
     const { store, signal } = this.#parts;
     const until = acknowledged + Math.min(backlog, this.#window);
     const read = async (after: number, consistency: 'local' | 'linearizable'): Promise<RowsPage | undefined> => {
-      const query = { kind: 'channels.read', channel, version, after, until };
+      const query = { kind: 'channels.read', channel, version, after, until, maxBytes };
       return parseReply(optionalPage, accepted(await store.client.query(query, { signal, consistency })));
     };
     const batches: Batch[] = [];
@@ -198,6 +233,8 @@ const isAbsent = (error: unknown): boolean =>
 
 /** The texts of these errors advise the caller of a command, and not the operator of a channel. */
 function explain(error: unknown): string {
+  if (isQuorateError(error) && error.data['reason'] === 'no-host')
+    return 'The other side of the link has no host of this kind yet, and so cannot tell whether the action is open to it.';
   if (isAbsent(error)) return "Too few validators of the receiver or the sender answer. 'quorate homes' shows which.";
   return isQuorateError(error, 'LIMIT_EXCEEDED') ? `The receiver has no room. ${error.message}` : messageOf(error);
 }

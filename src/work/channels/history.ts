@@ -15,7 +15,11 @@ export const beginning: Mark = { epoch: 0, number: 0, date: 0, digest: '' };
 /** Each restore adds an epoch. A cursor from before the oldest one counts as forgotten. */
 const maxEpochs = 32;
 
-export const isSameMark = (one: Mark, other: Mark): boolean => one.digest === other.digest && one.epoch === other.epoch;
+export const isSameRow = (one: Mark, other: Mark): boolean => one.digest === other.digest && one.epoch === other.epoch;
+
+/** No batch follows a cursor with refusals until the sender has seen them, so a lost reply cannot hide them. */
+export const isSameMark = (one: Mark, other: Mark): boolean =>
+  isSameRow(one, other) && String(one.refused) === String(other.refused);
 
 export const epochOf = ({ epochs }: Head, number: number): number =>
   epochs.findLast(({ after }) => after < number)?.id ?? beginning.epoch;
@@ -35,10 +39,10 @@ export interface Location {
 
 /** `own` is the sender's place with the cursor's number, if it keeps that. */
 export function locate(head: Head, cursor: Mark, own: Place | undefined): Location {
-  const { epochs, acknowledged, base } = head;
+  const { epochs, acknowledged, base, start = 0 } = head;
   const hasOwnEpoch = epochOf(head, cursor.number) === cursor.epoch;
   const hasOwnRows = cursor.number < base.number ? hasOwnEpoch : own?.digest === cursor.digest;
-  if (hasOwnRows) return { shared: cursor.number, isForked: !hasOwnEpoch };
+  if (hasOwnRows) return { shared: Math.max(cursor.number, start), isForked: !hasOwnEpoch };
 
   const next = epochs.find(({ id }) => id > cursor.epoch);
   if (next === undefined) return { shared: acknowledged, isForked: true };

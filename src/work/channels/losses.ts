@@ -17,7 +17,9 @@ export function noteLoss({ rows }: RowContext, loss: Loss): void {
   const before = rows.get(losses, key) ?? { ...loss, count: 0 };
   const since = Math.min(before.since, loss.since);
   const until = Math.max(before.until, loss.until);
-  rows.put(losses, key, { ...before, count: before.count + loss.count, since, until }, ofGroup);
+  // The cursor of a peer may claim any number.
+  const count = Math.min(before.count + loss.count, Number.MAX_SAFE_INTEGER);
+  rows.put(losses, key, { ...before, count, since, until }, ofGroup);
 }
 
 /** Gives back a batch of the awaited messages that follow a row, as far as they are lost. Returns true if that was all. */

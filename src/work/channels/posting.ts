@@ -7,12 +7,12 @@ import {
   type RowContext,
   type RowReader,
   type Rows,
-  shareOf,
   timeOfDate,
 } from '../../protocols/store/declare.ts';
 import { kindAbove } from '../host-rules.ts';
 import { batchSize, type CommandOf, channelsTopic, type Envelope, refused } from './commands.ts';
 import { bounce } from './losses.ts';
+import { takeAside } from './refused.ts';
 import {
   awaited,
   held,
@@ -23,6 +23,7 @@ import {
   type Parcel,
   parcels,
   payerOf,
+  putParcel,
   stopAwaiting,
   takeParcel,
   unitOfReceiver,
@@ -32,7 +33,6 @@ import { append } from './sending.ts';
 export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>): void {
   const { rows, date, client } = context;
   const { lane, receiver, subject, message, to, delayMs = 0, awaited: key } = command;
-  const id = context.nextToken();
   const parcel: Parcel = {
     lane,
     receiver,
@@ -42,7 +42,7 @@ export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>
     ...(key !== undefined && { awaited: key }),
     ...(delayMs > 0 && { delay: [date, Math.min(date + delayMs, Number.MAX_SAFE_INTEGER)] }),
   };
-  rows.put(parcels, [id], parcel, { ...payerOf(parcel), share: shareOf(subject, 'message', String(id)) });
+  const id = putParcel(context, parcel);
   if (key !== undefined) {
     stopAwaiting(rows, key);
     rows.put(awaited, [key], [id], payerOf(parcel));
@@ -107,8 +107,8 @@ export function route(context: RowCommandContext, { unit, from, to }: CommandOf<
   return answer.ok ? done(isHeldBack(rows, unit)) : answer;
 }
 
-export function discard(context: RowContext, { unit, from }: CommandOf<'discard'>): number {
-  const ids = takeHeld(context.rows, unit);
+export function discard(context: RowContext, { unit, from, to }: CommandOf<'discard'>): number {
+  const ids = to === undefined ? takeHeld(context.rows, unit) : takeAside(context.rows, to, unit);
   for (const id of ids) bounce(context, id, { reason: 'discarded', from });
   return ids.length;
 }

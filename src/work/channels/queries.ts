@@ -14,6 +14,7 @@ import {
   type RowsPage,
 } from './commands.ts';
 import { epochOf } from './history.ts';
+import { summaryOfAside } from './refused.ts';
 import { cursors, heads, held, heldByAge, heldCount, losses, noParcel, parcels, sent } from './rows.ts';
 import { lastPlace } from './sending.ts';
 import { overdueCalls } from './unknown-kinds.ts';
@@ -52,7 +53,8 @@ export function stateOf(rows: RowReader, channel: ChannelKey): ChannelState | un
   const backlog = lastPlace(rows, channel, head).number - acknowledged;
   const [id = noParcel, since] = rows.get(sent, [...channel, acknowledged + 1]) ?? [];
   const receiver = rows.get(parcels, [id])?.receiver;
-  return { channel, version, origin, cursor, acknowledged, backlog, since, receiver };
+  const refused = channel[1] === 'calls' ? summaryOfAside(rows, channel[0]) : undefined;
+  return { channel, version, origin, cursor, acknowledged, backlog, since, receiver, refused };
 }
 
 /**
@@ -60,7 +62,7 @@ export function stateOf(rows: RowReader, channel: ChannelKey): ChannelState | un
  * first message may bring large values. The others may share them, as the questions of a round do.
  */
 function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }): RowsPage | undefined {
-  const { channel, version, after, until } = query;
+  const { channel, version, after, until, maxBytes = batchBytes } = query;
   const head = rows.get(heads, channel);
   if (head?.version !== version) return undefined;
   const envelopes: Envelope[] = [];
@@ -70,11 +72,11 @@ function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }):
   const later = rows.range(sent, channel, { after: [...channel, after] }).take(batchSize);
   for (const [[, , number], [id, date, digest, gapUntil]] of later) {
     const parcel = rows.get(parcels, [id]);
-    const envelope = parcel && { receiver: parcel.receiver, subject: parcel.subject, message: parcel.message };
+    const envelope = parcel && { receiver: parcel.receiver, subject: parcel.subject, message: parcel.message, number };
     const references = referencesIn(envelope);
     large ??= references;
     inlineBytes += encodeValue(envelope).length;
-    const fits = inlineBytes <= batchBytes && areAmong(references, large);
+    const fits = inlineBytes <= maxBytes && areAmong(references, large);
     if (number > until || (page !== undefined && !fits)) break;
     const bytes = large.reduce((sum, value) => sum + value.bytes, inlineBytes);
     if (envelope !== undefined) envelopes.push(envelope);

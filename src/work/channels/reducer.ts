@@ -25,17 +25,19 @@ import {
   type ChannelCommand,
   type ChannelQuery,
   type CommandOf,
+  channelsTopic,
   commands,
   type Envelope,
   queries,
   refused,
 } from './commands.ts';
+import { admit, withCallers } from './from-link.ts';
 import { beginning, isSameMark } from './history.ts';
 import { failCallsBefore, type Gap } from './losses.ts';
 import { checkDelay, discard, handOver, post, route } from './posting.ts';
 import { answerTo, stateOf } from './queries.ts';
 import { cursors, heads, losses, mustBeHeld, ofGroup } from './rows.ts';
-import { abandon, acknowledge, beginEpochs, type Kept, open, skip, trim } from './sending.ts';
+import { abandon, acknowledge, appendRefused, beginEpochs, type Kept, open, replace, skip, trim } from './sending.ts';
 import { returnOverdue } from './unknown-kinds.ts';
 
 export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery> {
@@ -62,6 +64,9 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
         return done(skip(context, command));
       case 'channels.dismiss':
         return done(dismiss(context.rows, command.to));
+      case 'channels.retry':
+        context.emit(channelsTopic, command.channel);
+        return done(appendRefused(context, command.channel));
       default:
         // These commands state what another group has said, which the reducer cannot check.
         if (!context.validators.includes(context.client))
@@ -95,30 +100,34 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
 }
 
 function deliver(command: CommandOf<'deliver'>, context: RowCommandContext): Answer {
-  const { source, to, after, end, envelopes, gapUntil } = command;
+  const { source, to, after, end, gapUntil, link } = command;
   const { rows } = context;
   const cursor = rows.get(cursors, source) ?? beginning;
   if (!isSameMark(cursor, after)) return done(cursor);
+  const refusal = link && admit(context, command, link);
+  if (refusal !== undefined) return refusal;
   rows.put(cursors, source, end, ofGroup);
   // Channels come in pairs. So a group whose backup is older than a channel still learns what it has forgotten.
   const [from, lane] = source;
   open(context, [from, lane]);
 
   const local: Envelope[] = [];
-  for (const envelope of envelopes) {
-    if (lane === 'calls' && mustBeHeld(context, envelope.receiver)) post(context, { ...envelope, lane });
+  for (const [index, envelope] of command.envelopes.entries()) {
+    const isHeld = lane === 'calls' && (link?.unsettled.includes(index) || mustBeHeld(context, envelope.receiver));
+    if (isHeld) post(context, { ...envelope, lane });
     else local.push(envelope);
   }
-  const answer = handOver(context, to, local);
-  if (gapUntil !== undefined) failCallsBefore(context, { from: to, to: from, until: gapUntil });
+  const answer = handOver(context, to, link === undefined ? local : withCallers(rows, local, [from, link.main]));
+  if (gapUntil !== undefined) failCallsBefore(context, { from: to, to: link?.main ?? from, until: gapUntil });
   return answer.ok ? done(end) : answer;
 }
 
-function advance(command: CommandOf<'acknowledge' | 'abandon'>, context: RowContext): Answer {
+function advance(command: CommandOf<'acknowledge' | 'replace' | 'abandon'>, context: RowContext): Answer {
   const { channel, version } = command;
   const head = context.rows.get(heads, channel);
   if (head?.version !== version) return done();
   if (command.kind === 'channels.acknowledge') acknowledge(context, head, command);
+  else if (command.kind === 'channels.replace') replace(context, head, command);
   else abandon(context, head, command);
   return done(stateOf(context.rows, channel));
 }

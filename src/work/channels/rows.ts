@@ -1,6 +1,14 @@
 /** The tables of channels, and what other reducers may do with them. */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Payer, type RowContext, type RowReader, type Rows, table } from '../../protocols/store/declare.ts';
+import type { RefusalReason } from '../../base/links/refusals.ts';
+import {
+  type Payer,
+  type RowContext,
+  type RowReader,
+  type Rows,
+  shareOf,
+  table,
+} from '../../protocols/store/declare.ts';
 import { unitOf } from '../homes/names.ts';
 import type { ChannelKey, Envelope, Lane, Loss, Mark, Source } from './commands.ts';
 
@@ -10,6 +18,8 @@ export interface Parcel extends Envelope {
   /** The node that pays for the rows. */
   readonly node: NodeId;
   readonly awaited?: string | undefined;
+  /** The id that it had when it was first refused. It keeps that place however often it is set aside. */
+  readonly turn?: number | undefined;
   /** The dates between which the message is delayed. */
   readonly delay?: readonly [since: number, until: number] | undefined;
 }
@@ -34,6 +44,8 @@ export interface Head {
   readonly acknowledged: number;
   /** The last row that is no longer kept. */
   readonly base: Place;
+  /** The rows up to this one went to a receiver that has been replaced. */
+  readonly start?: number | undefined;
   /** Sorted by `id` and by `after`, and never empty. */
   readonly epochs: readonly Epoch[];
 }
@@ -49,6 +61,15 @@ export const heads = table<ChannelKey, Head>('channels.head');
 export const sent = table<RowKey, SentRow>('channels.sent');
 export const cursors = table<Source, Mark>('channels.cursor');
 export const losses = table<readonly [to: string, kind: Loss['kind']], Loss>('channels.loss');
+
+/** How many cursors a peer has made this group keep. */
+export const cursorCounts = table<[peer: string, device: string], number>('channels.cursorCount');
+
+/** The one-way messages that a receiver has refused. */
+export const aside = table<[to: string, unit: string, turn: number], readonly [parcel: number, RefusalReason]>(
+  'channels.aside',
+);
+export const asideCounts = table<[to: string], number>('channels.asideCount');
 
 /** The parcels that wait for the home of their unit. */
 export const held = table<[unit: string, turn: number], number>('channels.held');
@@ -88,6 +109,13 @@ export function stopAwaiting(rows: Rows, key: string): void {
 export function withdraw(rows: Rows, key: string): boolean {
   const [id, row] = rows.get(awaited, [key]) ?? [];
   return id !== undefined && row === undefined && takeParcel(rows, id) !== undefined;
+}
+
+/** Stores a parcel, and returns its id. */
+export function putParcel({ rows, nextToken }: RowContext, parcel: Parcel): number {
+  const id = nextToken();
+  rows.put(parcels, [id], parcel, { ...payerOf(parcel), share: shareOf(parcel.subject, 'message', String(id)) });
+  return id;
 }
 
 /** Deletes a parcel and returns it. The rows that still name it count as empty. */

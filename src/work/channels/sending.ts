@@ -6,6 +6,7 @@ import type { RowContext, RowReader } from '../../protocols/store/declare.ts';
 import { batchSize, type ChannelKey, type CommandOf, channelsTopic, keepSentMs } from './commands.ts';
 import { beginning, isSameMark, locate, withEpoch } from './history.ts';
 import { bounce, bounceAwaited, noteLoss } from './losses.ts';
+import { takeAside, takeBackRefused } from './refused.ts';
 import {
   awaited,
   awaitedRows,
@@ -95,7 +96,8 @@ export function acknowledge(context: RowContext, head: Head, command: CommandOf<
   }
   const [to, lane] = channel;
   const { base } = head;
-  const { shared, isForked } = locate(head, cursor, placeAt(rows, channel, head, cursor.number));
+  const own = placeAt(rows, channel, head, cursor.number);
+  const { shared, isForked } = locate(head, cursor, own);
   if (shared < base.number) {
     // While callers are left, the cursor stays as it was, and so the forwarder tells it again.
     if (!bounceAwaited(context, [...channel, shared], { reason: 'restored', from }, (number) => number <= base.number))
@@ -109,7 +111,8 @@ export function acknowledge(context: RowContext, head: Head, command: CommandOf<
     noteLoss(context, { to, kind: 'forgotten', count, since: Math.min(place.date, cursor.date), until: cursor.date });
   }
   const epochs = isForked ? withEpoch(head.epochs, place, Math.max(context.date, cursor.epoch + 1)) : head.epochs;
-  save(context, channel, { origin, cursor, acknowledged: place.number, base, epochs });
+  save(context, channel, { ...head, origin, cursor, acknowledged: place.number, epochs });
+  if (own?.digest === cursor.digest) takeBackRefused(context, command);
   const kept: Kept = { channel, number: place.number, digest: place.digest };
   context.schedule({ at: context.time + keepSentMs, key: JSON.stringify(kept), kind: 'spare' }, ofGroup);
 }
@@ -155,11 +158,29 @@ export function skip(context: RowContext, { channel, version, from, receiver }: 
   return true;
 }
 
+/** Appends a batch of the messages that were set aside. Returns false if there were none. */
+export function appendRefused(context: RowContext, [to, lane]: ChannelKey): boolean {
+  const ids = lane === 'calls' ? takeAside(context.rows, to) : [];
+  for (const id of ids) {
+    const parcel = context.rows.get(parcels, [id]);
+    if (parcel !== undefined) append(context, to, id, parcel);
+  }
+  return ids.length > 0;
+}
+
+/** The calls that the former receiver has taken fail. What it has not acknowledged goes to its successor. */
+export function replace(context: RowContext, head: Head, { channel, from, origin }: CommandOf<'replace'>): void {
+  const { acknowledged: start } = head;
+  if (!bounceAwaited(context, [...channel, 0], { reason: 'replaced', from }, (number) => number <= start)) return;
+  const base = deleteRows(context, channel, head, start);
+  save(context, channel, { ...head, base, ...(base.number === start && { origin, cursor: beginning, start }) });
+}
+
 export function abandon(context: RowContext, head: Head, { channel, from }: CommandOf<'abandon'>): void {
   const { rows } = context;
   const [to] = channel;
   const why = { reason: 'forgotten', from, to } as const;
-  if (!bounceAwaited(context, [...channel, 0], why, () => true)) return;
+  if (appendRefused(context, channel) || !bounceAwaited(context, [...channel, 0], why, () => true)) return;
   const until = Math.min(head.base.number + batchSize, lastPlace(rows, channel, head).number);
   for (const [[, , number], [id, date]] of rows.range(sent, channel, { after: [...channel, head.acknowledged] })) {
     if (number > until) break;

@@ -4,6 +4,7 @@ import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { Value } from '../../base/value.ts';
 import type { ReadOptions } from '../../protocols/store/options.ts';
 import { parseReply, type Store } from '../../protocols/store/store.ts';
+import type { LinkState } from './carrier.ts';
 import {
   accepted,
   type ChannelKey,
@@ -15,7 +16,7 @@ import {
   pageSize,
 } from './commands.ts';
 
-interface Survey {
+export interface Survey {
   readonly states: readonly ChannelState[];
   readonly losses: readonly Loss[];
   readonly held?: v.InferOutput<typeof heldState> | undefined;
@@ -25,6 +26,7 @@ interface Survey {
 export interface Reasons {
   whyWaiting(channel: ChannelKey): string | undefined;
   whyHeld(): string | undefined;
+  linkTo(home: string): LinkState | undefined;
 }
 
 export async function survey({ client }: Store, options?: ReadOptions): Promise<Survey> {
@@ -50,9 +52,13 @@ export function statusesOf({ home: from, clock }: Store, found: Survey, reasons:
   const statuses = [...new Set([...states.keys(), ...losses.keys()])].sort().map((to): ChannelStatus => {
     const waiting = states.get(to)?.filter(({ backlog }) => backlog > 0) ?? [];
     const [oldest] = waiting.toSorted((a, b) => ageOf(b.since) - ageOf(a.since));
+    const refused = states.get(to)?.find((state) => state.refused)?.refused;
+    const link = reasons?.linkTo(to);
     return {
       from,
       to,
+      ...(link && { link: { name: link.peer, isUp: link.isUp } }),
+      ...(refused && { refused }),
       receiver: oldest?.receiver,
       backlog: waiting.reduce((sum, { backlog }) => sum + backlog, 0),
       ageMs: ageOf(oldest?.since),

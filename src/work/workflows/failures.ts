@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import { isMessageId } from '../../base/access/owned-ids.ts';
 import { decodeLarge, encodePayload } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { isRefusalReason, refusals } from '../../base/links/refusals.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import {
@@ -34,11 +35,21 @@ const lostCalleeSchema = v.object({
   state: v.picklist(['cancelled', 'deleted', ...bounceReasons]),
 });
 
+const howLost = {
+  discarded: 'discarded by an operator',
+  restored: 'lost in the restore of a home',
+  replaced: 'lost with a device that has been replaced',
+};
+
 function lostCallee({ callee: id, state }: v.InferOutput<typeof lostCalleeSchema>): QuorateError {
   if (state === 'cancelled') return new QuorateError('WORKFLOW_FAILED', `Run '${id}' was cancelled.`, { id, state });
-  if (state === 'discarded' || state === 'restored') {
-    const how = state === 'discarded' ? 'discarded by an operator' : 'lost in the restore of a home';
-    const text = `The call '${id}' or its result was ${how}. Check whether it has taken effect before you repeat it.`;
+  if (isRefusalReason(state)) {
+    const { code, text } = refusals[state];
+    const orResult = code === 'NOT_PERMITTED' ? '' : ' or its result';
+    return new QuorateError(code, `A link has refused the call '${id}'${orResult}. ${text}`, { id, reason: state });
+  }
+  if (state === 'discarded' || state === 'restored' || state === 'replaced') {
+    const text = `The call '${id}' or its result was ${howLost[state]}. Check whether it has taken effect before you repeat it.`;
     return new QuorateError('UNKNOWN_OUTCOME', text, { id, reason: state });
   }
   const what = state === 'forgotten' ? 'home' : 'agent';

@@ -210,10 +210,12 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   // No group knows the validators of another. So any member may deliver what a home could have sent.
   'channels.deliver': ({ envelopes }, sender) => ofNames(envelopes.flatMap(namesSpokenFor), sender),
   'channels.dismiss': open,
+  'channels.retry': open,
   // The reducer takes these only from validators.
   'channels.route': open,
   'channels.return': open,
   'channels.acknowledge': open,
+  'channels.replace': open,
   'channels.abandon': open,
 
   'schedules.set': bySchedule,

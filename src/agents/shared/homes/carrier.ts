@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import { parseReply, unwrap } from '../../../protocols/store/store.ts';
-import type { Carrier, Receiver } from '../../../work/channels/carrier.ts';
+import type { Carrier, Receiver, SendingGroup } from '../../../work/channels/carrier.ts';
 import { accepted, type Lane, mark } from '../../../work/channels/commands.ts';
 import type { Home } from '../../../work/homes/homes.ts';
 import { rootName, zoneIn } from '../../../work/homes/names.ts';
@@ -22,9 +22,9 @@ const identityOf = (home: Home): string | undefined => (home.name === rootName ?
 
 export class MeshCarrier implements Carrier {
   readonly #homes: KnownHomes;
-  readonly #from: Home;
+  readonly #from: SendingGroup;
 
-  constructor(homes: KnownHomes, from: Home) {
+  constructor(homes: KnownHomes, from: SendingGroup) {
     this.#homes = homes;
     this.#from = from;
   }
@@ -32,7 +32,7 @@ export class MeshCarrier implements Carrier {
   async homeOf(unit: string, signal: AbortSignal): Promise<string> {
     const homes = this.#homes;
     const kind = kindAbove(unit);
-    if (!homes.isDeclared(kind)) throw undeclared(kind);
+    if (homes.linkOf(unit) === undefined && !homes.isDeclared(kind)) throw undeclared(kind);
     // The channel to a forgotten home gives its messages back.
     if (homes.ruleOf(kind) === 'zone' && homes.isForgotten(zoneIn(unit))) return zoneIn(unit);
     return (await homes.settle(unit, { signal })).name;
@@ -44,12 +44,13 @@ export class MeshCarrier implements Carrier {
     const stored = unwrap(await homes.root.store.client.query({ kind: 'states.backlog', of: kind }, { signal }));
     if (parseReply(backlogSchema, stored).description !== undefined) return false;
     await homes.directory.loadHomes({ signal });
-    return !homes.isDeclared(kind) && !homes.directory.hosts.has(kind);
+    await homes.whenRouted({ signal });
+    return homes.linkOf(unit) === undefined && !homes.isDeclared(kind) && !homes.directory.hosts.has(kind);
   }
 
   async reach(name: string, former: string | undefined, signal: AbortSignal): Promise<Receiver | undefined> {
     const homes = this.#homes;
-    const obstacle = this.#from === homes.own ? homes.enrolment?.obstacle : undefined;
+    const obstacle = this.#from.name === homes.own?.name ? homes.enrolment?.obstacle : undefined;
     if (obstacle !== undefined) throw new QuorateError('NO_VALIDATORS', `This home sends nothing: ${obstacle}.`);
     // A new group may have taken the name since this node read the list.
     if (homes.isForgotten(name)) await homes.directory.loadHomes({ signal });
@@ -60,7 +61,8 @@ export class MeshCarrier implements Carrier {
     if (!(await client.supports('messages', { signal, timeoutMs: client.timeoutOf(undefined) }))) throw outdated(name);
     const expected = homes.directory.homes.get(name)?.origin ?? former;
     // A node learns which group runs under a name when it asks that group.
-    if (identityOf(home) !== expected) await client.query({ kind: 'channels.held' }, { signal });
+    const known = identityOf(home);
+    if (known === undefined || known !== (expected ?? known)) await client.query({ kind: 'channels.held' }, { signal });
     const origin = identityOf(home);
     if (origin === undefined || origin !== (expected ?? origin)) throw otherGroup(name);
     return this.#receiver(home, origin, signal);
@@ -68,7 +70,7 @@ export class MeshCarrier implements Carrier {
 
   #receiver(home: Home, origin: string, signal: AbortSignal): Receiver {
     const { client } = home.store;
-    const sourceOf = (lane: Lane) => [this.#from.name, lane, originOf(this.#from)];
+    const sourceOf = (lane: Lane) => [this.#from.name, lane, this.#from.origin()];
     const valueIn = (answer: Answer): unknown => {
       if (identityOf(home) !== origin) throw otherGroup(home.name);
       return accepted(answer);

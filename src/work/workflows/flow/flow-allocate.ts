@@ -98,6 +98,8 @@ function meaningOf(error: unknown): 'declined' | 'gone' | 'unknown' {
   const { cause } = error;
   const lost = isQuorateError(cause, 'NOT_FOUND') ? cause.data['reason'] : undefined;
   if (isQuorateError(cause, 'UNKNOWN_OUTCOME') || lost === 'home-forgotten') return 'unknown';
+  // A link may have refused only the result.
+  if (isQuorateError(cause) && ['too-large', 'unsupported'].includes(String(cause.data['reason']))) return 'unknown';
   return lost === 'agent-deleted' || lost === 'agent-unknown' ? 'gone' : 'declined';
 }
 

@@ -16,6 +16,7 @@ import type { Written } from '../journal/commands.ts';
 import {
   bytesOfMessages,
   type Committed,
+  isCallable,
   maxMethodLength,
   maxReleased,
   maxStaged,
@@ -43,7 +44,7 @@ const callOptions = v.object({
 });
 
 export function checkMethod(method: string): void {
-  if (!/^[^_$.][^.]*$/.test(method) || method.length > maxMethodLength)
+  if (!isCallable(method))
     throw invalid(`'${method}' cannot be called`, {
       method: `must have 1 to ${maxMethodLength} characters, no dot, and no leading '_' or '$'`,
     });
@@ -149,6 +150,11 @@ export class Messenger {
     if (!v.is(topicName, topic) || !topic.isWellFormed())
       throw invalid(`${way} needs the name of a topic`, { topic: `must be text of 1 to ${maxStreamName} characters` });
     const { home, services } = this.#execution.run.store;
+    const link = services?.homes.linkOf(topic);
+    if (link !== undefined && way === 'subscribe') {
+      const text = `The topic '${topic}' is across a link, which subscriptions do not cross. Let an agent on its side subscribe, and send the items on.`;
+      throw new QuorateError('NOT_PERMITTED', text, { reason: 'across-link', link });
+    }
     return { from: home, to: services?.homes.known(topic)?.name };
   }
 
@@ -170,7 +176,7 @@ export class Messenger {
     const input = encodeInput('A message', message);
     const homes = run.store.services?.homes;
     // A kind of which this node has not heard may have a home.
-    const to = homes?.isDeclared(kind) ? homes.known(agent)?.name : undefined;
+    const to = homes?.linkOf(agent) !== undefined || homes?.isDeclared(kind) ? homes.known(agent)?.name : undefined;
     const route = { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) };
     return { agent, method, input, route, ...(unlessGone && { unlessGone }), ...(isFinal && { isFinal }) };
   }

@@ -11,7 +11,7 @@ import { withdraw } from '../../../channels/rows.ts';
 import { attested } from '../rounds/answering.ts';
 import type { Change } from '../rows/change.ts';
 import { entryAt } from '../rows/entries.ts';
-import type { Route } from '../rows/message.ts';
+import { type Route, replyTo } from '../rows/message.ts';
 import { payerWith, type Run } from '../rows/run.ts';
 import { callees, type Letter, releases, staged } from '../rows/tables.ts';
 import { finishItem } from './subscriptions.ts';
@@ -55,7 +55,7 @@ export function postResult(change: Change, run: Run): void {
   const { kind, value } = entryAt(rows, run, run.length - 1);
   const outcome = kind === 'ended' ? { state: ended, value, subject: run.subject } : { state: 'deleted' as const };
   const route = { from: run.home ?? sender.home, to: sender.home };
-  const result = { kind: 'result', id, caller: sender.run, call: sender.call, ...outcome } as const;
+  const result = { ...replyTo(id, sender), ...outcome } as const;
   letters.push(letterOf(run, sender.pledge ? attested(change, run, sender.pledge, result) : result, route));
 }
 

@@ -14,7 +14,7 @@ import { answersPrefix } from '../rows/asked.ts';
 import type { Change } from '../rows/change.ts';
 import { add } from '../rows/entries.ts';
 import { firstInInbox, joinQueue } from '../rows/inboxes.ts';
-import { isFromHome, type MessageOf } from '../rows/message.ts';
+import { isFromHome, type MessageOf, replyTo } from '../rows/message.ts';
 import type { Run } from '../rows/run.ts';
 import { spent } from '../rows/tables.ts';
 import { createCall, revive } from '../starts.ts';
@@ -85,11 +85,12 @@ function answerRepeat(
   message: MessageOf<'call'>,
   { node, home }: Arrival,
 ): void {
-  const { id, agent, sender } = message;
-  const { run: caller, call } = sender;
+  const { id, agent, subject, sender } = message;
+  const { call } = sender;
   if (call === undefined) return;
   if (known === undefined) {
-    const result = { kind: 'result', id, caller, call, state: 'deleted' } as const;
+    // A peer's limits must count the rows of this answer too.
+    const result = { ...replyTo(id, sender), state: 'deleted', ...(sender.far && { subject }) } as const;
     change.letters.push({ message: result, route: { from: home, to: sender.home }, node, name: kindAbove(agent) });
   } else if (known.sender?.call !== undefined) {
     known.sender = { ...known.sender, call };

@@ -6,6 +6,7 @@ import { kindAbove } from '../../../host-rules.ts';
 import { dropRun } from '../agent-changes.ts';
 import { saveQueues, turnsOf } from '../owners.ts';
 import type { Change } from '../rows/change.ts';
+import { replyTo } from '../rows/message.ts';
 import { payerWith, type Run } from '../rows/run.ts';
 import { letterOf } from './post.ts';
 
@@ -22,7 +23,7 @@ export function giveUpIfUnknown(change: Change, number: number): void {
   if (run?.agent === undefined || run.sender?.call === undefined || run.ended !== undefined) return;
   const { id, agent, sender } = run;
   if (run.token !== 0 || isOfKnownKind(change.rows, agent)) return;
-  const result = { kind: 'result', id, caller: sender.run, call: run.sender.call, state: 'unknown' } as const;
+  const result = { ...replyTo(id, sender), state: 'unknown' } as const;
   change.letters.push(letterOf(run, result, { from: rootName, to: sender.home }));
   // The caller has had its one result.
   run.sender = { ...sender, call: undefined };

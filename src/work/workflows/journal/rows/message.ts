@@ -8,6 +8,8 @@ import { askingRound, attestation, type Pledge } from './attestation.ts';
 
 /** The name of a run has its kind, a dot and its method. */
 export const maxMethodLength = 127;
+/** A method with a dot, or a leading `_` or `$`, is the library's own. */
+export const isCallable = (method: string): boolean => /^[^_$.][^.]*$/.test(method) && method.length <= maxMethodLength;
 /**
  * Characters in the name of a stream, including the id of its agent.
  * @limit Streams
@@ -24,6 +26,9 @@ export const agent = v.pipe(name, v.regex(/^[^/]{1,128}\/./s));
 const method = v.pipe(name, v.maxLength(maxMethodLength));
 export const topic = v.pipe(v.string(), v.nonEmpty(), v.maxLength(maxStreamName));
 const runCall = v.pipe(v.strictTuple([whole(1), whole()]), v.readonly());
+
+/** Set for a call from a link: its id on the other side, and the origin of the group that has sent it. */
+const far = v.optional(v.strictObject({ id: name, origin: name }));
 
 const sender = v.strictObject({
   home: homeName,
@@ -42,6 +47,7 @@ const sender = v.strictObject({
   topic: v.optional(topic),
   /** Set if the message is the question of a round. Its method is then the round's name. */
   round: v.optional(askingRound),
+  far,
 });
 export type Sender = v.InferOutput<typeof sender> & { readonly pledge?: Pledge };
 
@@ -93,6 +99,7 @@ export const message = v.variant('kind', [
     value: v.optional(storedValue),
     subject: v.optional(name),
     attestation: v.optional(attestation),
+    far,
   }),
   v.strictObject({ kind: v.literal('cancel'), id: name, agent }),
   /** The home `from` asks whether a dependent has ended. If it has, the answer is a `waiver` (`dependents.ts`). */
@@ -112,6 +119,11 @@ export const message = v.variant('kind', [
 ]);
 export type Message = v.InferOutput<typeof message>;
 export type MessageOf<Kind extends Message['kind']> = Extract<Message, { kind: Kind }>;
+
+/** Returns the fields by which the result of the run `id` finds its caller. The sender must have a `call`. */
+export function replyTo(id: string, { run: caller, call, far }: Sender): Omit<MessageOf<'result'>, 'state'> {
+  return { kind: 'result', id, caller, call: call as NonNullable<Sender['call']>, ...(far && { far }) };
+}
 
 /** Returns the id of the run that a message becomes. No idempotency key leads to an id with this ending. */
 export const messageIdOf = (agent: string, method: string, origin: readonly (string | number)[], home = ''): string =>
