@@ -24,7 +24,8 @@ const top = `^src/${entry}`;
 const stack = [
   ['cli', 'react'],
   ['integrations'],
-  ['control', 'testing', 'conformance', 'deprecated', 'page', 'client'],
+  ['testing'],
+  ['control', 'conformance', 'deprecated', 'page', 'client'],
   ['node'],
   ['migrate'],
   ['agents'],

@@ -91,6 +91,7 @@ export type { Logger, LogLevel, LogLevels, LogPart } from './base/reporting/log.
 export type { TraceContext } from './base/reporting/telemetry.ts';
 export { isNonRetryable, NonRetryableError, type Thrown } from './base/thrown.ts';
 export type { AgentId, Value } from './base/value.ts';
+export { createMesh } from './control/create-mesh.ts';
 export type { Criteria, CriteriaObject, Criterion } from './crdt/registry/criteria.ts';
 export type { QueryOptions, ResolveContext, ResolveOptions, ResolveStrategy } from './crdt/registry/queries.ts';
 export type {
@@ -105,7 +106,7 @@ export type { FindOptions, FoundAgent, FoundAgents } from './crdt/registry/searc
 export * from './deprecated/exports.ts';
 export type { HomeChannels, HomeGroup, HomeStatus, MeshHomes } from './node/health/mesh-homes.ts';
 export type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from './node/links/mesh-links.ts';
-export { createMesh, type Mesh, type MeshEvents } from './node/mesh.ts';
+export type { Mesh, MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';
 export type { Libp2pOptions, MeshLibp2p } from './p2p/libp2p-options.ts';
 export type { Coordination } from './protocols/coordination/coordination.ts';

@@ -1,4 +1,5 @@
 /** Runs operations for the peer of a link. To save a site's memory, it loads only the files that have such operations. */
+import { getOrInsert } from '../base/collections/maps.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { RunForPeer } from '../base/links/operations.ts';
 import type { Mesh } from '../node/mesh.ts';
@@ -15,10 +16,16 @@ const loaders = new Map<string | undefined, () => Promise<readonly Operation[]>>
 /** Each file is imported once, so that requests start in the order of their arrival. */
 const loaded = new Map<unknown, Promise<readonly Operation[]>>();
 
+function load(word: string | undefined): Promise<readonly Operation[]> | undefined {
+  const loader = loaders.get(word);
+  return loader && getOrInsert(loaded, word, loader);
+}
+
+/** An import takes real time, so a simulation loads all files beforehand. */
+export const loadAllOperations = (): Promise<unknown> => Promise.all(loaders.keys().map(load));
+
 async function operationNamed(name: string): Promise<Operation> {
-  const load = loaders.get(name.split(' ', 1)[0]);
-  if (load !== undefined && !loaded.has(load)) loaded.set(load, load());
-  const found = (await loaded.get(load))?.find((one) => one.name === name);
+  const found = (await load(name.split(' ', 1)[0]))?.find((one) => one.name === name);
   if (found?.acrossLinks === undefined) {
     const text = `'${name}' does not cross a link. Call an agent on the other side that does it there.`;
     throw new QuorateError('NOT_PERMITTED', text, { reason: 'across-link' });

@@ -66,6 +66,7 @@ import { agentsOver } from './wiring/agents.ts';
 import { connectHomes } from './wiring/between-homes.ts';
 import { watchHomes } from './wiring/homes.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
+import { callAcrossLinks } from './wiring/link-calls.ts';
 import { revealWhileNamed } from './wiring/ownership.ts';
 import { sleepersOver } from './wiring/sleepers.ts';
 import type { Directory } from './wiring/store.ts';
@@ -200,6 +201,8 @@ export async function assemble<Custom>(
   const links = new NodeLinks({ ...of('membership'), entries, policies, networking: platform.member }, platform.former);
   // Agents that stop may still need the other side.
   lifecycle.add('links', () => links.stop());
+  const unlinking = new AbortController();
+  lifecycle.add('calls across links', () => unlinking.abort(stopped()));
   const homes: KnownHomes = new KnownHomes({
     links,
     clock: of('agents').clock,
@@ -368,7 +371,8 @@ export async function assemble<Custom>(
   lifecycle.add('waiting calls', () => messaging.dispatcher.waiting?.releaseAll());
   const stopping = new AbortController();
   lifecycle.add('access', () => stopping.abort(stopped()));
-  const access = accessOver({
+  const subjects = { agents: supervised, workflows, streams, documents, warn };
+  const ownAccess = accessOver({
     ...of('coordination'),
     self,
     mesh: options.mesh,
@@ -378,9 +382,14 @@ export async function assemble<Custom>(
     member: platform.member,
     definitions,
     policies,
-    subjects: { agents: supervised, workflows, streams, documents, warn },
+    subjects,
     signAsNode: (bytes) => coordination.store.sign(bytes),
   });
+  const forLinks = { ...of('agents'), ...subjects, links, homes, messaging, definitions, stopping: unlinking.signal };
+  const access =
+    'hosts' in supervised
+      ? callAcrossLinks({ ...forLinks, registry: agents, agents: supervised, access: ownAccess })
+      : ownAccess;
   const channelStatuses = () => [...channels.values()].flatMap(({ statuses }) => statuses);
   await links.start({ homes, definitions, channels: channelStatuses });
   return {

@@ -1,10 +1,11 @@
-/** `createMesh`, and what it returns. It exposes only the interfaces defined in `protocols/` and `agents/`. */
+/** Starts a `Mesh`. It exposes only the interfaces defined in `protocols/` and `agents/`. */
 
 import type { Agents } from '../agents/api/agents.ts';
 import type { Access } from '../base/access/access-control.ts';
 import { currentCommit } from '../base/commit.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
+import type { RunForPeer } from '../base/links/operations.ts';
 import { controlLoad } from '../base/load/load-control.ts';
 import type { NodeHealth } from '../base/reporting/finding.ts';
 import { pooledRng, realClock } from '../base/runtime/clock.ts';
@@ -207,29 +208,13 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
   stop(): Promise<void>;
 }
 
-/**
- * Starts a node: standalone (`mode: 'local'`, the default), as a member of a mesh (`'cluster'`), or as a member that
- * also works offline (`'hybrid'`).
- *
- * Resolves when agents can be registered and called. In a cluster, that is when the node has joined through a bootstrap
- * peer, or when `membership.joinTimeoutMs` has passed. After a timeout the node keeps trying, and the `joinFailed`
- * event reports each failure.
- *
- * Rejects with:
- * - `INVALID_OPTIONS`, which lists every invalid field.
- * - `PORT_IN_USE`, `DATA_DIR_LOCKED`, `DATA_DIR_UNUSABLE` or `KEY_INVALID`.
- * - `WRONG_MESH`, `WRONG_VERSION`, `WRONG_NETWORK_KEY`, `NOT_ALLOWED` or `IDENTITY_IN_USE`, if all bootstrap peers
- *   reject this node.
- * - `WRONG_VERSION`, if this version of Node.js is too old, or lacks `node:sqlite`.
- * - The reason of `signal`, if it aborts first.
- *
- * A failed start releases all resources of the node.
- *
- * @example
- * await using mesh = await createMesh({ mode: 'cluster', bootstrap: ['127.0.0.1:4700'] });
- */
-export async function createMesh<Custom = Record<string, Value>, Services = Record<string, unknown>>(
-  options: MeshOptions<Custom, Services> = {},
+/** Loads the operations that cross links, for a node's first such request. */
+export type LoadOperations = (mesh: Mesh) => Promise<RunForPeer>;
+
+/** Does the work of `createMesh`. */
+export async function startOnMachine<Custom, Services>(
+  options: MeshOptions<Custom, Services>,
+  operations: LoadOperations,
 ): Promise<Mesh<Custom, Services>> {
   const problem = runtimeProblem();
   if (problem !== undefined) throw new QuorateError('WRONG_VERSION', problem, { node: process.versions.node });
@@ -242,21 +227,21 @@ export async function createMesh<Custom = Record<string, Value>, Services = Reco
       (await import('./neighbours/on-machine.ts')).checkAddresses(options, error.data['fields'] as object);
     throw error;
   }
-  const start = () => startNode(resolved) as Promise<Mesh<Custom, Services>>;
+  const start = () => startNode(resolved, thisMachine(operations)) as Promise<Mesh<Custom, Services>>;
   return resolved.reuse ? reused(resolved as ResolvedOptions<unknown>, start) : start();
 }
 
 /** Starts a node with options returned by `resolveOptions`. */
 export async function startNode<Custom>(
   options: ResolvedOptions<Custom>,
-  environment = thisMachine,
+  environment = thisMachine(undefined),
 ): Promise<Mesh<Custom>> {
   const mesh = new Node(options, environment);
   await mesh.start();
   return mesh;
 }
 
-const thisMachine: Environment = {
+const thisMachine = (operations: LoadOperations | undefined): Environment => ({
   get clock() {
     return withBulkShare(realClock);
   },
@@ -266,22 +251,26 @@ const thisMachine: Environment = {
   commit: currentCommit,
   controlLoad,
   telemetry: (options) => openTelemetry(options, version),
-  assemble: assembleHere,
-};
+  operations,
+  assemble: (assembly) => assembleHere(assembly, (options) => startStandby(options, thisMachine(operations))),
+});
 
-async function assembleHere<Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> {
+async function assembleHere<Custom>(
+  assembly: Assembly<Custom>,
+  standby: (options: ResolvedOptions) => Promise<SecondNode>,
+): Promise<MeshParts<Custom>> {
   const { mode, signal } = assembly.options;
   if (mode === 'local') return assemble(assembly, localPlatform(assembly));
   // Loaded lazily, because a single-process mesh does not need libp2p.
   const { assembleOnMachine } = await untilAborted(import('./neighbours/on-machine.ts'), signal);
   const takeOver = async (dataDir: string): Promise<void> =>
     (await import('./backup/take-over.ts')).takeOver(assembly, dataDir);
-  return assembleOnMachine(assembly, startStandby, assembly.options.archive?.takeOver === true ? takeOver : undefined);
+  return assembleOnMachine(assembly, standby, assembly.options.archive?.takeOver === true ? takeOver : undefined);
 }
 
 /** Starts the machine's validator for a process that has left it. */
-async function startStandby(options: ResolvedOptions): Promise<SecondNode> {
-  const node = new Node(options, thisMachine);
+async function startStandby(options: ResolvedOptions, environment: Environment): Promise<SecondNode> {
+  const node = new Node(options, environment);
   await node.start();
   const ended = new Promise<QuorateError | undefined>((resolve) => {
     for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));

@@ -5,6 +5,7 @@ import type { Access } from '../base/access/access-control.ts';
 import { reportUnless } from '../base/catching.ts';
 import { QuorateError, stopped } from '../base/errors.ts';
 import { endOfId, type NodeId } from '../base/identity/node-id.ts';
+import type { RunForPeer } from '../base/links/operations.ts';
 import type { LoadControl } from '../base/load/load-control.ts';
 import type { NodeHealth } from '../base/reporting/finding.ts';
 import { Log } from '../base/reporting/log.ts';
@@ -56,6 +57,8 @@ export interface Environment {
   telemetry?(options: ResolvedOptions<unknown>): Promise<NodeTelemetry | undefined>;
   /** Default: none, so that a simulation does not depend on the speed of its machine. */
   controlLoad?(parts: Pick<Environment, 'clock' | 'rng'>): LoadControl | undefined;
+  /** Default: none, so the node serves no operation over a link. */
+  readonly operations?: ((mesh: Node<Record<string, Value>>) => Promise<RunForPeer>) | undefined;
   assemble<Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>>;
 }
 
@@ -86,6 +89,7 @@ export class Node<Custom> {
   #retirement: AbortController | undefined;
   #isDrained = false;
   #health: HealthWatch | undefined;
+  #operations: Promise<RunForPeer> | undefined;
   #load: LoadControl | undefined;
 
   constructor(options: ResolvedOptions<Custom>, environment: Environment) {
@@ -112,6 +116,7 @@ export class Node<Custom> {
     });
     const assembly: Assembly<Custom> = {
       load: this.#load,
+      operations: () => this.#loadOperations(),
       suspects: new Suspects(this.#faultBoundary.clockOf('node')),
       options: { ...this.#options, logger: this.#log.of('node') },
       version,
@@ -152,6 +157,12 @@ export class Node<Custom> {
       await this.stop();
       throw this.#failure;
     }
+  }
+
+  #loadOperations(): Promise<RunForPeer> {
+    if (this.#parts !== undefined) this.#operations ??= this.#environment.operations?.(this as never);
+    if (this.#operations !== undefined) return this.#operations;
+    throw new QuorateError('NOT_DELIVERED', 'This node serves no operations yet.', { reason: 'unreachable' });
   }
 
   /** Hands this node's role as a validator over to other members. */

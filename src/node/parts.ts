@@ -6,6 +6,7 @@ import type { Access } from '../base/access/access-control.ts';
 import { didYouMean } from '../base/checks/known-names.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
+import type { RunForPeer } from '../base/links/operations.ts';
 import type { LoadControl } from '../base/load/load-control.ts';
 import type { ChannelStatus } from '../base/reporting/channel-status.ts';
 import type { Finding } from '../base/reporting/finding.ts';
@@ -183,6 +184,8 @@ export interface Assembly<Custom> {
   readonly load?: LoadControl | undefined;
   /** Default: one on libp2p. */
   readonly linkTransport?: LinkTransport | undefined;
+  /** Resolves with the operations that cross links. Throws `NOT_DELIVERED` until the node has started. */
+  readonly operations: () => Promise<RunForPeer>;
   readonly events: Emitter<MeshEvents>;
   /** Called with the addresses once the network is listening, and awaited before any dial. */
   readonly onListening?: (addresses: readonly string[]) => Promise<void>;

@@ -17,6 +17,7 @@ import { hubName } from '../base/links/links.ts';
 import { backoffDelay } from '../base/runtime/backoff.ts';
 import { type Latency, pause, type Rng } from '../base/runtime/clock.ts';
 import { version } from '../base/version.ts';
+import { loadAllOperations, operationsOf } from '../control/for-peers.ts';
 import { loadMigrations } from '../migrate/reducers.ts';
 import { assemble } from '../node/assemble.ts';
 import type { Host } from '../node/host.ts';
@@ -25,6 +26,7 @@ import { loadLinks } from '../node/links/load-side.ts';
 import { linksOf } from '../node/links/node-links.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
 import { ClusterPlatform } from '../node/modes/cluster.ts';
+import { loadLinkCalls } from '../node/wiring/link-calls.ts';
 import { verifyWith } from '../node/wiring/store.ts';
 import { SimulatedLinkTransport } from '../p2p/link/simulated-transport.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
@@ -148,7 +150,16 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
 
 /** Starts a simulation whose options are already checked. @internal */
 export async function startSimulation(options: ResolvedSimulation, extend?: ExtendHost): Promise<SimulatedMesh> {
-  await Promise.all([loadCron(), loadProvider(), loadMigrations(), loadJsonValidator(), loadSolver(), loadLinks()]);
+  await Promise.all([
+    loadCron(),
+    loadProvider(),
+    loadMigrations(),
+    loadJsonValidator(),
+    loadSolver(),
+    loadLinks(),
+    loadLinkCalls(),
+    loadAllOperations(),
+  ]);
   const simulation = new Simulation(options, extend);
   try {
     await simulation.start();
@@ -498,6 +509,7 @@ class Simulation implements SimulatedMesh {
     const mesh = await startNode(options, {
       clock,
       rng: network.rng,
+      operations: async (node) => operationsOf(node),
       assemble: async (assembly) => {
         const linkTransport = new SimulatedLinkTransport(this.#world, network);
         const parts = await assemble(

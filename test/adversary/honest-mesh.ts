@@ -4,7 +4,8 @@
  */
 import { expect } from 'vitest';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
-import { createMesh, type Mesh } from '../../src/node/mesh.ts';
+import { createMesh } from '../../src/control/create-mesh.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import type { MeshOptions } from '../../src/node/options.ts';
 import { pollUntil } from '../mesh/poll.ts';
 

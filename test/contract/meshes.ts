@@ -1,7 +1,8 @@
 /** What conformance suites run on: one process, and a validator with clients on other nodes over real connections. */
 import { describe, test } from 'vitest';
 import type { AgentNode, ConformanceOptions, MeshSubject } from '../../src/conformance/suite.ts';
-import { createMesh, type Mesh } from '../../src/node/mesh.ts';
+import { createMesh } from '../../src/control/create-mesh.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import type { CoordinationOptions } from '../../src/node/options.ts';
 import { quiet } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';

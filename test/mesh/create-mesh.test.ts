@@ -1,7 +1,7 @@
 /** `createMesh` over real connections: joining, leaving, and what the nodes of a mesh see of each other. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { createMesh } from '../../src/node/mesh.ts';
+import { createMesh } from '../../src/control/create-mesh.ts';
 import type { CallContext } from '../../src/protocols/messaging/messaging.ts';
 import { addressOf, beside, directory, eventsOf, failure, meet, node, quiet, socketOf } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';

@@ -1,8 +1,8 @@
 /** A start that fails or is given up, at whatever step: the port, the data directory and the peers are as if it had never been. */
 import { createServer } from 'node:net';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { createMesh } from '../../src/control/create-mesh.ts';
 import type { Mesh } from '../../src/node/mesh.ts';
-import { createMesh } from '../../src/node/mesh.ts';
 import type { MeshOptions } from '../../src/node/options.ts';
 import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
 import { CapacityMeter } from '../../src/protocols/membership/capacity-meter.ts';

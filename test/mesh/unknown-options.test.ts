@@ -2,7 +2,8 @@
 import * as v from 'valibot';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isQuorateError } from '../../src/base/errors.ts';
-import { createMesh, type Mesh } from '../../src/node/mesh.ts';
+import { createMesh } from '../../src/control/create-mesh.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import { defineStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
 
 const hits = defineStateMachine({

@@ -1,7 +1,8 @@
 /** Variables as an application sees them, as far as agents and validators are concerned. */
 import { describe, expect, test } from 'vitest';
+import { createMesh } from '../../src/control/create-mesh.ts';
 import { ensureNodeKey } from '../../src/node/files/node-key.ts';
-import { createMesh, type Mesh } from '../../src/node/mesh.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import type { Variable } from '../../src/protocols/variables/variables.ts';
 import { beside, directory, failure, meet, node, quiet } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';

@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { describe, expect, it, vi } from 'vitest';
 import { isQuorateError, type QuorateError } from '../../src/base/errors.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
-import { createMesh } from '../../src/node/mesh.ts';
+import { createMesh } from '../../src/control/create-mesh.ts';
 import type { MeshOptions } from '../../src/node/options.ts';
 import { resolveOptions } from '../../src/node/resolve-options.ts';
 

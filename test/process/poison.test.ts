@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { createMesh } from '../../src/node/mesh.ts';
+import { createMesh } from '../../src/control/create-mesh.ts';
 import { execArgv } from '../programs.ts';
 
 it('fails and is undone, and its neighbour finishes', async () => {

@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { createMesh } from '../../src/node/mesh.ts';
+import { createMesh } from '../../src/control/create-mesh.ts';
 import { TokenGuard } from '../../src/protocols/coordination/primitives/locks/token-guard.ts';
 import { nextMessage } from '../next-message.ts';
 import { execArgv } from '../programs.ts';

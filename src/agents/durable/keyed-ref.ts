@@ -237,16 +237,19 @@ async function resent(callee: Callee, given: unknown, asked: CallOptions, first:
   const { store } = parts.workflows.root.worker;
   const message = copyPayload(given);
   const beganAt = store.clock.now();
+  // If the caller cancels meanwhile, the first attempt below throws the fitting error.
+  const briefly = (wait: Promise<void>) =>
+    whenSettled(untilAborted(within(store.clock, asked.timeoutMs ?? store.timeoutMs, wait), asked.signal));
   callee.expect();
+  const routing = parts.links?.whenRouted(id);
+  if (routing !== undefined) await briefly(routing);
   const peer = parts.links?.peerOf(id);
   if (peer !== undefined) {
     const facts = callee.defined ?? parts.kinds.factsOf(kind);
     return parts.links?.call(peer, { agent: id, options: asked, facts, send: (options) => send(message, options) });
   }
   const learning = parts.kinds.has(kind) ? undefined : parts.messaging.unheard?.learnInRun(id);
-  // If the caller cancels meanwhile, the first attempt below throws the fitting error.
-  if (learning !== undefined)
-    await whenSettled(untilAborted(within(store.clock, asked.timeoutMs ?? store.timeoutMs, learning), asked.signal));
+  if (learning !== undefined) await briefly(learning);
   const isPlain =
     !mayBeDurableMethod(parts.kinds.factsOf(kind) ?? {}, asked.method ?? '') && parts.kinds.mayCrossHomes(kind);
   const isPatient = parts.kinds.has(kind) && !isPlain && asked.timeoutMs === undefined;

@@ -2,6 +2,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { CallOptions } from '../../protocols/messaging/call-options.ts';
+import type { LinkRoutes } from '../../protocols/messaging/router.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';
 import type { Agents } from '../api/agents.ts';
 import type { KindFacts } from './sleep/kinds.ts';
@@ -34,9 +35,7 @@ export interface LinkedCall {
 }
 
 /** Its `find` and `list` cover this mesh too. */
-export interface LinkedAgents extends AgentListings {
-  /** Returns the peer that has an agent, if any. */
-  peerOf(agent: AgentId): string | undefined;
+export interface LinkedAgents extends AgentListings, Pick<LinkRoutes, 'peerOf' | 'whenRouted'> {
   call(peer: string, call: LinkedCall): Promise<unknown>;
   runIdOf(agent: AgentId, method: string, key: string): string;
   /** Yields encoded views, and may repeat one. */

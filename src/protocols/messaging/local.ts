@@ -396,6 +396,7 @@ export class LocalMessaging implements Messaging {
 
   #needsLookup(target: AgentId | Criteria): boolean {
     if (typeof target === 'string' && this.router.links?.peerOf(target) !== undefined) return false;
+    if (typeof target === 'string' && this.router.links?.whenRouted(target) !== undefined) return true;
     if (this.seek !== undefined) return true;
     return (
       typeof target === 'string' && !this.sendQueues.takes(target) && this.unheard?.learnInRun(target) !== undefined
@@ -404,6 +405,8 @@ export class LocalMessaging implements Messaging {
 
   #seek(target: AgentId | Criteria): Promise<void> | undefined {
     if (typeof target !== 'string') return this.seek?.(target);
+    const routing = this.router.links?.whenRouted(target);
+    if (routing !== undefined) return routing.then(() => (this.#needsLookup(target) ? this.#seek(target) : undefined));
     const seek = (): Promise<void> | undefined => (this.sendQueues.takes(target) ? undefined : this.seek?.(target));
     const learning = this.sendQueues.waker?.learn?.(target) ?? this.unheard?.learnInRun(target);
     return learning?.then(seek) ?? seek();

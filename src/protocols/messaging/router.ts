@@ -61,6 +61,8 @@ export interface RouterHost extends Runtime {
 /** The way to the agents across links. Only calls take it. */
 export interface LinkRoutes {
   peerOf(agent: AgentId): string | undefined;
+  /** Returns a promise while this node, just after its start, cannot tell that yet. It never rejects. */
+  whenRouted(agent: AgentId): Promise<void> | undefined;
   call(peer: string, outgoing: Outgoing): Promise<unknown>;
   refusalOf(peer: string, agent: AgentId, sort: 'cast' | 'stream'): QuorateError;
 }

@@ -7,7 +7,8 @@
  */
 import { flushCompileCache } from 'node:module';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { createMesh, type Mesh } from '../../../src/node/mesh.ts';
+import { createMesh } from '../../../src/control/create-mesh.ts';
+import type { Mesh } from '../../../src/node/mesh.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import { Bans } from '../../../src/p2p/limits/reputation.ts';
 import type { Lock } from '../../../src/protocols/coordination/primitives/locks/locks.ts';

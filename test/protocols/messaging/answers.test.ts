@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { failure } from '../../../src/conformance/suite.ts';
-import { createMesh } from '../../../src/node/mesh.ts';
+import { createMesh } from '../../../src/control/create-mesh.ts';
 import { firstGood, judged, majority, median, weighted } from '../../../src/protocols/messaging/answers.ts';
 import type { Answer, Answers } from '../../../src/protocols/messaging/messaging.ts';
 

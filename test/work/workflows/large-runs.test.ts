@@ -2,7 +2,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it, vi } from 'vitest';
-import { createMesh } from '../../../src/node/mesh.ts';
+import { createMesh } from '../../../src/control/create-mesh.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
 import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';

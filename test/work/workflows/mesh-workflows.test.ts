@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { Alarm } from '../../../src/base/runtime/alarm.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import { createMesh } from '../../../src/node/mesh.ts';
+import { createMesh } from '../../../src/control/create-mesh.ts';
 import type { Flow } from '../../../src/work/workflows/calls.ts';
 import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';

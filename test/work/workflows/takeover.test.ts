@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { pause } from '../../../src/base/runtime/clock.ts';
 import { describeThrown } from '../../../src/base/thrown.ts';
-import { createMesh } from '../../../src/node/mesh.ts';
+import { createMesh } from '../../../src/control/create-mesh.ts';
 import type { Flow, StepContext } from '../../../src/work/workflows/calls.ts';
 import { Scene } from './scene.ts';
 

@@ -1,0 +1,2 @@
+/** A page has no links. */
+export const operationsOf = undefined;
