@@ -377,6 +377,7 @@ export async function assemble<Custom>(
     self,
     mesh: options.mesh,
     homes,
+    links,
     stopping: stopping.signal,
     mirrorAccess: options.mirrorAccess === true,
     member: platform.member,

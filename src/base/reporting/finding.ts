@@ -22,6 +22,9 @@ export interface Finding {
    *
    * `deadlocks`, on validators, names runs that wait for each other until one is cancelled. The node stays ready.
    *
+   * `link` says why a site has no link. A hub has `clones` for a day after it has refused a copy of a site's disk, and
+   * `links` while no node accepts links. It has no finding for a site that is off. All these nodes stay ready.
+   *
    * `load` says that hundreds of new durable calls have been waiting for seconds. The node stays ready.
    *
    * The validators of a home that sends messages to others have `channels` (a message has waited for 30 s) and `losses`

@@ -10,6 +10,8 @@ import { allows, defaultLimits, grantEntries, subjectSchema } from '../../base/a
 import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/arguments.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Links } from '../../base/links/links.ts';
+import { peerIn } from '../../base/links/users.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { isRetryable } from '../../protocols/store/store.ts';
@@ -39,6 +41,7 @@ import type { Trusted } from './trusted.ts';
 
 export interface AuthorityParts extends Omit<LedgerParts, 'coordination'>, SignerParts, ProviderParts {
   readonly homes: Homes;
+  readonly links: Links;
   readonly policies: Policies;
   readonly stopping: AbortSignal;
   readonly mirrorAccess: boolean;
@@ -81,6 +84,11 @@ function cutOff(homeKeys?: HomeKeys): QuorateError {
   const whose = homeKeys === undefined ? '' : ` of the home '${homeKeys.name}'`;
   const text = `This node cannot reach the validators${whose}, so it cannot check tokens. Try another node.`;
   return new QuorateError('NO_QUORUM', text, homeKeys && { home: homeKeys.name });
+}
+
+function keptForLink(subject: string): QuorateError {
+  const text = `'${subject}' is the subject of a link, which no token can have. Choose another subject.`;
+  return new QuorateError('NOT_PERMITTED', text, { reason: 'token' });
 }
 
 /** Adds a sentence to an error that says that the root is out of reach. Returns any other error as it is. */
@@ -150,6 +158,8 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
   readonly grant: Access['grant'] = async (given) => {
     const { subject: sub, expiresInMs, ...rest } = checkCall('grant', grantArguments, given);
     const grant = rest as Permissions;
+    if (peerIn(sub) !== undefined) await this.#parts.links.refresh();
+    if (this.#isOfLink(sub)) throw keptForLink(sub);
     const own = this.#own;
     const beyond = own && beyondHome(grant, own.name, this.#parts.homes);
     const homeKeys = beyond === undefined && opensAnything(grant) ? own : undefined;
@@ -207,6 +217,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     }
     await (this.#ledgerOf(homeKeys) === this.#root ? this.#parts.policies.directory.awaitHosts() : homeKeys?.follow());
     await this.#leadsInUse.note(known);
+    if (peerIn(known.grant.subject) !== undefined) await this.#parts.links.ready();
     const error = this.#endOf(known);
     if (error !== undefined) throw error;
     const { grant, expiresAt } = known;
@@ -368,6 +379,12 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     return this.#homeKeys.at(home);
   }
 
+  /** Applications may have subjects of their own that begin with `link:`, so only those of actual links are taken. */
+  #isOfLink(subject: string): boolean {
+    const peer = peerIn(subject);
+    return peer !== undefined && this.#parts.links.has(peer);
+  }
+
   /** Returns why a token is not valid now. */
   #endOf(known: Known): Error | undefined {
     const { expiresAt, kid, tokenKey, subjectKey, banKey, maker, homeKeys } = known;
@@ -375,6 +392,7 @@ export class Authority implements Pick<Access, 'grant' | 'verify' | 'rotateSigni
     const { copy } = ledger;
     const now = this.#parts.clock.wallNow();
     if (this.#parts.stopping.aborted) return stopped();
+    if (this.#isOfLink(known.grant.subject)) return keptForLink(known.grant.subject);
     // A token that was granted under a clock far ahead would outlast the record of its revocation.
     if (expiresAt <= now || expiresAt > now + tokens.maxLifeMs + maxClockErrorMs) return tokens.refusedToken('expired');
     if ((homeKeys?.banAt(banKey) ?? copy.get(banKey))?.banned !== undefined) return tokens.banned();

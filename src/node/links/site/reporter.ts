@@ -9,7 +9,7 @@ import { within } from '../../../base/runtime/waiting.ts';
 import type { LinkSession } from '../../../p2p/link/session.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { type Home, servedBy } from '../../../work/homes/homes.ts';
-import { backlogsByLink } from '../backlogs.ts';
+import { backlogsByLink } from '../../../work/link-mail/backlogs.ts';
 import { type Report, report } from '../requests.ts';
 import type { SideParts } from '../side.ts';
 
