@@ -238,7 +238,9 @@ export class Node<Custom> {
     const { libp2p } = this.#running;
     if (libp2p !== undefined) return libp2p;
     const text =
-      "mesh.libp2p needs a real network, and this mesh is local or simulated. Use createMesh with mode: 'cluster' or 'hybrid'.";
+      this.#options.link !== undefined
+        ? 'mesh.libp2p needs a real network, and a linked site has none besides its link. Give it listen or bootstrap.'
+        : "mesh.libp2p needs a real network, and this mesh is local or simulated. Use createMesh with mode: 'cluster' or 'hybrid'.";
     throw new QuorateError('INVALID_OPTIONS', text, { mode: this.#options.mode });
   }
 
