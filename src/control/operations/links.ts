@@ -2,14 +2,16 @@
 import { QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { printable } from '../../base/reporting/printable.ts';
-import type { LinkGrant, LinkStatus } from '../../node/links/mesh-links.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, objectInFile, oneOf, option, period, requiredOption, text, timeout } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
 import { byLinkName, countLinks, fleetInWords, linkStates, toneOfLink } from '../overview/fleet.ts';
 import { paint, table, until } from '../text.ts';
 
-export const linkGrant = objectInFile<LinkGrant>('{"agents": ["ledger/all"]}');
+type LinkStatus = Awaited<ReturnType<Mesh['links']['list']>>[number];
+
+export const linkGrant = objectInFile<LinkStatus['grant']>('{"agents": ["ledger/all"]}');
 const site = argument('<name>', 'the name of the site, which is also that of its home', text);
 const grantHelp = 'what the site may do here, as JSON';
 

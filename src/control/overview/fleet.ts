@@ -1,13 +1,12 @@
 /** The links of a hub or a site, in the words that the command line and the dashboard share. Pure. */
 import { hubName } from '../../base/links/links.ts';
-import type { LinkStatus } from '../../node/links/mesh-links.ts';
 import type { LinkRow } from './overview.ts';
 import type { Tone } from './words.ts';
 
 export const linkStates = ['online', 'offline', 'invited', 'expired', 'banned'] as const;
 
-/** The row of an online link has no time, so that it changes rarely. */
-export function rowOfLink({ name, state, lastSeenAt, version, backlog, problem }: LinkStatus): LinkRow {
+/** Leaves out the grant, and the time of an online link, so that the row is small and changes rarely. */
+export function rowOfLink({ name, state, lastSeenAt, version, backlog, problem }: LinkRow): LinkRow {
   return { name, state, lastSeenAt: state === 'online' ? undefined : lastSeenAt, version, backlog, problem };
 }
 

@@ -4,7 +4,6 @@
  */
 import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { Value } from '../../base/value.ts';
-import type { LinkStatus } from '../../node/links/mesh-links.ts';
 
 /** All parts of the overview. The first reply has every part, and later replies have only the changed ones. */
 export interface Overview {
@@ -135,7 +134,15 @@ export interface HomeRow {
   readonly findings: readonly { readonly level: string; readonly found: string; readonly advice?: string }[];
 }
 
-export type LinkRow = Pick<LinkStatus, 'name' | 'state' | 'lastSeenAt' | 'version' | 'backlog' | 'problem'>;
+/** As `LinkStatus`. */
+export interface LinkRow {
+  readonly name: string;
+  readonly state: 'online' | 'offline' | 'invited' | 'expired' | 'banned';
+  readonly lastSeenAt: number | undefined;
+  readonly version: string | undefined;
+  readonly backlog: { readonly outgoing: number; readonly incoming: number | undefined };
+  readonly problem: string | undefined;
+}
 
 export interface AgentRow {
   readonly id: string;

@@ -131,6 +131,19 @@ describe('the real transport', () => {
     expect(await session.ask('echo', 1)).toBe(1);
   });
 
+  it('reads on after a burst of frames has made it pause', async () => {
+    const { atSite, connection } = await linked(real());
+    for (let sent = 0; sent < 15_000; sent++) connection.send(Uint8Array.of(99));
+    expect([await atSite.ask('echo', 1), await atSite.ask('echo', 2)]).toEqual([1, 2]);
+  });
+
+  it('ends a connection whose output is not read', async () => {
+    const { atSite, connection } = await linked(real());
+    // The hub is in this process, so it reads nothing during the loop.
+    for (let sent = 0; sent < 500; sent++) connection.send(new Uint8Array(60_000));
+    expect(String((await atSite.closed).cause)).toContain('Write buffer');
+  });
+
   it('explains an address that it cannot use', async () => {
     const { address } = await linked(real());
     await expect(real().hub.listen([address], onError)).rejects.toMatchObject({ code: 'PORT_IN_USE' });
