@@ -86,6 +86,7 @@ export type {
 export type { Arrived } from './base/arrived.ts';
 export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './base/errors.ts';
 export { isNodeId, type NodeId } from './base/identity/node-id.ts';
+export type { MirrorAge } from './base/links/mirror-age.ts';
 export type { ChannelLoss, ChannelStatus } from './base/reporting/channel-status.ts';
 export type { Logger, LogLevel, LogLevels, LogPart } from './base/reporting/log.ts';
 export type { TraceContext } from './base/reporting/telemetry.ts';

@@ -10,6 +10,7 @@ import { EndingsReducer } from '../work/endings/reducer.ts';
 import { validHoldOf } from '../work/holds.ts';
 import { hostsOf } from '../work/host-rules.ts';
 import { LinksReducer } from '../work/links/reducer.ts';
+import { MirroredMaps } from '../work/mirrors/rows/reducer.ts';
 import { alarmsOf } from '../work/schedules/alarm-names.ts';
 import { SchedulesReducer } from '../work/schedules/reducer.ts';
 import { schedules } from '../work/schedules/store.ts';
@@ -58,7 +59,9 @@ const homesIn: HomesIn = (rows, after) =>
 /** Returns fresh reducers, the same at every validator, with the application's state machines. */
 export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): Reducers {
   return [
-    ...primitiveReducers({ verify, stateMachines }).map((one) => (one.name === 'map' ? new MeshMaps() : one)),
+    ...primitiveReducers({ verify, stateMachines }).map((one) =>
+      one.name === 'map' ? new MirroredMaps(new MeshMaps()) : one,
+    ),
     new JournalReducer(),
     Object.assign(new StatesReducer(ownsRows), { voiceOf }),
     new SchedulesReducer(),

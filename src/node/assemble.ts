@@ -67,6 +67,7 @@ import { connectHomes } from './wiring/between-homes.ts';
 import { watchHomes } from './wiring/homes.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
 import { callAcrossLinks } from './wiring/link-calls.ts';
+import { mirrorOfSite, serveMirrorsAtHub } from './wiring/mirrors.ts';
 import { revealWhileNamed } from './wiring/ownership.ts';
 import { sleepersOver } from './wiring/sleepers.ts';
 import type { Directory } from './wiring/store.ts';
@@ -225,7 +226,9 @@ export async function assemble<Custom>(
   lifecycle.add('durable documents', () => documents.drain());
   await documents.review();
 
+  const mirror = await mirrorOfSite(assembly, links, homes, entries);
   const variables = variablesOver(of('variables'), {
+    mirror: mirror?.variables(),
     self,
     entries: ofVariables,
     hlc,
@@ -235,6 +238,7 @@ export async function assemble<Custom>(
     former: platform.former,
   });
   lifecycle.add('variables', () => variables.stop());
+  serveMirrorsAtHub(assembly, { links, root: homes.root, entries: ofVariables, variables: variables.variables });
   const infrastructure = infrastructureOver(of('infrastructure'), {
     entries,
     registry: agents.forSenders,
@@ -404,7 +408,7 @@ export async function assemble<Custom>(
     registry,
     messaging,
     membership,
-    coordination: coordination.coordination,
+    coordination: mirror?.behind(coordination.coordination) ?? coordination.coordination,
     lookAtStorage: coordination.lookAtStorage,
     homes: homeDirectory,
     agents: supervised,
@@ -416,6 +420,7 @@ export async function assemble<Custom>(
       ...homesFindings(homes),
       ...channelFindings(channels.get(homes.root.name)?.statuses ?? []),
       ...links.findings(),
+      ...(mirror?.findings() ?? []),
       ...standIns.findings(),
       ...services.holdUps.findings(),
     ],

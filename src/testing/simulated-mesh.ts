@@ -27,6 +27,7 @@ import { linksOf } from '../node/links/node-links.ts';
 import { type Mesh, startNode } from '../node/mesh.ts';
 import { ClusterPlatform } from '../node/modes/cluster.ts';
 import { loadLinkCalls } from '../node/wiring/link-calls.ts';
+import { loadHubMirrors, loadSiteMirror } from '../node/wiring/mirrors.ts';
 import { verifyWith } from '../node/wiring/store.ts';
 import { SimulatedLinkTransport } from '../p2p/link/simulated-transport.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
@@ -157,6 +158,8 @@ export async function startSimulation(options: ResolvedSimulation, extend?: Exte
     loadJsonValidator(),
     loadSolver(),
     loadLinks(),
+    loadHubMirrors(),
+    loadSiteMirror(),
     loadLinkCalls(),
     loadAllOperations(),
   ]);

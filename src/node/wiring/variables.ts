@@ -15,6 +15,7 @@ import { formerHints } from '../../protocols/variables/entries.ts';
 import { Seals, sealKeysMap } from '../../protocols/variables/learning/seals.ts';
 import { sumsMap, TrialLogs } from '../../protocols/variables/learning/trial-logs.ts';
 import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
+import type { VariableMirror } from '../../protocols/variables/mirror/mirror.ts';
 import { callerInRun } from '../../work/workflows/flow/flow-variable.ts';
 import type { FlowServices } from '../../work/workflows/flow-services.ts';
 import type { Assembly } from '../parts.ts';
@@ -32,18 +33,29 @@ export interface VariablesParts {
   readonly messaging: LocalMessaging;
   readonly coordination: Coordination;
   readonly former: readonly FormerFeed[];
+  readonly mirror: VariableMirror | undefined;
 }
 
 export function variablesOver<Custom>(
   { options, clock, rng, events, onError }: Assembly<Custom>,
-  { self, entries, hlc, registry, messaging, coordination, former }: VariablesParts,
+  parts: VariablesParts,
 ): { readonly variables: MeshVariables; readonly observe: FlowServices['observe']; stop(): Promise<void> } {
+  const { self, entries, registry, messaging, former, mirror } = parts;
+  const { hlc, coordination } = mirror ?? parts;
   // Restore the hints: every node that published one may have ended, while the validators still hold the value.
   for (const key of formerHints(former, self)) if (entries.of(key).size === 0) entries.set(key, true);
-  const agreements = new MapAgreements({ coordination, clock, hlc, onError });
+  const agreements = mirror ? undefined : new MapAgreements({ coordination, clock, hlc, onError });
   const logTools = { entries, hlc, clock, rng, onError };
-  const imported = new ReleasedLogs({ ...logTools, map: coordination.map(releasedTrialsMap) }, former);
-  const logs = new TrialLogs({ ...logTools, map: coordination.map(sumsMap), imported });
+  const released = mirror
+    ? undefined
+    : new ReleasedLogs({ ...logTools, map: coordination.map(releasedTrialsMap) }, former);
+  const imported = released ?? (mirror as VariableMirror).trials;
+  const logs = new TrialLogs({
+    ...logTools,
+    map: coordination.map(sumsMap),
+    imported,
+    isDrained: mirror !== undefined,
+  });
   logs.restore(former);
   const seals = new Seals({ entries, clock, onError, map: coordination.map(sealKeysMap) }, former);
   const definedBy = clock.now() + definingMs;
@@ -53,6 +65,7 @@ export function variablesOver<Custom>(
     clock,
     audience: { self, registry, messaging, clock, rng, stamp: () => hlc.now(), onError },
     agreements,
+    mirror,
     learning: { logs, seals, rng, caller: callerInRun },
     onError,
     onConflict: (name, error) => {
@@ -72,9 +85,9 @@ export function variablesOver<Custom>(
     },
     async stop() {
       variables.stop();
-      agreements.stop();
+      agreements?.stop();
       seals.stop();
-      await Promise.all([logs.stop(), imported.stop()]);
+      await Promise.all([logs.stop(), released?.stop()]);
     },
   };
 }

@@ -179,6 +179,9 @@ function observedOf(variable: Variable<Value>, onDispose: () => void): ObservedV
     get conflict() {
       return variable.conflict;
     },
+    get mirror() {
+      return variable.mirror;
+    },
     get: (options) => variable.get(options),
     trial: (request) => variable.trial(request),
     rate: (id, rating, options) => variable.rate(id, rating, options),

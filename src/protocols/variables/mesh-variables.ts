@@ -7,7 +7,7 @@ import { Instances } from '../sharing/instances.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { Adoption } from './adoption.ts';
 import { Announcements } from './announced.ts';
-import { defineVariable, definitionConflict } from './definition.ts';
+import { type Definition, defineVariable, definitionConflict } from './definition.ts';
 import { booleans, choices } from './kinds/choice.ts';
 import { composites } from './kinds/composite.ts';
 import { joints } from './kinds/joint.ts';
@@ -108,6 +108,13 @@ export class MeshVariables implements Variables {
   adopt(name: string): Variable<Value> {
     this.#variables.refuseStopped(name);
     return this.#adoption.adopt(name);
+  }
+
+  /** Returns the definition that `observe` goes by. Throws as that does. */
+  definitionOf(name: string): Definition<unknown> {
+    using _observed = this.observe(name);
+    const owner = this.#variables.get(name) === undefined ? (this.#observed as MeshVariables) : this;
+    return (owner.#variables.get(name) as SharedVariable<unknown>).definition;
   }
 
   /** Ends all watches and timers. Handles keep their last values. Entries stay in this node's feed. Idempotent. */

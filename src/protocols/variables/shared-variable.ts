@@ -22,6 +22,7 @@ import type {
   TrialOptions,
   TrialRequest,
 } from './learning-types.ts';
+import type { MirroredValue } from './mirror/mirror.ts';
 import { OwnDefinition } from './own-definition.ts';
 import { SharedAgreement } from './shared-agreement.ts';
 import { ShownValue } from './shown-value.ts';
@@ -56,6 +57,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   readonly #onDispose: () => void;
   readonly #ownDefinition: OwnDefinition<T>;
   readonly #agreement: SharedAgreement<T> | undefined;
+  readonly #ofHub: MirroredValue<T> | undefined;
   readonly #audience: AffectedNotifier | undefined;
   readonly #learner: Learner<T> | undefined;
   #conflictToldAt = Number.NEGATIVE_INFINITY;
@@ -70,6 +72,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     try {
       this.#ownDefinition = new OwnDefinition(definition, tools, (hadConflict) => this.#onDefinitions(hadConflict));
       this.#audience = this.#openAudience();
+      if (definition.scope === 'cluster') this.#ofHub = tools.mirror?.open(definition, () => this.#onMirrored());
       this.#agreement = this.#openAgreement();
       this.#learner = this.#openLearner();
       this.#ownDefinition.start();
@@ -77,7 +80,8 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
       this.stop();
       throw error;
     }
-    this.decide();
+    if (this.#ofHub === undefined) this.decide();
+    else this.#onMirrored();
     this.#agreement?.start();
   }
 
@@ -93,11 +97,19 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   }
 
   get conflict(): Error | undefined {
-    return this.#ownDefinition.conflict;
+    return this.#ownDefinition.conflict ?? this.#ofHub?.conflict;
+  }
+
+  get mirror(): Variable<T>['mirror'] {
+    return this.#ofHub?.reading.age;
+  }
+
+  protected get mirrored(): MirroredValue<T>['verdicts'] | undefined {
+    return this.#ofHub?.verdicts;
   }
 
   protected get agreement(): AgreedValue<T> | undefined {
-    return this.#agreement?.agreed;
+    return (this.#ofHub ?? this.#agreement)?.agreed;
   }
 
   protected get learnt(): Memory<T>['learnt'] {
@@ -105,7 +117,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   }
 
   protected get isContested(): boolean {
-    return this.#ownDefinition.conflict !== undefined;
+    return this.conflict !== undefined;
   }
 
   protected onShown(): void {
@@ -142,6 +154,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   async set(value: T, options: SetOptions = {}): Promise<VariableWrite<T>> {
     this.#refuseUnusable();
+    this.#refuseMirrored();
     refuseUnknown('set', options, setNames);
     options.signal?.throwIfAborted();
     const { kind, sync, maxWeight } = this.definition;
@@ -170,6 +183,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
       this.#learner.report(performance, trial);
       return;
     }
+    this.#refuseMirrored();
     if (!isPerformance(performance)) throw this.#wrong('performance', 'must be a number from 0 to 1');
     // In `scores.forEach(report)`, the second argument is an index.
     if (typeof trial === 'object') throw this.#wrong('trial', needsLearning);
@@ -187,6 +201,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   async coordinate(options: CoordinateOptions<T> = {}): Promise<VariableWrite<T>> {
     this.#refuseUnusable();
+    this.#refuseMirrored();
     refuseUnknown('coordinate', current('coordinate', options), coordinateNames);
     if (this.definition.scope !== 'cluster') throw this.#wrong('scope', "of the variable must be 'cluster'");
     if (this.#learner !== undefined && options.value === undefined) await this.#learner.best('');
@@ -210,6 +225,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     // Undefined if the constructor failed with a definition conflict.
     this.#ownDefinition?.stop();
     this.#agreement?.stop();
+    this.#ofHub?.stop();
     this.#audience?.stop();
     this.#learner?.stop();
     super.stop();
@@ -236,7 +252,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
       contributions: this.#learner?.trials ?? counted.length,
       ignored: ignored.length,
       skewMs: stamps.length === 0 ? 0 : Math.max(...stamps) - Math.min(...stamps),
-      conflict: this.#ownDefinition.conflict?.message,
+      conflict: this.conflict?.message,
       affected,
       untold,
     };
@@ -244,7 +260,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   #news(): ValueChange {
     const isAgreed = this.decision.source === 'agreed';
-    const at = isAgreed ? this.#agreement?.agreed?.at : undefined;
+    const at = isAgreed ? this.agreement?.at : undefined;
     return { value: this.current as Value, agreed: isAgreed, ...(at === undefined ? {} : { at }) };
   }
 
@@ -272,6 +288,11 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     this.decide();
   }
 
+  #onMirrored(): void {
+    this.#onAgreed();
+    if (this.#ofHub?.conflict !== undefined) this.#tools.onConflict(this.name, this.#ofHub.conflict);
+  }
+
   #openLearner(): Learner<T> | undefined {
     const { learning } = this.#tools;
     if (!this.definition.learns) return undefined;
@@ -282,6 +303,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   async #load(): Promise<void> {
     await this.#agreement?.load({ timeoutMs: validatorsWaitMs });
+    if (this.#ofHub !== undefined) await this.#ofHub.load(validatorsWaitMs);
     await this.#learner?.log.loaded;
   }
 
@@ -340,6 +362,10 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   #usualWeight(): number {
     return this.own?.weight ?? Math.min(1, this.definition.maxWeight);
+  }
+
+  #refuseMirrored(): void {
+    if (this.#ofHub !== undefined) throw this.#ofHub.reading.readOnly();
   }
 
   #refuseUnusable(): void {

@@ -58,6 +58,8 @@ export abstract class ShownValue<T> {
 
   /** The latest agreed value that this node has received. */
   protected abstract readonly agreement: AgreedValue<T> | undefined;
+  /** At a linked site, the contributions at the hub count instead of those of other nodes. */
+  protected abstract readonly mirrored: ReadonlyMap<NodeId, Verdict<T>> | undefined;
   protected abstract readonly learnt: Memory<T>['learnt'];
   /** True while a conflicting definition prevails. The value does not change during that time. */
   protected abstract readonly isContested: boolean;
@@ -129,7 +131,7 @@ export abstract class ShownValue<T> {
   protected decide(cause?: NodeId): void {
     const { entries, hlc, clock } = this.#tools;
     this.reading = readContributions({
-      others: this.#others.value,
+      others: this.mirrored ?? this.#others.value,
       self: entries.self,
       own: this.#own && { contribution: this.#own, held: this.#written },
       baseline: this.#baseline,

@@ -9,6 +9,7 @@ import type { MapAgreements } from './agreed/map-agreements.ts';
 import type { Caller } from './learning/caller.ts';
 import type { Seals } from './learning/seals.ts';
 import type { TrialLogs } from './learning/trial-logs.ts';
+import type { VariableMirror } from './mirror/mirror.ts';
 
 export interface LearningTools {
   readonly logs: Pick<TrialLogs, 'of'>;
@@ -28,6 +29,8 @@ export interface VariablesTools {
   readonly agreements: MapAgreements | undefined;
   /** If undefined, no variable can have `learn`. */
   readonly learning?: LearningTools | undefined;
+  /** Set at a linked site. */
+  readonly mirror?: VariableMirror | undefined;
   /** Logs errors that have no caller to be thrown to. */
   readonly onError: (error: unknown, where: string) => void;
   /** Called when another node's differing definition prevails over a local one. */

@@ -10,6 +10,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { MirrorAge } from '../../base/links/mirror-age.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Scope } from '../sharing/shared-entries.ts';
 import type { OrderingOptions } from '../store/options.ts';
@@ -142,10 +143,13 @@ export interface Variable<T> extends Disposable {
   readonly agreed: { readonly value: T; readonly version: number } | undefined;
   /** A `DEFINITION_CONFLICT` error while a different definition prevails. This node's contribution is then ignored. */
   readonly conflict: Error | undefined;
+  /** Set at a linked site, where a variable with the scope `cluster` is the hub's, and is read from a copy on disk. */
+  readonly mirror?: MirrorAge | undefined;
   /**
    * Resolves with `value`, once this node has read what the validators keep of the variable. Right after a start,
    * `value` may still be the default. If they do not answer within 2 s, only a strong variable rejects (`NO_QUORUM`).
    * With a `context`, which needs `learn`, it resolves with the best value for that context.
+   * At a linked site it rejects without a grant (`NOT_PERMITTED`), and before the first copy unless it learns.
    */
   get(options?: InContext): Promise<T>;
   /**
@@ -276,6 +280,7 @@ export type ObservedVariable<T = Value> = Pick<
   | 'version'
   | 'agreed'
   | 'conflict'
+  | 'mirror'
   | 'watch'
   | 'history'
   | 'contributions'

@@ -26,7 +26,7 @@ export const maxNonce = 2 ** 48 - 1;
  * The context of a trial. More is refused with `INVALID_ARGUMENT`.
  * @limit Settings
  */
-const maxContextBytes = 128;
+export const maxContextBytes = 128;
 export const contextText = text(maxContextBytes);
 const maxTicketLength = 8_192;
 const format = 1;

@@ -22,7 +22,11 @@ export interface TrialLogTools extends SharedFoldTools, StorageTools {
   readonly hlc: HybridClock;
   readonly imported: { of(variable: string): ImportedTrials };
   readonly map: StrongMap<Value>;
+  /** As in `Ledger`. */
+  readonly isDrained?: boolean;
 }
+
+export const baseKeyOf = (variable: string): string => `${keyPart(variable)}/base`;
 
 /** A variable's entries in the feeds that were on disk at the start. */
 export type FormerEntries = Readonly<Record<'segments' | 'bases', Value[]>>;
@@ -49,10 +53,10 @@ export class TrialLog {
 
   constructor(variable: string, tools: TrialLogTools, former?: FormerEntries) {
     const { rng, hlc, map } = tools;
-    const ledger = new Ledger(randomId(rng));
+    const ledger = new Ledger(randomId(rng), tools.isDrained);
     this.#ledger = ledger;
     this.#prefix = `${keyPart(variable)}/`;
-    this.#baseKey = `${this.#prefix}base`;
+    this.#baseKey = baseKeyOf(variable);
     this.#isDue = (stamp) => hlc.observe(stamp);
     this.#reportOutdated = () => tools.onError(new Error(outdated), `storing the trials of variable '${variable}'`);
     this.#copy = new BaseCopy(variable, tools, (base) => this.#takeBase(base));

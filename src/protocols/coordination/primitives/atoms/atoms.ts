@@ -5,6 +5,7 @@
  * Every change is one ordered command. If the call resolves, the change took place. After `UNKNOWN_OUTCOME`, the change
  * may have taken place, or may still.
  */
+import type { MirrorAge } from '../../../../base/links/mirror-age.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { ForSubject, InScope, OrderingOptions, ReadOptions } from '../../../store/options.ts';
 
@@ -91,6 +92,8 @@ export interface WatchOptions {
 
 export interface StrongMap<V = Value> {
   readonly name: string;
+  /** Set at a linked site for a map of the hub. The site reads a copy on its disk, with versions of its own. */
+  readonly mirror?: MirrorAge | undefined;
   get(key: string, options?: ReadOptions): Promise<Versioned<V> | undefined>;
   /**
    * Writes an entry and resolves with its new version. Rejects with `CONFLICT` if `ifVersion` does not match,

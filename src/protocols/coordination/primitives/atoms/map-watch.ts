@@ -29,6 +29,8 @@ export interface WatchTarget {
   readonly exact: boolean;
   readonly seen?: ReadonlyMap<string, number> | undefined;
   readonly signal: AbortSignal | undefined;
+  /** How often it checks for a lost event. Default: as `client.follow`. */
+  readonly everyMs?: number;
 }
 
 export function watchMap<V>(target: WatchTarget): AsyncIterable<MapChange<V>> {
@@ -114,9 +116,10 @@ class MapSource {
 
   constructor(target: WatchTarget) {
     this.#target = target;
-    const { client, map, signal } = target;
+    const { client, map, signal, everyMs } = target;
     this.#following = client.follow({
       topics: [topicOf(map)],
+      ...(everyMs !== undefined && { everyMs }),
       read: (over) => this.#check(over),
       onEvent: (payload) => this.#onEvent(payload),
       onGap: () => {

@@ -65,6 +65,7 @@ const always: IsDue = () => true;
 
 export class Ledger {
   readonly #writer: number;
+  readonly #isDrained: boolean;
   readonly #receipts = new Receipts();
   readonly #held = new Set<HeldSegment>();
   readonly #pointOf = memoized(maxRows, pointOfKey);
@@ -76,8 +77,12 @@ export class Ledger {
   #open: { readonly segment: HeldSegment; readonly capacity: Capacity } | undefined;
   #view: { readonly tally: Tally; readonly cells: readonly Cell[] } | undefined;
 
-  /** `writer` is a random integer of 48 bits that no other ledger has used, not even before a restart. */
-  constructor(writer: number) {
+  /**
+   * `writer` is a random integer of 48 bits that no other ledger has used, not even before a restart. The base of a site
+   * `isDrained`: its sums leave for the hub. A replaced rating that has left is taken out of its replacement's cell.
+   */
+  constructor(writer: number, isDrained = false) {
+    this.#isDrained = isDrained;
     this.#writer = writer;
   }
 
@@ -265,8 +270,12 @@ export class Ledger {
     const summing = this.#sumSegments(replaced.pending);
     let step = summing.next();
     while (!step.done) step = summing.next();
-    const stored = retract(after(this.#base.tally, this.#since), replaced.counted);
-    const tally = compact(addTallies(stored, step.value));
+    const stored = after(this.#base.tally, this.#since);
+    const tally = compact(
+      this.#isDrained
+        ? retract(addTallies(stored, step.value), replaced.counted)
+        : addTallies(retract(stored, replaced.counted), step.value),
+    );
     this.#view = { tally, cells: tally.rows.map((row) => ({ ...row, point: this.#pointOf(row.point) })) };
     return this.#view;
   }

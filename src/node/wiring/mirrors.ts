@@ -1,0 +1,44 @@
+/** Starts the mirror of a site, and serves those of a hub's sites. */
+import type { Links } from '../../base/links/links.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { Homes } from '../../work/homes/homes.ts';
+import type { HubParts } from '../../work/mirrors/hub/serve.ts';
+import type { SiteMirror } from '../../work/mirrors/site/site-mirror.ts';
+import type { Assembly } from '../parts.ts';
+
+// A mesh without links never loads the code of mirrors. A simulation loads it before its time begins to run.
+let ofHub: typeof import('../../work/mirrors/hub/serve.ts') | undefined;
+let ofSite: typeof import('../../work/mirrors/site/site-mirror.ts') | undefined;
+
+export async function loadHubMirrors(): Promise<NonNullable<typeof ofHub>> {
+  ofHub ??= await import('../../work/mirrors/hub/serve.ts');
+  return ofHub;
+}
+
+export async function loadSiteMirror(): Promise<NonNullable<typeof ofSite>> {
+  ofSite ??= await import('../../work/mirrors/site/site-mirror.ts');
+  return ofSite;
+}
+
+/** A partner has a root of its own, and mirrors nothing: a hub must not be able to replace its maps and variables. */
+export async function mirrorOfSite<Custom>(
+  { lifecycle }: Assembly<Custom>,
+  links: Links,
+  { hasRoot, own }: Homes,
+  devices: SharedEntries,
+): Promise<SiteMirror | undefined> {
+  if (hasRoot || own === undefined) return undefined;
+  const mirror = new (await loadSiteMirror()).SiteMirror(links, own, devices);
+  lifecycle.add('mirror', () => mirror.stop());
+  await mirror.load();
+  return mirror;
+}
+
+export function serveMirrorsAtHub<Custom>({ lifecycle }: Assembly<Custom>, parts: HubParts & { links: Links }): void {
+  if (parts.links.site !== undefined) return;
+  let stop: (() => void) | undefined;
+  lifecycle.add('mirrors', () => stop?.());
+  parts.links.whenUsed(async () => {
+    stop = (await loadHubMirrors()).serveMirrors(parts);
+  });
+}
