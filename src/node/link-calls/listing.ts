@@ -8,13 +8,18 @@ import type { Value } from '../../base/value.ts';
 import { compileCriteria, type Test } from '../../crdt/registry/criteria.ts';
 import { type FoundAgent, maxFound } from '../../crdt/registry/search.ts';
 import type { Homes } from '../../work/homes/homes.ts';
-import { reportAbsent } from '../../work/homes/listing.ts';
+import { homesUnder, reportAbsent } from '../../work/homes/listing.ts';
 import { rootName, zoneIn } from '../../work/homes/names.ts';
 import { kindAbove } from '../../work/host-rules.ts';
 import { emptyPage, type Page, type Range } from './pages.ts';
 import type { Peers } from './peers.ts';
 import { listAgents, type ReplyOf, searchAgents } from './requests.ts';
 import { PeerSearch } from './search.ts';
+
+/** Resolves with true if no home of this mesh can have an id with this prefix. */
+export async function isAllAcross(homes: Homes, prefix: string, signal: AbortSignal | undefined): Promise<boolean> {
+  return (await homesUnder(homes, prefix, { signal })).every(({ link }) => link !== undefined);
+}
 
 /** Reads a page of this mesh's stored agents. The prefix names their kind. */
 export async function listPage(
@@ -66,16 +71,20 @@ export function listingsOver(peers: Peers, homes: Homes, own: AgentListings): Pi
       });
     },
     async *list(kind, { prefix, after: first, signal, onAbsent }) {
+      const isOnlyThere = await isAllAcross(homes, prefix, signal);
       const reported = new Set<string>();
       let after = first || undefined;
       do {
         const range = { prefix, after, limit: maxFound };
-        const page: Page<StoredAgent> = await search.extend(await listPage(own, range, signal), {
-          ...range,
-          kinds: [kind],
-          signal,
-          ask: (peer) => peers.ask(peer, listAgents, range, { signal }),
-        });
+        const page: Page<StoredAgent> = await search.extend(
+          isOnlyThere ? emptyPage : await listPage(own, range, signal),
+          {
+            ...range,
+            kinds: [kind],
+            signal,
+            ask: (peer) => peers.ask(peer, listAgents, range, { signal }),
+          },
+        );
         const absent = (page.absent ?? []).filter((name) => !reported.has(name));
         reportAbsent(new Map(absent.map((name) => [name, undefined])), onAbsent);
         for (const name of absent) reported.add(name);

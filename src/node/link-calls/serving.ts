@@ -16,7 +16,7 @@ import { farName } from '../../work/link-mail/far-groups.ts';
 import { answersPrefix } from '../../work/workflows/journal/rows/asked.ts';
 import { callersOf } from '../subjects/gate.ts';
 import { errorForPeer } from './errors.ts';
-import { listPage } from './listing.ts';
+import { isAllAcross, listPage } from './listing.ts';
 import {
   emptyPage,
   type Listed,
@@ -62,7 +62,9 @@ export function serveOperations(parts: ServingParts): void {
     pageFor(homes, peer, range, (part) => own.find(where as Criteria | undefined, { ...part, signal })),
   );
   links.serve(listAgents, (range, { peer, signal }) =>
-    pageFor(homes, peer, range, (part) => listPage(own, part, signal)),
+    pageFor(homes, peer, range, async (part) =>
+      (await isAllAcross(homes, part.prefix, signal)) ? emptyPage : listPage(own, part, signal),
+    ),
   );
 }
 

@@ -144,7 +144,7 @@ export class AgentSearch {
   #homeNamed(name: string): Home {
     const { homes } = this.#parts;
     const all = homes.all();
-    const home = all.length === 1 ? homes.root : all.find((one) => one.name === name);
+    const home = all.length === 1 ? all[0] : all.find((one) => one.name === name);
     if (home !== undefined) return home;
     const text = `There is no home '${name}' to search. 'quorate homes' lists them.`;
     throw new QuorateError('NOT_FOUND', text, { home: name });

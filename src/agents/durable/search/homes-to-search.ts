@@ -22,7 +22,7 @@ export async function homesToSearch(
   prefix: string,
   wait: OrderingOptions,
 ): Promise<readonly Home[]> {
-  if (homes.all().length === 1) return [homes.root];
+  if (homes.all().length === 1) return homes.all();
   const keysOf = (field: Test['index']): readonly string[] | undefined =>
     tests.find(({ index }) => index === field)?.keys;
   const named = keysOf('kind');
@@ -43,5 +43,7 @@ export async function homesToSearch(
       ? under.filter(({ name }) => zones.includes(name))
       : under;
   };
-  return distinct((await Promise.all([...new Set(starts)].map(homesFor))).flat());
+  return distinct((await Promise.all([...new Set(starts)].map(homesFor))).flat()).filter(
+    ({ link }) => link === undefined,
+  );
 }

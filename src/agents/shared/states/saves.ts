@@ -5,6 +5,7 @@
  */
 
 import { isNamedAfter } from '../../../base/access/owned-ids.ts';
+import { userIn } from '../../../base/links/users.ts';
 import {
   type Payer,
   type RangeOptions,
@@ -101,15 +102,18 @@ export function pageOfSaves(rows: RowReader, prefix: string, after: string | und
  * a subject's only while no one else has saved it, or if the agent is named after that subject.
  */
 export function payerOfState(
-  { rows }: RowContext,
+  { rows, features }: RowContext,
   id: string,
   before: readonly StoredSave[],
   writer: string | undefined,
 ): string | undefined {
   const former = rows.subjectOf(saves, [id, fencedKey]);
   if (writer === former || before.every(({ state }) => state === undefined)) return writer;
-  const subject = writer ?? (former as string);
-  return isNamedAfter(id, subject) ? subject : undefined;
+  // A link that names no user counts as the server.
+  const userOf = (one: string | undefined): string | undefined => (features.links ? userIn(one) : one);
+  const subject = userOf(writer) === undefined ? former : writer;
+  const user = userOf(subject);
+  return user !== undefined && isNamedAfter(id, user) ? subject : undefined;
 }
 
 interface Replacing {

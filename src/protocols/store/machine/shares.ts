@@ -123,9 +123,11 @@ export function nextThing(rows: RowReader, subject: string, sort: Sort, after: T
 export const someSharers = (rows: RowReader, sort: Sort, name: string): string[] =>
   [false, true].flatMap((reverse) => rows.first(sharers, [sort, name], { reverse })?.[0][2] ?? []);
 
-/** Returns whether anyone but a user and its aliases has a share in a thing. */
-export const hasOtherSharer = (rows: RowReader, sort: Sort, name: string, user: string): boolean =>
-  rows.range(sharers, [sort, name]).some(([[, , one]]) => one !== user && one !== subjectFrom(peerIn(one) ?? '', user));
+/** Returns whether another user has a share in a thing. The aliases of this one do not count, nor a link by itself. */
+export function hasOtherSharer(rows: RowReader, sort: Sort, name: string, user: string): boolean {
+  const isOther = (one: string): boolean => ![user, linkOf(one), subjectFrom(peerIn(one) ?? '', user)].includes(one);
+  return rows.range(sharers, [sort, name]).some(([[, , one]]) => isOther(one));
+}
 
 interface Accounts {
   charge(account: number, bytes: number): void;
