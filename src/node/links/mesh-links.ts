@@ -30,8 +30,8 @@ export interface LinkStatus {
   /** Its public key, written like the id of a node. */
   readonly key: string | undefined;
   /**
-   * The messages that wait here to go to it, and those that wait there. A site reports a change within 15 s while it is
-   * online, and the hub keeps the last report. A hub reports nothing.
+   * The messages that wait here to go to it, and those that wait there, including those that a grant has refused.
+   * A site reports a change within 15 s while it is online, and the hub keeps the last report. A hub reports nothing.
    */
   readonly backlog: { readonly outgoing: number; readonly incoming: number | undefined };
   /** What it may do here. */

@@ -6,11 +6,11 @@ import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
 import type { Finding } from '../../base/reporting/finding.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import type { LinkTransport } from '../../p2p/link/transport.ts';
-import type { Channel } from '../../p2p/network.ts';
+import type { Channel, Network } from '../../p2p/network.ts';
+import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { entryKeys } from '../../protocols/sharing/entry-keys.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Homes } from '../../work/homes/homes.ts';
-import type { MemberParts } from '../access/members.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { MeshLinks } from './mesh-links.ts';
 
@@ -28,7 +28,10 @@ export interface Served {
 }
 
 /** What a single process lacks. */
-type Networking = Pick<MemberParts, 'network' | 'membership'>;
+interface Networking {
+  readonly network: Network;
+  readonly membership: Pick<MeshMembership, 'ensureConnected'>;
+}
 
 export interface NodeParts extends Runtime {
   readonly options: Pick<ResolvedOptions, 'mesh' | 'logger' | 'link' | 'acceptLinks'>;

@@ -113,7 +113,7 @@ export class Fleet implements MeshLinks {
     return [...links.names()].sort().map((name) => {
       const site = directory.sites.get(name) as Entry;
       const incoming = reported.get(name) ?? site.device?.backlog;
-      return { ...this.#statusOf(name, site), backlog: { outgoing: outgoing.get(name)?.backlog ?? 0, incoming } };
+      return { ...this.#statusOf(name, site), backlog: { outgoing: outgoing.get(name) ?? 0, incoming } };
     });
   }
 

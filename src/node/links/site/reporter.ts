@@ -25,7 +25,7 @@ export class Reporter {
 
   async backlog(options?: OrderingOptions): Promise<number> {
     const { homes, links } = this.#parts;
-    return (await backlogsByLink(homes, links, options)).get(hubName)?.backlog ?? 0;
+    return (await backlogsByLink(homes, links, options)).get(hubName) ?? 0;
   }
 
   async forHello(): Promise<Report> {
@@ -51,7 +51,8 @@ export class Reporter {
     const { homes, entries, channels } = this.#parts;
     const isValidator = ({ coordination }: Home): boolean => coordination.status().validators.includes(entries.self);
     // A validator knows without a query that nothing waits.
-    const isIdle = servedBy(homes).every(isValidator) && channels().every(({ backlog }) => backlog === 0);
+    const isIdle =
+      servedBy(homes).every(isValidator) && channels().every(({ backlog, refused }) => backlog === 0 && !refused);
     const now = { backlog: isIdle && this.#told?.backlog === 0 ? 0 : await this.backlog(), kinds: this.#kinds() };
     if (isDeepStrictEqual(now, this.#told)) return;
     await session.ask(report.name, now);
