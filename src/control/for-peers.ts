@@ -10,6 +10,7 @@ import { checkInput, type Operation, type OperationContext } from './operation.t
 /** Loads operations by the first word of their names. */
 const loaders = new Map<string | undefined, () => Promise<readonly Operation[]>>([
   ['agents', async () => (await import('./operations/call.ts')).calls],
+  ['rounds', async () => (await import('./operations/rounds.ts')).rounds],
   ['workflows', async () => (await import('./operations/workflows.ts')).workflows],
 ]);
 

@@ -256,6 +256,7 @@ export async function assemble<Custom>(
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const streams = streamsOver(of('coordination'), homes);
   const deadlocks = new Deadlocks(homes, { registry: agents, messaging });
+  const rounds = new HomeRounds(homes);
   const services: FlowServices = {
     holdUps: new HoldUps(homes.root.store.clock),
     homes,
@@ -393,7 +394,13 @@ export async function assemble<Custom>(
   const forLinks = { ...of('agents'), ...subjects, links, homes, messaging, definitions, stopping: unlinking.signal };
   const access =
     'hosts' in supervised
-      ? callAcrossLinks({ ...forLinks, registry: agents, agents: supervised, access: ownAccess })
+      ? callAcrossLinks({
+          rounds,
+          ...forLinks,
+          registry: agents,
+          agents: supervised,
+          access: ownAccess,
+        })
       : ownAccess;
   const channelStatuses = () => [...channels.values()].flatMap(({ statuses }) => statuses);
   await links.start({ homes, definitions, channels: channelStatuses });
@@ -427,7 +434,7 @@ export async function assemble<Custom>(
     channels: channelStatuses,
     agentsHeld: () => platform.resumption?.warning,
     workflows,
-    rounds: new HomeRounds(homes),
+    rounds,
     schedules: new HomeSchedules(homes, warn),
     streams,
     outbox,

@@ -1,5 +1,7 @@
 /** The rules for rounds. A client answers as its subject, and sees only the rounds that ask it or that it manages. */
 import type { Need, Principal } from '../../base/access/access.ts';
+import { peerIn } from '../../base/links/users.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { allNames, needs } from '../operation.ts';
 import type { RoundStatus } from '../overview/rounds.ts';
 import { notGranted } from './guard.ts';
@@ -20,5 +22,14 @@ export const listingRounds = {
   needs: (): [Need] => [{ verb: 'read', resource: 'rounds', name: undefined }],
 };
 
-export const maySee = (client: Principal, { id, participants }: RoundStatus): boolean =>
-  manages(client, id) || participants.some(({ subject }) => subject === client.subject);
+/** A linked site takes part through its agents. */
+export async function maySee(client: Principal, { id, participants }: RoundStatus, { homes }: Mesh): Promise<boolean> {
+  if (manages(client, id)) return true;
+  const site = peerIn(client.subject);
+  if (site === undefined) return participants.some(({ subject }) => subject === client.subject);
+  for (const { agent = '' } of participants) {
+    // An agent of the hub may have a site's name as its key.
+    if (agent.split('/')[1] === site && (await homes.of(agent)) === site) return true;
+  }
+  return false;
+}

@@ -93,6 +93,7 @@ Anybody who knows the id of the mesh can check the file, without a node:
   quorate rounds export review-7/round-1 > round.json
   quorate verify round.json --mesh ID`,
     access: needs('read', 'rounds', 'id'),
+    acrossLinks: ['id'],
     reply: v.object({ file: v.string() }),
     isReading: true,
     summary: "print an ended round with the validators' signatures",
@@ -114,7 +115,7 @@ async function roundFor(
   options: Parameters<typeof readRound>[2],
 ): Promise<RoundStatus> {
   const round = await readRound(mesh, wanted, options);
-  if (client !== undefined && !maySee(client, round)) throw notInvited();
+  if (client !== undefined && !(await maySee(client, round, mesh))) throw notInvited();
   return round;
 }
 

@@ -1,14 +1,18 @@
 /** Joins the calls, runs, views, searches and erasures of a node to its links. Only a hub or a site loads this folder. */
+
+import * as v from 'valibot';
 import type { MeshAgents } from '../../agents/mesh-agents.ts';
 import type { Principal } from '../../base/access/access.ts';
 import { whenSettled } from '../../base/catching.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hubName } from '../../base/links/links.ts';
 import { subjectFrom, userIn } from '../../base/links/users.ts';
 import type { AgentId } from '../../base/value.ts';
 import { kindOfId } from '../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { LinkRoutes } from '../../protocols/messaging/router.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
+import type { HomeRounds } from '../../work/workflows/round-records/home-rounds.ts';
 import { attemptCall, callPatiently, linkedRunId } from './calls.ts';
 import { peerInWords } from './errors.ts';
 import { runAt, viewsAt } from './handles.ts';
@@ -25,12 +29,15 @@ export interface LinkCallsParts
   readonly messaging: LocalMessaging;
   readonly registry: Pick<Registry, 'lookup'>;
   readonly agents: MeshAgents;
+  readonly rounds: HomeRounds;
 }
 
 export interface LinkedAccess extends UserAccess {
   /** As `Gate.reachable`, for the calls of a peer's agent. A client reaches only its own there. */
   reachableAt(peer: string, client: Principal, ids: readonly string[]): Promise<readonly string[]>;
 }
+
+const exportedRound = v.object({ file: v.string() });
 
 function notAcross(link: string, agent: AgentId, sort: 'cast' | 'stream'): QuorateError {
   const instead = sort === 'cast' ? "Use the action's start, or send in an action." : 'Call it, or watch its view.';
@@ -72,6 +79,10 @@ export function connectCalls(parts: LinkCallsParts): LinkedAccess {
   for (const runs of [workflows, agents.runs]) runs.linkedRun = (...run) => runAt(peers, ...run);
   const isHosted = (agent: AgentId): boolean =>
     agents.hosts.of(kindOfId(agent)).length > 0 || parts.registry.lookup(agent) !== undefined;
+  if (parts.links.site !== undefined) {
+    parts.rounds.exportAtHub = async (id, options = {}) =>
+      (await peers.run(hubName, { name: 'rounds export', input: { id } }, exportedRound, options)).file;
+  }
   serveOperations({ ...parts, own: agents.own, isHosted });
   serveUsers(peers, parts);
   return {

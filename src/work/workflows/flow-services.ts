@@ -32,7 +32,7 @@ export interface DeadlockWatch {
 /** What flows need of their node besides the store: `execution.run.store.services`. */
 export interface FlowServices {
   readonly homes: Homes;
-  readonly links?: Links;
+  readonly links: Links;
   readonly deadlocks: DeadlockWatch;
   readonly holdUps: HoldUps;
   workflows(): Workflows;

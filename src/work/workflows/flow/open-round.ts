@@ -23,7 +23,7 @@ import type { Execution } from '../run/execution.ts';
 import { markSending } from '../run/spans.ts';
 import type { RoundTerms } from './ask-arguments.ts';
 import { resendForever } from './claims.ts';
-import { seatingOf } from './round-seats.ts';
+import { mayLackKeys, seatingOf } from './round-seats.ts';
 import type { Attendant } from './waits.ts';
 
 interface CheckedSeat {
@@ -63,6 +63,19 @@ export class OpenRound implements Attendant {
   }
 
   open(call: number): void {
+    const { run, halted } = this.#execution;
+    const { services } = run.store;
+    if (services === undefined || !mayLackKeys(this.#terms, services)) {
+      this.#openUnlessPaused(call);
+      return;
+    }
+    void this.#persist((within) => services.links.refresh(within)).then(
+      () => this.#openUnlessPaused(call),
+      (error) => halted.aborted || this.#fail(call, error),
+    );
+  }
+
+  #openUnlessPaused(call: number): void {
     const write = (): void => {
       try {
         this.#write(this.#opening(call));

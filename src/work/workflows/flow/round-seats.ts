@@ -1,12 +1,20 @@
 /** Tells the validators where the participants of a round live, and which of them sign their answers. */
 import { invalid } from '../../../base/checks/arguments.ts';
 import { nodeIdFromPublicKey } from '../../../base/identity/node-id.ts';
+import { zoneIn } from '../../homes/names.ts';
 import { kindAbove } from '../../host-rules.ts';
 import type { FlowServices } from '../flow-services.ts';
 import type { Participant } from '../journal/rounds/commands.ts';
 import type { Asking } from '../journal/rounds/opening.ts';
 import { rosterOf } from '../journal/rounds/signatures.ts';
 import type { RoundTerms } from './ask-arguments.ts';
+
+/** Returns true if this node's copy of the links may lack a key: it has just started, or a site has just linked. */
+export function mayLackKeys({ participants, sealed }: RoundTerms, { links }: FlowServices): boolean {
+  if (links.site !== undefined) return false;
+  const isOnlyInvited = (site = ''): boolean => links.has(site) && links.peer(site) === undefined;
+  return sealed || !links.isReady || participants.some((one) => 'agent' in one && isOnlyInvited(zoneIn(one.agent)));
+}
 
 export function seatingOf(terms: RoundTerms, mesh: FlowServices | undefined): Pick<Asking, 'participants' | 'signing'> {
   const participants = terms.participants.map((one) => (mesh === undefined ? one : located(one, mesh)));
@@ -18,7 +26,7 @@ export function seatingOf(terms: RoundTerms, mesh: FlowServices | undefined): Pi
       sealed: `needs every participant to be an agent at a site that has linked to this hub, and '${who}' is not. Invite its site and let that connect once, or leave the option out`,
     });
   }
-  const hub = mesh?.links?.origin;
+  const hub = mesh?.links.origin;
   if (hub === undefined || keys.length === 0) return { participants };
   return { participants, signing: { hub, roster: rosterOf(participants), ...(terms.sealed && { keys }) } };
 }
@@ -31,8 +39,8 @@ function located(participant: Participant, { homes, links }: FlowServices): Part
   // A kind of which this node has not heard may have a home, which may be the site that the agent's key names.
   const link = homes.linkOf(agent);
   const isDeclared = link !== undefined || homes.isDeclared(kindAbove(agent));
-  const site = isDeclared ? link : agent.split('/')[1];
-  const peer = site === undefined || links?.site !== undefined ? undefined : links?.peer(site);
+  const site = isDeclared ? link : zoneIn(agent);
+  const peer = site === undefined || links.site !== undefined ? undefined : links.peer(site);
   return {
     ...participant,
     ...(isDeclared && { to: homes.known(agent)?.name }),

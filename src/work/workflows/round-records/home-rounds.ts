@@ -36,6 +36,8 @@ const listArguments = v.object({
 });
 
 export class HomeRounds implements Rounds {
+  /** Fetches the file of one of the hub's rounds. Set at a site. */
+  exportAtHub: Rounds['export'] | undefined;
   readonly #homes: Homes;
 
   constructor(homes: Homes) {
@@ -95,14 +97,17 @@ export class HomeRounds implements Rounds {
   async export(id: string, options?: OrderingOptions): Promise<string> {
     const { signal, timeoutMs } = checkCall('rounds.export', exportArguments, options, { id });
     const within = { signal, timeoutMs };
-    const client = await this.#clientOf(id, within);
+    const isAtHub = this.exportAtHub !== undefined && (await this.#homes.find(id, within)).link !== undefined;
+    const client = isAtHub ? undefined : await this.#clientOf(id, within);
     const round = client && (await findRound(client, { id }, within));
     if (round === undefined) {
+      if (this.exportAtHub !== undefined) return this.exportAtHub(id, within);
       throw new QuorateError('NOT_FOUND', `There is no round '${id}'. A round is kept only as long as its run.`, {
         id,
       });
     }
-    return exportRound(round, await this.#homes.find(round.run, within), this.#homes.root, within);
+    const home = await this.#homes.find(round.run, within);
+    return exportRound(round, home, this.#homes.hasRoot ? this.#homes.root : home, within);
   }
 
   /** Resolves with undefined if no round can have this id. */

@@ -82,6 +82,7 @@ export interface Rounds {
    * checks it offline, from `mesh.status().meshId` alone. It has the decisions that the run has stored so far.
    *
    * Rejects with `NOT_FOUND`, and with `NOT_SETTLED` while the round is open. A round in a home also needs the root.
+   * A site fetches a round that it does not have from its hub. It must have taken part, and have `rounds` in its grant.
    *
    * @example
    * await writeFile('round.json', await mesh.rounds.export(round.id));
