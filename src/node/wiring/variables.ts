@@ -10,6 +10,7 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { AgreementCopies } from '../../protocols/variables/agreed/agreement-copies.ts';
 import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.ts';
 import { formerHints } from '../../protocols/variables/entries.ts';
 import { Seals, sealKeysMap } from '../../protocols/variables/learning/seals.ts';
@@ -44,7 +45,8 @@ export function variablesOver<Custom>(
   const { hlc, coordination } = mirror ?? parts;
   // Restore the hints: every node that published one may have ended, while the validators still hold the value.
   for (const key of formerHints(former, self)) if (entries.of(key).size === 0) entries.set(key, true);
-  const agreements = mirror ? undefined : new MapAgreements({ coordination, clock, hlc, onError });
+  const copies = options.mode === 'hybrid' && !mirror ? new AgreementCopies(entries, former) : undefined;
+  const agreements = mirror ? undefined : new MapAgreements({ coordination, clock, hlc, onError, copies });
   const logTools = { entries, hlc, clock, rng, onError };
   const released = mirror
     ? undefined

@@ -61,6 +61,7 @@ export const entryKeys = {
   definition: family('d/'),
   contribution: family('c/'),
   agreedHint: family('a/'),
+  agreedCopy: family('g/'),
   trials: family('t/'),
   trialSegment: family('s/'),
   trialBase: family('b/'),

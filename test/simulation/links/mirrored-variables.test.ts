@@ -35,6 +35,19 @@ describe('a setting', () => {
     },
   );
 
+  it('that was agreed outlasts the offline restarts of a hybrid member too, until it is deleted', async () => {
+    await using sim = await simulateMesh({ nodes: [quiet, { ...quiet, mode: 'hybrid', zone: 'shop-7' }] });
+    let [office, shop] = sim.nodes;
+    await vatOf(office).coordinate({ value: 19 });
+    await until(sim, () => vatOf(shop).value === 19);
+    sim.partition([shop]);
+    shop = await sim.restart(await sim.restart(shop));
+    expect([vatOf(shop).value, await vatOf(shop).get()]).toEqual([19, 19]);
+    await office.coordination.map('quorate/variables').delete('vat');
+    sim.heal();
+    await until(sim, () => vatOf(shop).value === 0);
+  });
+
   it('is read-only, needs a grant, and keeps its value while the office does not define it', async () => {
     await using sim = await simulateMesh({ nodes });
     const [first, shop] = sim.nodes;

@@ -17,6 +17,7 @@ import type { Value } from '../../../base/value.ts';
 import type { Atoms, MapChange, StrongMap } from '../../coordination/primitives/atoms/atoms.ts';
 import type { OrderingOptions } from '../../store/options.ts';
 import { isRetryable } from '../../store/store.ts';
+import type { AgreementCopies } from './agreement-copies.ts';
 import { type Agreed, type AgreementListener, fromEntry, type Proposal, toEntry } from './agreements.ts';
 import { keepWatching } from './lasting-watch.ts';
 
@@ -31,11 +32,13 @@ export interface MapAgreementsTools extends Pick<Runtime, 'clock' | 'onError'> {
   readonly coordination: Pick<Atoms, 'map'>;
   /** Rejects timestamps that are too far ahead. */
   readonly hlc: Pick<HybridClock, 'observe'>;
+  /** A copy counts until the validators have answered. */
+  readonly copies?: AgreementCopies | undefined;
 }
 
 interface Followed {
   readonly listener: AgreementListener;
-  /** The version of the last change received, even if void. 0 before the first. */
+  /** The version of the last change received, even if void. 0 if there is no entry, and -1 while that is unknown. */
   heard: number;
   agreed: Agreed | undefined;
   retry: Timer | undefined;
@@ -78,11 +81,13 @@ export class MapAgreements {
     if (this.#followed.has(name)) {
       throw new QuorateError('INVALID_ARGUMENT', `The agreements on '${name}' are followed already.`, { name });
     }
-    const followed: Followed = { listener, heard: 0, agreed: undefined, retry: undefined };
+    const followed: Followed = { listener, heard: -1, agreed: undefined, retry: undefined };
     this.#followed.set(name, followed);
+    const copy = this.#tools.copies?.get(name);
+    if (copy !== undefined) this.#judge(name, followed, copy);
+    // A running watch has already skipped this name's current entry, and no watch tells that a copy's entry is gone.
+    if (this.#watch !== undefined || copy !== undefined) void this.#read(name, followed);
     if (this.#watch === undefined) this.#startWatch();
-    // The running watch has already skipped this name's current entry, so read it.
-    else void this.#read(name, followed);
     return () => this.#unfollow(name, followed);
   }
 
@@ -90,6 +95,7 @@ export class MapAgreements {
   async read(name: string, options?: OrderingOptions): Promise<void> {
     const found = await this.#map.get(name, options);
     if (found !== undefined) this.#hear(name, found.version, fromEntry(found.value, found.version));
+    else this.#hear(name, 0, undefined);
   }
 
   stop(): void {
@@ -155,6 +161,7 @@ export class MapAgreements {
     const followed = this.#followed.get(name);
     if (followed === undefined || version <= followed.heard) return;
     followed.heard = version;
+    this.#tools.copies?.set(name, agreed);
     this.#judge(name, followed, agreed);
   }
 
