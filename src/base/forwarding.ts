@@ -69,6 +69,8 @@ export interface Addressed {
   readonly options?: object | undefined;
   /** Why the schema in the sender's definition refuses the message, if it does. The promise never rejects. */
   readonly misfit?: Error | Promise<Error | undefined> | undefined;
+  /** The sender's definition has `home: 'byKey'`. */
+  readonly isByKey?: boolean;
   /** A few letters by which code that recalls its journal finds this message again. */
   readonly tag?: string | undefined;
   /** The call fails instead of creating a deleted agent again. */

@@ -2,6 +2,7 @@
  * Stands for a group on the other side of a link. Its store refuses everything at once. So a feature crosses a link only
  * if it has a request for that, and no lock of the hub silently becomes a local one.
  */
+import { isQuorateError } from '../../base/errors.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
 import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
 import type { Ordering } from '../../protocols/store/client/ordering.ts';
@@ -55,6 +56,13 @@ export function linkedGroup<Custom>(
     subscribe: () => () => undefined,
   };
   const validators = { list: refuse, health: reject, add: reject, remove: reject, replace: reject, follow: reject };
+  const makeStore = (): Store => {
+    const plain = storeFor(assembly, ordering, host, (node) => membership.nameOf(node), directory, { home: name });
+    // The clean-up after a refused call is refused too, and a worker asks again and again.
+    const onError: Store['onError'] = (error, where) =>
+      isQuorateError(error, 'NOT_PERMITTED') ? plain.warn?.(`${where}: ${error.message}`) : plain.onError(error, where);
+    return { ...plain, onError, isAcrossLink: true };
+  };
   let store: Store | undefined;
   let primitives: CoordinationParts | undefined;
   const group: LinkedGroup = {
@@ -62,10 +70,7 @@ export function linkedGroup<Custom>(
       name,
       link,
       get store() {
-        store ??= {
-          ...storeFor(assembly, ordering, host, (node) => membership.nameOf(node), directory, { home: name }),
-          isAcrossLink: true,
-        };
+        store ??= makeStore();
         return store;
       },
       get coordination() {

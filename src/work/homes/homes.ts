@@ -56,7 +56,7 @@ export interface Homes extends Pick<Groups, 'root' | 'own' | 'at' | 'isAlone'> {
   linksOf(kind?: string): readonly string[];
   /** Whether a home is a linked site of this hub. */
   isLinked(home: string): boolean;
-  /** Notes that this node's code uses a kind with `home: 'byKey'`. A hub then needs no site's word for it. */
+  /** Notes that this node's code uses a kind with `home: 'byKey'`. With links, that routes it before it has a host. */
   expectAtSites(kind: string): void;
   /** Resolves when `linkOf` goes by the stored links, a moment after the start. Rejects as queries do. */
   whenRouted(options?: OrderingOptions): Promise<void>;

@@ -198,6 +198,7 @@ export class KnownHomes implements Homes {
   known(name: string): Home | undefined {
     const link = this.linkOf(name);
     if (link !== undefined) return this.#parts.groups.across(link);
+    if (this.#routes?.isExpectedHere(name)) return this.own;
     if (this.#rules.size === 0 || this.isAlone) return this.root;
     const kind = kindAbove(name);
     const rule = this.#rules.get(kind);

@@ -6,6 +6,7 @@
  * word counts only for the keys that begin with its own name.
  */
 import { reportUnless } from '../../../base/catching.ts';
+import { keepNewest } from '../../../base/collections/maps.ts';
 import { hubName, type Links } from '../../../base/links/links.ts';
 import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { LocalRegistry } from '../../../protocols/registry/local-registry.ts';
@@ -16,6 +17,7 @@ import type { Home } from '../../../work/homes/homes.ts';
 import { zoneIn } from '../../../work/homes/names.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
 import { isKindKey, kindOfKey, specKey } from '../hosts/entries.ts';
+import { isSameList } from '../policy/host-commands.ts';
 import type { Policies } from '../policy/policies.ts';
 import { describesKind, keepsKind } from '../policy/usage.ts';
 
@@ -30,15 +32,20 @@ interface LinkRoutesParts {
   readonly onChange: () => void;
 }
 
+const maxAnswers = 1_000;
 const forever = { retryUnsent: true, withinMs: Number.POSITIVE_INFINITY };
 
 export class LinkRoutes {
   readonly #parts: LinkRoutesParts;
   /** The kinds that have had a host in this mesh while this node ran. */
   readonly #hosted = new Set<string>();
-  /** For each kind that a peer has named, whether the root is known to have nothing of it. */
-  readonly #isVacant = new Map<string, boolean>();
-  #checks = Promise.resolve();
+  /** The kinds that each peer has named, and of which the root has nothing. */
+  readonly #accepted = new Map<string, readonly string[]>();
+  /** The root's answers, which the sites of a fleet share. */
+  readonly #isVacant = new Map<string, Promise<boolean>>();
+  /** Each peer has at most one check under way, and that has one query. */
+  readonly #checks = new Map<string, Promise<void>>();
+  #firstChecks: Promise<unknown> | undefined;
 
   constructor(parts: LinkRoutesParts) {
     const { links, entries } = parts;
@@ -74,8 +81,14 @@ export class LinkRoutes {
       const isOfThisSite = home === links.site || (this.#hasRoot && policies.facts.of('home').has(home));
       return links.site !== undefined && isOfThisSite ? undefined : peer;
     }
-    if (!this.#mayHave(peer, kind || name)) return undefined;
+    if (this.isExpectedHere(name) || !this.#mayHave(peer, kind || name)) return undefined;
     return registry.lookup(name) === undefined && entries.of(specKey(name)).size === 0 ? peer : undefined;
+  }
+
+  /** Whether a name is of this site's own home, although the device that hosts its kind may not have been heard yet. */
+  isExpectedHere(name: string): boolean {
+    const { links, expected } = this.#parts;
+    return !this.#hasRoot && expected.has(kindAbove(name)) && zoneIn(name) === links.site;
   }
 
   linksOf(kind: string | undefined): string[] {
@@ -86,7 +99,7 @@ export class LinkRoutes {
   }
 
   /** Returns the kinds that a peer says it has. A hub says so with its grant. */
-  kindsOf(peer: string): readonly string[] {
+  #kindsOf(peer: string): readonly string[] {
     const { links } = this.#parts;
     if (links.site === undefined) return links.peer(peer)?.kinds ?? [];
     return (links.grantAt(peer)?.agents ?? []).flatMap((granted) => {
@@ -96,9 +109,11 @@ export class LinkRoutes {
     });
   }
 
+  /** Waits only for the checks of the start, so that no peer can hold others up later. */
   async whenChecked(options: OrderingOptions = {}): Promise<void> {
     const { clock, timeoutMs } = this.#parts.root.store;
-    await untilAborted(within(clock, options.timeoutMs ?? timeoutMs, this.#checks), options.signal);
+    this.#firstChecks ??= Promise.all(this.#checks.values());
+    await untilAborted(within(clock, options.timeoutMs ?? timeoutMs, this.#firstChecks), options.signal);
   }
 
   /** Whether a peer may have agents of a kind that has no rule `zone` here. */
@@ -108,24 +123,39 @@ export class LinkRoutes {
     if (!this.#hasRoot) return true;
     if (policies.byKind.has(kind)) return false;
     if (links.site === undefined && expected.has(kind)) return true;
-    return this.#isVacant.get(kind) === true && this.kindsOf(peer).includes(kind);
+    return this.#accepted.get(peer)?.includes(kind) === true;
+  }
+
+  #check(peer: string): void {
+    if (this.#checks.has(peer)) return;
+    const { root, onChange } = this.#parts;
+    const named = this.#kindsOf(peer);
+    const checking = this.#vacantAmong(named)
+      .finally(() => this.#checks.delete(peer))
+      .then((vacant) => {
+        const hasChanged = !isSameList(vacant, this.#accepted.get(peer) ?? []);
+        if (vacant.length === 0) this.#accepted.delete(peer);
+        else this.#accepted.set(peer, vacant);
+        if (hasChanged) onChange();
+        if (!isSameList(named, this.#kindsOf(peer))) this.#check(peer);
+      });
+    this.#checks.set(
+      peer,
+      checking.catch(reportUnless(root.store.onError, 'looking up the kinds of a link', isExpected)),
+    );
   }
 
   /** All hosts of one of this mesh's kinds may be down, so only the root can tell that it is not one. */
-  #check(peer: string): void {
-    const { root, onChange } = this.#parts;
-    const { client, onError } = root.store;
-    for (const kind of this.kindsOf(peer)) {
-      if (this.#isVacant.has(kind)) continue;
-      this.#isVacant.set(kind, false);
-      const ask = async (options: OrderingOptions): Promise<void> => {
-        if ((await keepsKind(root, kind, options)) || (await describesKind(root, kind, options))) return;
-        this.#isVacant.set(kind, true);
-        onChange();
-      };
-      this.#checks = this.#checks
-        .then(() => client.retry(ask, forever))
-        .catch(reportUnless(onError, 'looking up the kinds of a link', isExpected));
+  async #vacantAmong(kinds: readonly string[]): Promise<string[]> {
+    const { root } = this.#parts;
+    const vacant: string[] = [];
+    for (const kind of kinds) {
+      const ask = async (options: OrderingOptions): Promise<boolean> =>
+        !(await keepsKind(root, kind, options)) && !(await describesKind(root, kind, options));
+      const answer = this.#isVacant.get(kind) ?? root.store.client.retry(ask, forever);
+      keepNewest(this.#isVacant, kind, answer, maxAnswers);
+      if (await answer) vacant.push(kind);
     }
+    return vacant;
   }
 }

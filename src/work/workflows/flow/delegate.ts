@@ -2,11 +2,13 @@
 
 import { encodeLarge } from '../../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { hubName } from '../../../base/links/links.ts';
 import { delay } from '../../../base/runtime/clock.ts';
 import { reviveThrown } from '../../../base/thrown.ts';
 import type { Value } from '../../../base/value.ts';
 import { isRetryable, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { failureIn } from '../failures.ts';
+import { acrossLink } from '../../homes/across-link.ts';
+import { encodeFailure, failureIn } from '../failures.ts';
 import type { FlowServices } from '../flow-services.ts';
 import { heldUp } from '../handles/delays.ts';
 import { refusalError } from '../journal/refusals.ts';
@@ -70,9 +72,15 @@ export function delegate(
     return parseReply(delegationReply, unwrap(await client.query({ kind: 'standIns.get', holding }, { signal })))
       .standIn;
   };
-  const wait = coordinator.hold(label, { check, command, errorOf: (refusal) => refusalError(refusal, {}) }, patience);
+  const isRootless = services?.homes.hasRoot === false;
+  const refuse = (): Promise<never> => Promise.reject(acrossLink(hubName));
+  const wait = coordinator.hold(
+    label,
+    { check: isRootless ? refuse : check, command, errorOf: (refusal) => refusalError(refusal, {}) },
+    patience,
+  );
   const asking = coordinator.whileOpen(wait, `ask the mesh for ${request.name}`, async (signal) => {
-    for (; !signal.aborted; await delay(clock, askMs, signal)) {
+    for (; !signal.aborted && !isRootless; await delay(clock, askMs, signal)) {
       try {
         await workflows().start(standInWorkflow, input, { id: await standIn(signal), signal, timeoutMs: askMs });
         return;
@@ -94,6 +102,8 @@ export function delegate(
       const outcome = await coordinator.step(
         step,
         async (signal) => {
+          // The run has asked while its site was a member.
+          if (isRootless) return { failure: encodeFailure(acrossLink(hubName)) };
           const id = await standIn(signal);
           // A vote or auction ends by its deadline. At a barrier, the others may never come again.
           const mayRepeat = request.what === 'propose' || request.what === 'auction';

@@ -167,7 +167,7 @@ export class Messenger {
     }
   }
 
-  #outgoing(way: Way, { kind, key, method, message, unlessGone, isFinal }: Addressed, delayMs = 0): Outgoing {
+  #outgoing(way: Way, { kind, key, method, message, unlessGone, isFinal, isByKey }: Addressed, delayMs = 0): Outgoing {
     const { run } = this.#execution;
     this.#assertMaySend(way);
     const { id: agent } = agentNamed(way, kind, key);
@@ -175,6 +175,7 @@ export class Messenger {
     checkMethod(method);
     const input = encodeInput('A message', message);
     const homes = run.store.services?.homes;
+    if (isByKey) homes?.expectAtSites(kind);
     // A kind of which this node has not heard may have a home.
     const to = homes?.linkOf(agent) !== undefined || homes?.isDeclared(kind) ? homes.known(agent)?.name : undefined;
     const route = { from: run.store.home, to, ...(delayMs > 0 && { delayMs }) };

@@ -56,7 +56,7 @@ export class StandInReconciler {
   start(): void {
     const { root, own } = this.#homes;
     if (own !== undefined && !this.#homes.hasRoot) {
-      this.#following.push(this.#follow(own, [], ownMs, (signal) => this.#giveUpAll(own, signal)));
+      this.#following.push(this.#follow(own, [], awaitedMs, (signal) => this.#giveUpAll(own, signal)));
       return;
     }
     const onSign = (): void => void this.#signs++;
@@ -125,13 +125,17 @@ export class StandInReconciler {
   /** A member that has become a linked site loses what its runs have held in the root, and can take nothing more. */
   async #giveUpAll({ store: { client } }: Home, signal: AbortSignal): Promise<void> {
     if (!(await client.supports('reclaims', { signal }))) return;
+    let isDone = true;
     for await (const { beliefs } of beliefsIn(client, signal)) {
       for (const { id, state } of beliefs) {
+        if (state === 'answered') continue;
+        // A displaced run asks again, and fails with the next answer.
+        isDone = false;
         const repair = state === 'holds' || state === 'unconfirmed' ? 'displace' : 'answer';
         unwrap(await client.repeat({ kind: `standIns.${repair}`, id }, { signal }));
       }
     }
-    this.stop();
+    if (isDone) this.stop();
   }
 
   async #reconcile(own: Home, signal: AbortSignal): Promise<void> {
