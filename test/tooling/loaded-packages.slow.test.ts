@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { buildPackageIn, packagesByName } from '../../scripts/build.ts';
+import { createMesh } from '../../src/index.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-loaded-'));
 const cli = join(folder, 'dist/cli/main.js');
@@ -61,6 +62,23 @@ it('a node of a cluster loads libp2p, and neither MCP nor OpenTelemetry', async 
   const packages = await packagesOf(...program('index', body));
   expect(packages).toContain('libp2p');
   expect(packages.filter((name) => /^@modelcontextprotocol|^@opentelemetry|^zod$/.test(name))).toEqual([]);
+});
+
+it('the only device of a linked site loads Noise, and neither gossip nor TLS', async () => {
+  await using hub = await createMesh({
+    mode: 'cluster',
+    discover: false,
+    coordination: { validators: ['self'] },
+    dataDir: join(folder, 'hub'),
+    acceptLinks: ['127.0.0.1:0'],
+  });
+  const options = { link: await hub.links.invite('shop', { grant: {} }), dataDir: join(folder, 'shop') };
+  const body = `const mesh = await quorate.createMesh(${JSON.stringify(options)});
+    await mesh.links.key();
+    await mesh.stop();`;
+  const packages = await packagesOf(...program('index', body));
+  expect(packages).toContain('@libp2p/noise');
+  expect(packages.filter((name) => /^libp2p$|gossipsub|tls|websockets/.test(name))).toEqual([]);
 });
 
 it('TLS is not loaded with the network, but soon after the start, although no peer has come', async () => {

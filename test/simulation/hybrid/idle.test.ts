@@ -25,53 +25,59 @@ const till = defineAgent({
 
 const member = { mode: 'hybrid', zone: 'shop' } as const;
 
-describe.each([{ kind: 'member', options: member, maxBytesPerMinute: 6_000 }])(
-  'an idle $kind',
-  ({ options, maxBytesPerMinute }) => {
-    it('is quiet with a watched view, an alarm and a workflow, and with a backlog while it is offline', async () => {
-      using machines = vi.spyOn(SimulatedMachine.prototype, 'renew');
-      await using sim = await simulateMesh({ nodes: [{}, options], validators: 1 });
-      const [office, shop] = sim.nodes;
-      // Each write that must reach the disk asks how long that takes.
-      const machine = (machines.mock.contexts as SimulatedMachine[]).find(({ mesh }) => mesh === shop);
-      const flushes = vi.fn(() => 0);
-      Object.defineProperty(machine, 'writeMs', { get: flushes });
-      const traffic = (): number =>
-        (shop.status().traffic?.bytesSent ?? 0) + (shop.status().traffic?.bytesReceived ?? 0);
-      async function costOf(ms: number): Promise<{ flushes: number; bytes: number }> {
-        const before = traffic();
-        flushes.mockClear();
-        await sim.advance(ms);
-        return { flushes: flushes.mock.calls.length, bytes: traffic() - before };
-      }
+const grant = {
+  agents: [{ name: 'ledger/all', methods: ['count'] }],
+  maps: [{ name: 'prices', can: ['read'] }],
+} as const;
+const devices = [
+  { kind: 'member', options: member, maxBytesPerMinute: 6_000 },
+  { kind: 'linked site', options: { zone: 'shop', link: { grant } }, maxBytesPerMinute: 20 },
+];
 
-      office.agents.host(ledger);
-      shop.workflows.define('wrap', () => 'wrapped');
-      shop.health();
-      const tills = shop.agents.host(till);
-      await tills.get('shop').sell();
-      await tills.get('shop').remind();
-      const views = tills.watch('shop')[Symbol.asyncIterator]();
-      expect((await views.next()).value).toBe(1);
-      const nextView = views.next();
-      await sim.advance(minute);
+describe.each(devices)('an idle $kind', ({ options, maxBytesPerMinute }) => {
+  it('is quiet with a watched view, an alarm and a workflow, and with a backlog while it is offline', async () => {
+    using machines = vi.spyOn(SimulatedMachine.prototype, 'renew');
+    await using sim = await simulateMesh({ nodes: [{}, options], validators: 1 });
+    const [office, shop] = sim.nodes;
+    // Each write that must reach the disk asks how long that takes.
+    const machine = (machines.mock.contexts as SimulatedMachine[]).find(({ mesh }) => mesh === shop);
+    const flushes = vi.fn(() => 0);
+    Object.defineProperty(machine, 'writeMs', { get: flushes });
+    const traffic = (): number => (shop.status().traffic?.bytesSent ?? 0) + (shop.status().traffic?.bytesReceived ?? 0);
+    async function costOf(ms: number): Promise<{ flushes: number; bytes: number }> {
+      const before = traffic();
+      flushes.mockClear();
+      await sim.advance(ms);
+      return { flushes: flushes.mock.calls.length, bytes: traffic() - before };
+    }
 
-      const erasing = await costOf(15 * minute);
-      expect(erasing.flushes).toBeGreaterThan(0);
-      expect(erasing.flushes).toBeLessThan(40);
-      const online = await costOf(10 * minute);
-      expect(online.flushes).toBe(0);
-      expect(online.bytes).toBeLessThan(10 * maxBytesPerMinute);
+    office.agents.host(ledger);
+    await office.coordination.map('prices').set('tea', 3);
+    shop.workflows.define('wrap', () => 'wrapped');
+    shop.health();
+    const tills = shop.agents.host(till);
+    await tills.get('shop').sell();
+    await tills.get('shop').remind();
+    const views = tills.watch('shop')[Symbol.asyncIterator]();
+    expect((await views.next()).value).toBe(1);
+    const nextView = views.next();
+    await sim.advance(minute);
 
-      sim.partition([shop]);
-      await tills.get('shop').sell();
-      expect((await nextView).value).toBe(2);
-      await sim.advance(30 * minute);
-      // The report of the backlog's age is renewed whenever that has doubled.
-      expect((await costOf(20 * minute)).flushes).toBeLessThanOrEqual(5);
-    });
-  },
-);
+    const erasing = await costOf(12 * minute);
+    expect(erasing.flushes).toBeGreaterThan(0);
+    expect(erasing.flushes).toBeLessThan(40);
+    const online = await costOf(6 * minute);
+    expect(online.flushes).toBe(0);
+    expect(online.bytes).toBeLessThan(6 * maxBytesPerMinute);
+
+    sim.partition([shop]);
+    await tills.get('shop').sell();
+    expect((await nextView).value).toBe(2);
+    await sim.advance(30 * minute);
+    // The report of the backlog's age is renewed whenever that has doubled.
+    expect((await costOf(20 * minute)).flushes).toBeLessThanOrEqual(5);
+  });
+});
 
 describe('a resting worker', () => {
   const define = (mesh: Mesh, name = 'where'): unknown => mesh.workflows.define(name, () => mesh.id);

@@ -1,0 +1,61 @@
+/**
+ * What a linked site costs its device while it is idle, beside a hybrid member and a NATS leaf node, and what thousands
+ * of sites cost their hub. It needs root on Linux, and takes about eight minutes.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { Chain } from './fleet/chain.ts';
+import { Device, type IdleCost, rssKBOf } from './fleet/device.ts';
+import { startLeafNode } from './fleet/nats.ts';
+import { buildPrograms } from './fleet/programs.ts';
+import { enterSandbox } from './fleet/sandbox.ts';
+import { benchArguments, report, timed } from './harness.ts';
+
+const { json, links, settle, idle } = benchArguments({ links: 2_000, settle: 75, idle: 120 });
+const fewLinks = 5;
+if (!Number.isInteger(links) || links <= fewLinks || links > 60_000 || idle <= 0) {
+  console.error(`--links must be a whole number from ${fewLinks + 1} to 60000, and --idle must be above 0.`);
+  process.exit(2);
+}
+const folder = await enterSandbox();
+await buildPrograms(folder);
+
+console.error(`Three devices sell once, settle for ${settle} s, and are idle for ${idle} s.`);
+const chain = await Chain.open(folder, await Device.create(folder, 0), 'site');
+const ofMember = await Chain.open(folder, await Device.create(folder, 1), 'member');
+const leaf = await startLeafNode(folder, await Device.create(folder, 2));
+await delay(settle * 1_000);
+const [site, member, nats]: [IdleCost, IdleCost, IdleCost | undefined] = await Promise.all([
+  chain.device.idleCost(chain.shopPid, idle),
+  ofMember.device.idleCost(ofMember.shopPid, idle),
+  leaf?.device.idleCost(leaf.pid, idle),
+]);
+await ofMember.stop();
+report('a linked site', { ...site }, false);
+report('a hybrid member', { ...member }, false);
+if (nats !== undefined) report('a NATS leaf node', { ...nats }, false);
+
+console.error(`The office works with ${fewLinks} sites, and then with ${links}.`);
+await chain.growTo(fewLinks);
+const siteBytesAt5 = await chain.bytesWhileOfficeWorks();
+const smallHubKB = rssKBOf(chain.officePid);
+const enrolMs = await timed(() => chain.growTo(links));
+const siteBytesAtAll = await chain.bytesWhileOfficeWorks();
+const hubKB = rssKBOf(chain.officePid);
+
+console.error('The hub is killed, and starts again.');
+const reconnectMs = await timed(() => chain.restartOffice());
+report('the hub', { enrolAllS: enrolMs / 1_000, rssMB: hubKB / 1_024, priceToAllMs: await chain.changePrice() }, false);
+
+const figures = {
+  idleWireMBPerDay: site.wireMBPerDay,
+  natsIdleWireMBPerDay: nats?.wireMBPerDay ?? null,
+  idleFlushesPerDay: site.flushesPerDay,
+  siteRssMB: site.rssMB,
+  links: await chain.online(),
+  hubKBPerLink: (hubKB - smallHubKB) / (links - fewLinks),
+  reconnectAllS: reconnectMs / 1_000,
+  siteBytesAt5,
+  [`siteBytesAt${links}`]: siteBytesAtAll,
+};
+report('fleet', figures, json);
+process.exit(0);
