@@ -11,6 +11,7 @@ import { checkInput, type Operation, type OperationContext } from './operation.t
 const loaders = new Map<string | undefined, () => Promise<readonly Operation[]>>([
   ['agents', async () => (await import('./operations/call.ts')).calls],
   ['rounds', async () => (await import('./operations/rounds.ts')).rounds],
+  ['tasks', async () => (await import('./operations/tasks.ts')).tasks],
   ['workflows', async () => (await import('./operations/workflows.ts')).workflows],
 ]);
 

@@ -367,7 +367,7 @@ export async function assemble<Custom>(
   if (options.mode === 'hybrid') {
     const left = new OrphanedOutboxes({
       ...outboxParts,
-      make: (owner) => new MeshOutbox({ ...outboxParts, owner, former: [] }),
+      make: (owner) => new MeshOutbox({ ...outboxParts, owner, former: [], across: () => outbox.links }),
     });
     outbox.others = () => left.all();
     lifecycle.add('outboxes of others', () => left.stop());
@@ -395,6 +395,7 @@ export async function assemble<Custom>(
   const access =
     'hosts' in supervised
       ? callAcrossLinks({
+          outbox,
           rounds,
           ...forLinks,
           registry: agents,

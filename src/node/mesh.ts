@@ -94,7 +94,7 @@ export interface Mesh<Custom = Record<string, Value>, Services = Record<string, 
    * Invites sites and partners, which may do only what they were granted, and lists them. See docs/guide/sites.md.
    *
    * @example
-   * const line = await mesh.links.invite('shop-7', { grant: { agents: ['ledger/all'] } });
+   * const line = await mesh.links.invite('shop-7', { grant: { agents: [{ name: 'ledger/all', methods: ['count'] }] } });
    */
   readonly links: MeshLinks;
   /**

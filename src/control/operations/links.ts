@@ -11,7 +11,9 @@ import { paint, table, until } from '../text.ts';
 
 type LinkStatus = Awaited<ReturnType<Mesh['links']['list']>>[number];
 
-export const linkGrant = objectInFile<LinkStatus['grant']>('{"agents": ["ledger/all"]}');
+export const linkGrant = objectInFile<LinkStatus['grant']>(
+  '{"agents": [{"name": "ledger/all", "methods": ["count"]}]}',
+);
 const site = argument('<name>', 'the name of the site, which is also that of its home', text);
 const grantHelp = 'what the site may do here, as JSON';
 

@@ -175,6 +175,8 @@ You can leave out the word 'list', unless the queue is named like a command.`,
   }),
   operation({
     name: 'tasks add',
+    // For the outbox of a member that has become a site.
+    acrossLinks: ['queue', 'input', 'key', 'replace', ...Object.keys(handling)],
     access: {
       ...addingTask,
       help: '`add` on `tasks` for `queue`, or `manage` if `group`, `priority`, `attempts` or `backoffMs` is given',

@@ -12,6 +12,7 @@ import { kindOfId } from '../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { LinkRoutes } from '../../protocols/messaging/router.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
+import type { MeshOutbox } from '../../work/outbox/mesh-outbox.ts';
 import type { HomeRounds } from '../../work/workflows/round-records/home-rounds.ts';
 import { attemptCall, callPatiently, linkedRunId } from './calls.ts';
 import { peerInWords } from './errors.ts';
@@ -29,6 +30,7 @@ export interface LinkCallsParts
   readonly messaging: LocalMessaging;
   readonly registry: Pick<Registry, 'lookup'>;
   readonly agents: MeshAgents;
+  readonly outbox: Pick<MeshOutbox, 'links'>;
   readonly rounds: HomeRounds;
 }
 
@@ -83,6 +85,12 @@ export function connectCalls(parts: LinkCallsParts): LinkedAccess {
     parts.rounds.exportAtHub = async (id, options = {}) =>
       (await peers.run(hubName, { name: 'rounds export', input: { id } }, exportedRound, options)).file;
   }
+  parts.outbox.links = {
+    linkOf: routes.peerOf,
+    isUp: (peer) => parts.links.isUp(peer),
+    addTask: (queue, { subject: user, ...task }, signal) =>
+      peers.run(hubName, { name: 'tasks add', input: { queue, ...task }, user }, v.string(), { signal }),
+  };
   serveOperations({ ...parts, own: agents.own, isHosted });
   serveUsers(peers, parts);
   return {

@@ -52,7 +52,7 @@ export interface MeshLinks {
    * name has a device or an open invitation, unless `replace` is set.
    *
    * @example
-   * const line = await mesh.links.invite('shop-7', { grant: { agents: ['ledger/all'] } });
+   * const line = await mesh.links.invite('shop-7', { grant: { agents: [{ name: 'ledger/all', methods: ['count'] }] } });
    */
   invite(name: string, options: InviteOptions): Promise<string>;
   /** Lists the links by name. It sends nothing across them. */

@@ -28,8 +28,14 @@ export async function homesUnder(homes: Homes, prefix: string, options?: Orderin
   }
   const isZone = homes.ruleOf(kind) === 'zone';
   if (!isZone && !homes.hasRoot) return [homes.root];
-  if (unitOf(prefix) === prefix)
-    return homes.all(kind).filter(({ name }) => !isZone || name === rootName || name.startsWith(zoneIn(prefix)));
+  if (unitOf(prefix) === prefix) {
+    const matching = homes
+      .all(kind)
+      .filter(({ name }) => !isZone || name === rootName || name.startsWith(zoneIn(prefix)));
+    // An empty list of what a peer keeps would pass for the truth.
+    const isOfPeer = homes.linkOf(prefix) !== undefined && matching.every(({ name }) => name === rootName);
+    if (!isOfPeer) return matching;
+  }
   // While the root is away, only the homes can tell which has a spread name.
   const found =
     homes.known(prefix) ??

@@ -1,10 +1,11 @@
 /** One attempt to deliver a message of an outbox: a call to an agent, or a command to a task queue. */
 import * as v from 'valibot';
-import { type Expected, reportUnless } from '../../base/catching.ts';
+import { type Expected, isOneOf, reportUnless } from '../../base/catching.ts';
 import { numberFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
+import { hubName } from '../../base/links/links.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import { keptTaskCommand } from '../../protocols/coordination/primitives/tasks/new-task.ts';
@@ -78,6 +79,15 @@ export interface DeliveryParts {
   readonly registry: Pick<Registry, 'find' | 'lookup'>;
   readonly messaging: Pick<LocalMessaging, 'call' | 'callAt' | 'wake'>;
   readonly entries: SharedEntries;
+  /** Returns undefined in a mesh without links. */
+  readonly across: () => OutboxLinks | undefined;
+}
+
+/** The outbox takes nothing for the other side of a link. It only delivers what it had before a member became a site. */
+export interface OutboxLinks {
+  linkOf(agent: string): string | undefined;
+  isUp(peer: string): boolean;
+  addTask(queue: string, task: NewTask, signal: AbortSignal): Promise<unknown>;
 }
 
 interface OfOutbox {
@@ -95,11 +105,19 @@ export class Delivery {
     this.#parts = parts;
   }
 
+  /** Returns the peer that has the receiver, if that is across a link. */
+  linkOf({ kind, to }: Pick<Item, 'kind' | 'to'>): string | undefined {
+    if (kind === 'cast') return this.#parts.across()?.linkOf(to);
+    return this.#parts.store.isAcrossLink ? hubName : undefined;
+  }
+
   /** Makes one delivery attempt. Returns false if the receiver is unreachable, and throws if it refuses. */
   async attempt(sending: Attempts): Promise<boolean> {
     const { store, owner, signal } = this.#parts;
     const { key, number, item } = sending.message;
     const { kind, to: queue, task: done } = item;
+    const link = kind === 'result' ? undefined : this.linkOf(item);
+    if (link !== undefined) return this.#deliverAcross(sending, link);
     if (kind === 'cast') return this.#deliver(sending);
     const value = await this.load(sending);
     try {
@@ -172,6 +190,31 @@ export class Delivery {
       const isNotReached = isQuorateError(error, 'NOT_DELIVERED') || cannotWakeYet(error) || isHeldBack(error);
       if (isUnknown || isNotReached || invitesRetry(error, false)) return false;
       throw error;
+    }
+  }
+
+  /** A task has its key. A peer keeps no receipts, so a cast that may have arrived is not sent again. */
+  async #deliverAcross(sending: Attempts, link: string): Promise<boolean> {
+    const { messaging, store, notes, signal } = this.#parts;
+    const across = this.#parts.across();
+    if (!across?.isUp(link)) return false;
+    const { number, item } = sending.message;
+    const { kind, to, method } = item;
+    if (sending.reached.length > 0) throw unknownOutcome(to, 'moved');
+    const value = await this.load(sending);
+    try {
+      if (kind === 'task') await across.addTask(to, value as unknown as NewTask, signal);
+      else {
+        await notes.sending(sending.receiver, number, store.self);
+        await messaging.call(to, value, { retries: 0, ...(method !== undefined && { method }) });
+      }
+      return true;
+    } catch (error) {
+      const mayHaveArrived = isOneOf(error, 'UNKNOWN_OUTCOME', 'TIMED_OUT');
+      // An operator may still widen the grant.
+      const isHeldUp = isOneOf(error, 'NOT_PERMITTED', 'NOT_DELIVERED', 'RATE_LIMITED', 'DATA_DIR_UNUSABLE');
+      if (mayHaveArrived ? kind === 'cast' : !isHeldUp && !isRetryable(error)) throw error;
+      return false;
     }
   }
 

@@ -33,12 +33,14 @@ import {
   type Item,
   itemSchema,
   maxKeepMs,
+  type OutboxLinks,
 } from './delivery.ts';
 import { DeliveryNotes } from './delivery-notes.ts';
 import type { Kept, Outbox, OutboxEntry, OutboxOptions, Undelivered } from './outbox.ts';
 import { OutboxStore, outboxOf, type StoredMessage } from './outbox-store.ts';
 
-export interface OutboxParts extends DeliveryParts {
+export interface OutboxParts extends Omit<DeliveryParts, 'across'> {
+  readonly across?: DeliveryParts['across'];
   /** The node whose messages this outbox sends. Default: this node. */
   readonly owner?: NodeId;
   readonly coordination: Coordination;
@@ -109,6 +111,8 @@ export class MeshOutbox implements Outbox {
   readonly #stopping = new AbortController();
   /** Returns the outboxes that this node has taken over from absent nodes. */
   others: () => Iterable<MeshOutbox> = () => [];
+  /** Set once the node has links. */
+  links: OutboxLinks | undefined;
   /** Pending messages by key, in the order of their numbers. */
   readonly #open = new Map<string, Sending>();
   /** Ended messages by key, newest last. */
@@ -142,7 +146,14 @@ export class MeshOutbox implements Outbox {
       settled,
     });
     const { signal } = this.#stopping;
-    this.#delivery = new Delivery({ ...parts, owner: this.#owner, kept: this.#kept, notes: this.#notes, signal });
+    this.#delivery = new Delivery({
+      across: () => this.links,
+      ...parts,
+      owner: this.#owner,
+      kept: this.#kept,
+      notes: this.#notes,
+      signal,
+    });
   }
 
   async cast(agent: string, message: unknown, options: Parameters<Outbox['cast']>[2] = {}): Promise<Kept> {
@@ -215,6 +226,8 @@ export class MeshOutbox implements Outbox {
 
   async #keep(item: Omit<Item, 'until' | 'keepMs'>, keepMs: number, signal: AbortSignal | undefined): Promise<Kept> {
     signal?.throwIfAborted();
+    const link = this.#delivery.linkOf(item);
+    if (link !== undefined) throw notAcross(link, item.to);
     const until = this.#parts.store.clock.wallNow() + keepMs;
     const key = await untilAborted(this.#kept.add({ ...item, until, keepMs }), signal);
     const {
@@ -395,6 +408,13 @@ const takenOver = (to: string): QuorateError =>
   });
 const isTakenOver = (error: unknown): boolean =>
   isQuorateError(error, 'GRANT_LOST') && error.data['reason'] === 'taken-over';
+
+const notAcross = (link: string, to: string): QuorateError =>
+  new QuorateError(
+    'NOT_PERMITTED',
+    `'${to}' is across a link, and the outbox does not cross one. Use send in an action, which also waits for the link.`,
+    { reason: 'across-link', link, to },
+  );
 
 const expired = (to: string, mayHaveArrived: boolean): QuorateError =>
   new QuorateError(
