@@ -1,6 +1,7 @@
 /** The sites of a hub, or the hub of a site. */
 import { useState } from 'preact/hooks';
-import { countLinks, fleetInWords, toneOfLink } from '../control/overview/fleet.ts';
+import { countLinks, fleetInWords } from '../base/reporting/link-counts.ts';
+import { toneOfLink } from '../control/overview/fleet.ts';
 import type { LinkRow } from '../control/overview/overview.ts';
 import { Ago, count, Dot, Few, Section, useMesh } from './pieces.tsx';
 

@@ -1,7 +1,7 @@
 import { printable } from '../../base/reporting/printable.ts';
 import { toJson } from '../../control/json.ts';
 import { describeEvent, type WatchEvent } from '../../control/operations/watch.ts';
-import { invocation, isLoopback, joinLine } from '../../control/shell/join-line.ts';
+import { invocation, isLoopback, joinLine, quote } from '../../control/shell/join-line.ts';
 import { networkKeyVariable } from '../../control/shell/network-key.ts';
 import { readable } from '../../control/shell/readable.ts';
 import type { Terminal } from '../../control/shell/terminal.ts';
@@ -48,6 +48,14 @@ export function reportMoves(mesh: Mesh, report: Report): void {
   report('stopping', { agents: here.map(({ id }) => id) }, () => text);
 }
 
+/** Completes the command that starts another node of this site. The invitation is never printed. */
+function asSite(joining: string, { partner, offer }: Options): string {
+  const words = ['QUORATE_LINK=…', joining];
+  if (partner) words.push('--partner');
+  if (offer !== undefined) words.push('--offer', quote(toJson(offer)));
+  return words.join(' ');
+}
+
 export function announce(
   mesh: Mesh,
   options: Options,
@@ -66,7 +74,7 @@ export function announce(
     hasNetworkKey,
   });
   const isSite = links?.site !== undefined;
-  const join = joining && isSite ? `QUORATE_LINK=… ${joining}${options.partner ? ' --partner' : ''}` : joining;
+  const join = joining && isSite ? asSite(joining, options) : joining;
   const [http] = web.flatMap(({ address, api }) => (api ? [{ ...api, url: `${address}${api.path}` }] : []));
   if (json) {
     const facts = {

@@ -2,8 +2,9 @@
 
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { figure } from '../../base/reporting/figures.ts';
+import { countLinks, fleetInWords } from '../../base/reporting/link-counts.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
-import { countLinks, fleetInWords, toneOfLink } from '../../control/overview/fleet.ts';
+import { toneOfLink } from '../../control/overview/fleet.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
 import {

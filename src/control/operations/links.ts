@@ -1,12 +1,13 @@
 /** The operations with which a hub runs its fleet of sites. A site can only list its link. */
 import { QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { countLinks, fleetInWords, linkStates } from '../../base/reporting/link-counts.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, objectInFile, oneOf, option, period, requiredOption, text, timeout } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
-import { byLinkName, countLinks, fleetInWords, linkStates, toneOfLink } from '../overview/fleet.ts';
+import { byLinkName, toneOfLink } from '../overview/fleet.ts';
 import { paint, table, until } from '../text.ts';
 
 type LinkStatus = Awaited<ReturnType<Mesh['links']['list']>>[number];

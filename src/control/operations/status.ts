@@ -2,13 +2,13 @@
 import { ignoring } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
 import { figure } from '../../base/reporting/figures.ts';
+import { countLinks, fleetInWords, type LinkCounts } from '../../base/reporting/link-counts.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { founding } from '../diagnosis/agreement.ts';
 import { describeArchive } from '../diagnosis/archive.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { timeout } from '../field.ts';
 import { operation, type Reader } from '../operation.ts';
-import { countLinks, fleetInWords, type LinkCounts } from '../overview/fleet.ts';
 import { ago, inUse, milliseconds, paint, plural, seconds, usedOf } from '../text.ts';
 import { askValidators, describeValidators } from './validators.ts';
 

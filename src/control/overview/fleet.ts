@@ -1,9 +1,8 @@
 /** The links of a hub or a site, in the words that the command line and the dashboard share. Pure. */
 import { hubName } from '../../base/links/links.ts';
+import { linkStates } from '../../base/reporting/link-counts.ts';
 import type { LinkRow } from './overview.ts';
 import type { Tone } from './words.ts';
-
-export const linkStates = ['online', 'offline', 'invited', 'expired', 'banned'] as const;
 
 /** Leaves out the grant, and the time of an online link, so that the row is small and changes rarely. */
 export function rowOfLink({ name, state, lastSeenAt, version, backlog, problem }: LinkRow): LinkRow {
@@ -27,20 +26,4 @@ export function notableLinksFirst(links: readonly LinkRow[]): LinkRow[] {
   const rankOf = (link: LinkRow): number => worstFirst.indexOf(toneOfLink(link));
   const stateOf = (link: LinkRow): number => linkStates.indexOf(link.state);
   return links.toSorted((a, b) => rankOf(a) - rankOf(b) || stateOf(a) - stateOf(b) || byLinkName(a, b));
-}
-
-export type LinkCounts = Partial<Record<LinkRow['state'], number>>;
-
-export function countLinks(links: readonly LinkRow[]): LinkCounts {
-  const counts: LinkCounts = {};
-  for (const { state } of links) counts[state] = (counts[state] ?? 0) + 1;
-  return counts;
-}
-
-/** Returns, for example, `1,990 online, 10 offline`. */
-export function fleetInWords(counts: LinkCounts): string {
-  const found = linkStates.flatMap((state) =>
-    counts[state] ? `${counts[state].toLocaleString('en-US')} ${state}` : [],
-  );
-  return found.join(', ') || 'no site is invited';
 }

@@ -3,6 +3,7 @@
  * `members` has their names.
  */
 import type { ChannelStatus } from '../../base/reporting/channel-status.ts';
+import type { LinkState } from '../../base/reporting/link-counts.ts';
 import type { Value } from '../../base/value.ts';
 
 /** All parts of the overview. The first reply has every part, and later replies have only the changed ones. */
@@ -137,7 +138,7 @@ export interface HomeRow {
 /** As `LinkStatus`. */
 export interface LinkRow {
   readonly name: string;
-  readonly state: 'online' | 'offline' | 'invited' | 'expired' | 'banned';
+  readonly state: LinkState;
   readonly lastSeenAt: number | undefined;
   readonly version: string | undefined;
   readonly backlog: { readonly outgoing: number; readonly incoming: number | undefined };
