@@ -38,8 +38,9 @@ export class AbsentWorkers {
   async #dismiss(): Promise<void> {
     const { client } = this.#store;
     const { signal } = this.#over;
-    if (!(await client.supports('restingWorkers', { signal }))) return;
-    const answer = await client.query({ kind: 'journal.resting' }, { signal });
+    const ownCopy = { signal, consistency: 'local' } as const;
+    if (!(await client.supports('restingWorkers', ownCopy))) return;
+    const answer = await client.query({ kind: 'journal.resting' }, ownCopy);
     for (const node of parseReply(v.array(v.string()), unwrap(answer)) as NodeId[]) {
       if (isAbsent(this.#membership.get(node)))
         unwrap(await client.submit({ kind: 'journal.dismiss', node }, { signal }));
