@@ -67,7 +67,7 @@ import { connectHomes } from './wiring/between-homes.ts';
 import { watchHomes } from './wiring/homes.ts';
 import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
 import { callAcrossLinks } from './wiring/link-calls.ts';
-import { mirrorOfSite, serveMirrorsAtHub } from './wiring/mirrors.ts';
+import { mirrorOfSite, serveMirrorsAtHub, unmirroredFindings } from './wiring/mirrors.ts';
 import { revealWhileNamed } from './wiring/ownership.ts';
 import { sleepersOver } from './wiring/sleepers.ts';
 import type { Directory } from './wiring/store.ts';
@@ -428,7 +428,7 @@ export async function assemble<Custom>(
       ...homesFindings(homes),
       ...channelFindings(channels.get(homes.root.name)?.statuses ?? []),
       ...links.findings(),
-      ...(mirror?.findings() ?? []),
+      ...(mirror?.findings() ?? unmirroredFindings(links)),
       ...standIns.findings(),
       ...services.holdUps.findings(),
     ],

@@ -1,5 +1,6 @@
 /** Starts the mirror of a site, and serves those of a hub's sites. */
-import type { Links } from '../../base/links/links.ts';
+import { hubName, type Links } from '../../base/links/links.ts';
+import { type Finding, warn } from '../../base/reporting/finding.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Homes } from '../../work/homes/homes.ts';
 import type { HubParts } from '../../work/mirrors/hub/serve.ts';
@@ -32,6 +33,15 @@ export async function mirrorOfSite<Custom>(
   lifecycle.add('mirror', () => mirror.stop());
   await mirror.load();
   return mirror;
+}
+
+/** Warns a partner that the hub has granted it what only a mirror could read. */
+export function unmirroredFindings(links: Links): Finding[] {
+  const { maps = [], variables = [] } = (links.site !== undefined && links.grantAt(hubName)) || {};
+  if (maps.length + variables.length === 0) return [];
+  const found = "The hub grants maps or variables, but with mode: 'cluster' those names are this mesh's own.";
+  const advice = "Remove them from the grant, and ask an agent of the hub for the values. Or use mode: 'hybrid'.";
+  return [warn('mirror', found, advice)];
 }
 
 export function serveMirrorsAtHub<Custom>({ lifecycle }: Assembly<Custom>, parts: HubParts & { links: Links }): void {

@@ -135,6 +135,17 @@ it('a hub cannot fill a site, whose health names the map, and whose other maps g
   expect(Object.keys(await contentsOf(shop, 'photos'))).toEqual(['b', 'c']);
 });
 
+it('a partner keeps its own maps, and is warned of a grant that it cannot use', async () => {
+  await using sim = await simulateMesh({
+    nodes: [quiet, { ...quiet, mode: 'cluster', home: 'acme', link: { grant } }],
+  });
+  const [office, partner] = sim.nodes;
+  await pricesOf(partner).set('tea', 1);
+  await pricesOf(office).set('tea', 3);
+  await until(sim, () => findingOf(partner, 'mirror'));
+  expect(await contentsOf(partner)).toEqual({ tea: 1 });
+});
+
 it('every device of a site reads the mirror, and another keeps it when one dies', async () => {
   await using sim = await simulateMesh({ nodes: [quiet, shopWith(grant), shopWith(grant), shopWith(grant)] });
   const [office, ...devices] = sim.nodes;

@@ -1,7 +1,7 @@
 /** The hub's variables at its sites, and what the sites learn, on whole nodes in virtual time. */
 import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
-import type { Mesh } from '../../../src/index.ts';
+import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { seeds } from '../seeds.ts';
 import { contentsOf, findingOf, quiet, shopWith, trafficOf, until } from './mirrors.ts';
@@ -129,6 +129,27 @@ describe('learning', () => {
     }
     await until(sim, () => sim.nodes.every((mesh) => trialsOf(mesh) === 21));
     expect(await modelOf(shop).get()).toBe('b');
+  });
+
+  it('works in actions, through a node of the hub that does not define the variable', async () => {
+    const nodes = [quiet, { ...quiet, acceptLinks: false }, shopWith(grant)] as const;
+    await using sim = await simulateMesh({ nodes, replay: true });
+    const [, office, shop] = sim.nodes;
+    const till = defineAgent({
+      name: 'till',
+      home: 'byKey',
+      actions: {
+        async sell({ flow }) {
+          const model = flow.variable('model');
+          await model.rate((await model.trial()).id, 1);
+        },
+      },
+    });
+    for (const mesh of [office, shop]) modelOf(mesh);
+    await shop.agents.host(till);
+    await Promise.all(Array.from({ length: 10 }, (_, key) => shop.agents.get(till, `shop-7/${key}`).sell()));
+    await until(sim, () => trialsOf(office) >= 10);
+    expect(modelOf(office).explain().learnt).toMatchObject({ trials: 10, agents: 1 });
   });
 
   it('says so while the hub cannot check the trials, and sends them when it can', async () => {

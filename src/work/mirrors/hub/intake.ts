@@ -25,8 +25,8 @@ const maxWaiting = 1_000;
 /** An earlier parcel may still wait at a node that the site has left. */
 const keptIds = 3;
 
-/** The ids of a site's latest parcels, and the date from which its rate allows the next. */
-type Receipt = readonly [ids: readonly number[], nextAt: number];
+/** The ids of a site's latest parcels, and the dates between which its rate allows no further one. */
+type Receipt = readonly [ids: readonly number[], from: number, until: number];
 
 interface Delivery {
   readonly peer: LinkPeer;
@@ -111,11 +111,11 @@ export class Intake {
     const date = Math.floor(store.clock.wallNow());
     const fresh: (Waiting & { readonly ids: readonly number[] })[] = [];
     for (const [index, waiting] of batch.entries()) {
-      const { value: [ids, nextAt] = [[], 0], version = 0 } = receipts[index] ?? {};
+      const { value: [ids, from, until] = [[], 0, 0], version = 0 } = receipts[index] ?? {};
       // A receipt is written just before its base. A deleted base has the version 0.
       if (ids.some((id) => id === waiting.id)) waiting.resolve(ifVersion && version);
       else if (waiting.signal.aborted) waiting.reject(waiting.signal.reason);
-      else if (date < nextAt) waiting.reject(tooSoon());
+      else if (from <= date && date < until) waiting.reject(tooSoon());
       else fresh.push({ ...waiting, ids: [waiting.id, ...ids].slice(0, keptIds) });
     }
     if (fresh.length === 0) return;
@@ -123,8 +123,8 @@ export class Intake {
     const parcels = fresh.map(({ peer, sums }) => ({ subject: peer.principal.subject, sums }));
     const { bytes, events } = await inSlices(store.clock, fold(base, parcels, this.#definition(), msToStamp(date)));
     const changes = fresh.map(({ peer, ids }, index) => {
-      const nextAt = date + Math.floor((1_000 * (events[index] as number)) / peer.principal.limits.requestsPerSecond);
-      return [peer.name, encodeValue([ids, nextAt] satisfies Receipt)];
+      const until = date + Math.floor((1_000 * (events[index] as number)) / peer.principal.limits.requestsPerSecond);
+      return [peer.name, encodeValue([ids, date, until] satisfies Receipt)];
     });
     const write = { name: sumsMap, key, value: encodeLarge('The sums', bytes), ifVersion };
     const answer = await store.client.submit({ kind: 'map.write', ...write, along: { name: this.#receipts, changes } });

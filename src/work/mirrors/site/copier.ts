@@ -46,7 +46,8 @@ interface Target {
 }
 
 interface Failure {
-  readonly text: string;
+  /** Undefined after a first failure that is likely to pass. */
+  readonly text: string | undefined;
   readonly backoff: Backoff;
   readonly retryAt: number;
 }
@@ -56,6 +57,7 @@ export class Copier {
   readonly #failures = new Map<string, Failure>();
   readonly #backoff: Backoff;
   #problem: string | undefined;
+  #hasFailed = false;
 
   constructor(parts: SiteParts) {
     this.#parts = parts;
@@ -64,7 +66,7 @@ export class Copier {
 
   /** Says why the mirror cannot catch up, if so. */
   get problem(): string | undefined {
-    return this.#problem ?? this.#failures.values().next().value?.text;
+    return this.#problem ?? this.#failures.values().find(({ text }) => text !== undefined)?.text;
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -74,7 +76,9 @@ export class Copier {
       await Promise.race(halves).catch((error: unknown) => {
         // The hub's errors arrive without their texts.
         const isTooMany = isQuorateError(error, 'LIMIT_EXCEEDED') && (error.data['limit'] ?? maxItems) === maxItems;
-        this.#problem = isTooMany ? tooManyText : messageOf(error);
+        // Every change of the grant ends one session.
+        if (this.#hasFailed) this.#problem = isTooMany ? tooManyText : messageOf(error);
+        this.#hasFailed = true;
       });
       failed.abort();
       this.#parts.age.onLost();
@@ -97,7 +101,6 @@ export class Copier {
       const digest = digestOfListing(latest.rules, heads);
       for await (const listing of links.follow(hubName, headsRequest, { digest }, { signal })) {
         latest = withListing(latest, listing);
-        this.#problem = undefined;
         age.onListing(listing.date);
         wakeup.wake();
       }
@@ -109,6 +112,8 @@ export class Copier {
         await this.#copy(target, signal);
         signal.throwIfAborted();
         this.#backoff.reset();
+        this.#hasFailed = false;
+        this.#problem = undefined;
         if (this.#failures.size === 0) age.onCopied(target.date, target === latest);
         retry.set(Math.min(...this.#failures.values().map(({ retryAt }) => retryAt)));
       }
@@ -171,7 +176,8 @@ export class Copier {
       signal.throwIfAborted();
       const backoff = failure?.backoff ?? new Backoff(rng, firstRetryMs, longestItemRetryMs);
       const waitMs = isTransient(error) ? Math.min(longestRetryMs, backoff.next()) : backoff.next();
-      const text = `${JSON.stringify(id)}: ${messageOf(error)}`;
+      const text =
+        failure === undefined && isTransient(error) ? undefined : `${JSON.stringify(id)}: ${messageOf(error)}`;
       this.#failures.set(id, { text, backoff, retryAt: clock.now() + waitMs });
     }
   }
