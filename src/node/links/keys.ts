@@ -1,8 +1,9 @@
 /** What the keys of a link sign, and how a site follows the rotations of its hub's key. Pure. */
-import { hash, verify } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { encodeValue } from '../../base/encoding/codec.ts';
+import { isSignedBy } from '../../base/identity/foreign-signature.ts';
 import type { Identity } from '../../base/identity/identity.ts';
-import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../base/identity/node-id.ts';
+import { type NodeId, publicKeyFromNodeId } from '../../base/identity/node-id.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Hub, Succession } from '../../work/links/rows.ts';
@@ -24,9 +25,6 @@ export const seedOfSite = (siteSecret: Uint8Array, invitationSecret: Uint8Array)
 export const randomWord = (rng: Rng): string => Buffer.from(rng.bytes(12)).toString('base64url');
 
 export const bytesOfKey = (key: NodeId): Uint8Array => publicKeyFromNodeId(key) as Uint8Array;
-
-export const isSignedBy = (key: NodeId, bytes: Uint8Array, signature: Uint8Array): boolean =>
-  verify(null, bytes, verifyKeyFromPublicKey(bytesOfKey(key)), signature);
 
 export const successionOf = (former: Identity, key: NodeId, generation: number): Succession => ({
   key,

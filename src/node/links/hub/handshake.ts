@@ -1,6 +1,7 @@
 /** The hub's half of the handshake (docs/protocol/links.md). Only a site that would be admitted causes a command. */
 import { LRUCache } from 'lru-cache';
 import { QuorateError } from '../../../base/errors.ts';
+import { isSignedBy } from '../../../base/identity/foreign-signature.ts';
 import { TokenBucket } from '../../../base/runtime/token-bucket.ts';
 import { Deadline } from '../../../base/runtime/waiting.ts';
 import { parseReply, unwrap } from '../../../protocols/store/store.ts';
@@ -8,7 +9,7 @@ import { type Claim, type Refusal, refusalOf } from '../../../work/links/admissi
 import { admitAnswer, type CommandOf } from '../../../work/links/commands.ts';
 import { lastMark } from '../../../work/links/ratchet.ts';
 import { encodeGrant } from '../grants.ts';
-import { digestOf, hubStatement, isSignedBy, type Lineage, lineageSince, siteStatement } from '../keys.ts';
+import { digestOf, hubStatement, type Lineage, lineageSince, siteStatement } from '../keys.ts';
 import { type Hello, probe } from '../requests.ts';
 import type { SideParts } from '../side.ts';
 import type { Directory } from './directory.ts';

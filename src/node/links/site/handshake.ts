@@ -1,6 +1,7 @@
 /** The site's half of the handshake (docs/protocol/links.md). No step reads the wall clock. */
 import { whenSettled } from '../../../base/catching.ts';
 import { isQuorateError } from '../../../base/errors.ts';
+import { isSignedBy } from '../../../base/identity/foreign-signature.ts';
 import { createIdentity } from '../../../base/identity/identity.ts';
 import type { Invitation } from '../../../base/links/invitation.ts';
 import { maxAddresses, secretBytes } from '../../../base/links/shapes.ts';
@@ -121,7 +122,7 @@ async function challengeAt(
       await session.ask(challenge.name, { generation: known.generation }, { signal }),
     );
     const trust = keys.followLineage(known, reply);
-    if (trust !== undefined && keys.isSignedBy(trust.hubKey, keys.hubStatement(binding), reply.proof)) {
+    if (trust !== undefined && isSignedBy(trust.hubKey, keys.hubStatement(binding), reply.proof)) {
       isProven = true;
       return { address, session, binding, trust };
     }

@@ -6,7 +6,7 @@ import { kindAbove } from '../../host-rules.ts';
 import type { FlowServices } from '../flow-services.ts';
 import type { Participant } from '../journal/rounds/commands.ts';
 import type { Asking } from '../journal/rounds/opening.ts';
-import { rosterOf } from '../journal/rounds/signatures.ts';
+import { rosterOf } from '../journal/rows/signatures.ts';
 import type { RoundTerms } from './ask-arguments.ts';
 
 /** Returns true if this node's copy of the links may lack a key: it has just started, or a site has just linked. */

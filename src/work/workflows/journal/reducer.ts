@@ -53,6 +53,7 @@ import { invitations } from './invitations.ts';
 import { bounce } from './messages/bounce.ts';
 import { postReveal, releasePrefix } from './messages/post.ts';
 import { releaseSome, sendAtEnd, sendNow, stage } from './messages/send.ts';
+import { revealPrefix } from './messages/signed-answers.ts';
 import { askAgain, askAgainPrefix, leaveSome, onAskAgain, unsubscribePrefix } from './messages/subscriptions.ts';
 import { giveUpIfUnknown, unknownPrefix } from './messages/unknown-agents.ts';
 import {
@@ -76,7 +77,6 @@ import {
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
 import { expire, forget, hasKey, isAwaited, unschedule } from './retention.ts';
-import { revealPrefix } from './rounds/answering.ts';
 import { actOnRound, openRound } from './rounds/asker.ts';
 import { answerRound, vacateSeat } from './rounds/people.ts';
 import { endAtDeadline } from './rounds/progress.ts';

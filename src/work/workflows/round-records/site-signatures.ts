@@ -1,8 +1,10 @@
 /** Checks what the sites have signed in an exported round. None of this relies on the hub's validators. */
+
+import { isSignedBy } from '../../../base/identity/foreign-signature.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { unproved } from '../../homes/proof.ts';
 import type { SeatView } from '../journal/rounds/replies.ts';
-import { digestOfSet, digestOfTerms, isGenuine, isSignedBy, rosterOf, sealText } from '../journal/rounds/signatures.ts';
+import { digestOfSet, digestOfTerms, isGenuine, rosterOf, sealText } from '../journal/rows/signatures.ts';
 import type { RoundFile } from './file-format.ts';
 
 const hasAnswer = ({ state }: SeatView): boolean => state === 'answered' || state === 'abstained';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { isSignedBy } from '../../../../src/base/identity/foreign-signature.ts';
 import { nodeIdFromPublicKey } from '../../../../src/base/identity/node-id.ts';
-import { isSignedBy } from '../../../../src/work/workflows/journal/rounds/signatures.ts';
 import { maxSealedSeats } from '../../../../src/work/workflows/journal/rows/attestation.ts';
 import { type Call, durationMs, Hub, type Result, Site } from './sites.ts';
 

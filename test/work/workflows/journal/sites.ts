@@ -12,9 +12,9 @@ import { ChannelsReducer } from '../../../../src/work/channels/reducer.ts';
 import { type Uplink, uplinkRow } from '../../../../src/work/links/rows.ts';
 import { end } from '../../../../src/work/workflows/journal/owners.ts';
 import { changing, JournalReducer } from '../../../../src/work/workflows/journal/reducer.ts';
-import { rosterOf } from '../../../../src/work/workflows/journal/rounds/signatures.ts';
 import { add } from '../../../../src/work/workflows/journal/rows/entries.ts';
 import type { Message, MessageOf } from '../../../../src/work/workflows/journal/rows/message.ts';
+import { rosterOf } from '../../../../src/work/workflows/journal/rows/signatures.ts';
 import { Journals } from './journals.ts';
 import { Rounds } from './rounds.ts';
 

@@ -8,12 +8,12 @@
  */
 
 import { withdraw } from '../../../channels/rows.ts';
-import { attested } from '../rounds/answering.ts';
 import type { Change } from '../rows/change.ts';
 import { entryAt } from '../rows/entries.ts';
 import { type Route, replyTo } from '../rows/message.ts';
 import { payerWith, type Run } from '../rows/run.ts';
 import { callees, type Letter, releases, staged } from '../rows/tables.ts';
+import { attested } from './signed-answers.ts';
 import { finishItem } from './subscriptions.ts';
 
 export const releasePrefix = 'release ';

@@ -9,7 +9,6 @@ import { isDeleted } from '../../../gone.ts';
 import { hostsOfKind, kindAbove } from '../../../host-rules.ts';
 import { end, enqueue, enqueueQuestion } from '../owners.ts';
 import { forget } from '../retention.ts';
-import { acceptSet, pledgeFor } from '../rounds/answering.ts';
 import { answersPrefix } from '../rows/asked.ts';
 import type { Change } from '../rows/change.ts';
 import { add } from '../rows/entries.ts';
@@ -19,6 +18,7 @@ import type { Run } from '../rows/run.ts';
 import { spent } from '../rows/tables.ts';
 import { createCall, revive } from '../starts.ts';
 import { postResult } from './post.ts';
+import { acceptSet, pledgeFor } from './signed-answers.ts';
 import { watchUnknown } from './unknown-agents.ts';
 
 export interface Arrival {

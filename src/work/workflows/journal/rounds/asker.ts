@@ -6,6 +6,7 @@ import type { WholeEntry } from '../commands.ts';
 import type { Change } from '../rows/change.ts';
 import { add } from '../rows/entries.ts';
 import type { Run } from '../rows/run.ts';
+import { digestOfTerms } from '../rows/signatures.ts';
 import { bytesOfSeat, maxDecisions, type Opening, type RoundEntry } from './commands.ts';
 import { checkThreshold, endRound } from './progress.ts';
 import { leaveRound } from './retention.ts';
@@ -26,7 +27,6 @@ import {
   saveSeat,
   seatOfPerson,
 } from './rows.ts';
-import { digestOfTerms } from './signatures.ts';
 import { sweep } from './sweep.ts';
 
 type Act<Name> = RoundEntry & { readonly act: Name };

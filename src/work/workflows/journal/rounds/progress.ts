@@ -16,6 +16,7 @@ import { tellEntry } from '../owners.ts';
 import type { Change } from '../rows/change.ts';
 import { add, watchTimeouts } from '../rows/entries.ts';
 import { payerOf, type Run } from '../rows/run.ts';
+import { digestOfSet } from '../rows/signatures.ts';
 import { calls, part, timeouts } from '../rows/tables.ts';
 import type { RoundNews } from './replies.ts';
 import {
@@ -35,7 +36,6 @@ import {
   stopAsking,
   withoutRoute,
 } from './rows.ts';
-import { digestOfSet } from './signatures.ts';
 import { sweep } from './sweep.ts';
 
 export type Response = Pick<Seat, 'state' | 'value' | 'why' | 'commitment' | 'seal' | 'salt' | 'signature'>;

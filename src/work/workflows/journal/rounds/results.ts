@@ -3,12 +3,13 @@
  * answer from a site only with its signature. They drop any other, and go on waiting for the genuine one.
  */
 
+import { isSignedBy } from '../../../../base/identity/foreign-signature.ts';
 import { stopAwaiting } from '../../../channels/rows.ts';
 import type { Change } from '../rows/change.ts';
 import type { MessageOf } from '../rows/message.ts';
+import { isGenuine, sealText } from '../rows/signatures.ts';
 import { commit, type Response, respond, responseWith } from './progress.ts';
 import { askedRuns, isAwaited, isOpen, type OpenedRound, roundHeads, type Seat, seatAt } from './rows.ts';
-import { isGenuine, isSignedBy, sealText } from './signatures.ts';
 
 /** Returns false if the result is not the answer to a question. */
 export function receiveAnswer(change: Change, result: MessageOf<'result'>): boolean {

@@ -1,13 +1,24 @@
 /** What a site signs in a round. Sites, hubs and exported files of all releases share these texts, so they are frozen. */
 
-import { hash, verify } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
-import { publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../../base/identity/node-id.ts';
+import { isSignedBy } from '../../../../base/identity/foreign-signature.ts';
 import { atOnce } from '../../../../base/runtime/slices.ts';
 import { cut } from '../../../../protocols/store/store.ts';
-import type { Signing } from '../rows/attestation.ts';
-import type { SeatView } from './replies.ts';
+import type { Signing } from './attestation.ts';
+
+/** What the signatures cover of a seat. */
+interface Seat {
+  readonly weight: number;
+  readonly state: string;
+  readonly value?: Uint8Array | undefined;
+  readonly agent?: string | undefined;
+  readonly key?: string | undefined;
+  readonly commitment?: string | undefined;
+  readonly salt?: string | undefined;
+  readonly signature?: string | undefined;
+}
 
 const textOf = (purpose: string, ...fields: unknown[]): Uint8Array =>
   new TextEncoder().encode(JSON.stringify([`quorate/round/${purpose}/1`, ...fields]));
@@ -19,7 +30,7 @@ export const rootOf = (stored: Uint8Array = encodeValue(undefined)): string =>
   (referenceIn(stored) ?? atOnce(cut(stored)).reference).hash;
 
 /** A person counts only by their weight, so that erasing them leaves the signatures valid. */
-export const rosterOf = (seats: readonly Pick<SeatView, 'agent' | 'weight' | 'key'>[]): string =>
+export const rosterOf = (seats: readonly Pick<Seat, 'agent' | 'weight' | 'key'>[]): string =>
   digestOf(
     'roster',
     seats.map(({ agent, weight, key }) => [agent, weight, key]),
@@ -36,7 +47,7 @@ interface Terms extends Signing {
 export const digestOfTerms = ({ hub, id, name, question, openedAt, deadlineAt, roster, keys }: Terms): string =>
   digestOf('terms', hub, id, name, rootOf(question), openedAt, deadlineAt, roster, keys);
 
-export const digestOfSet = (seats: readonly (Pick<SeatView, 'commitment'> | null)[]): string =>
+export const digestOfSet = (seats: readonly (Pick<Seat, 'commitment'> | null)[]): string =>
   digestOf(
     'set',
     seats.map((seat) => seat?.commitment),
@@ -66,27 +77,9 @@ export const answerText = ({ terms, seat, agent, answer }: Ballot, closed: strin
   textOf('answer', terms, seat, agent, answer, closed);
 
 /** Returns whether the site of a seat has signed its answer, and in a sealed round has committed to it. */
-export function isGenuine(place: Place, seat: SeatView, closed: string | undefined): boolean {
+export function isGenuine(place: Place, seat: Seat, closed: string | undefined): boolean {
   const ballot = { ...place, agent: seat.agent, answer: rootOf(seat.value) };
   if (seat.state !== (ballot.answer === rootOf(undefined) ? 'abstained' : 'answered')) return false;
   if (closed !== undefined && commitmentTo(ballot, seat.salt) !== seat.commitment) return false;
   return isSignedBy(seat.key, answerText(ballot, closed), seat.signature);
-}
-
-export function isSignedBy(key: string | undefined, text: Uint8Array, signature: string | undefined): boolean {
-  const publicKey = publicKeyFromNodeId(key ?? '');
-  const bytes = Buffer.from(signature ?? '', 'hex');
-  if (publicKey === undefined || bytes.length !== 64) return false;
-  if (hasSmallOrder(publicKey) || hasSmallOrder(bytes.subarray(0, 32))) return false;
-  return verify(null, text, verifyKeyFromPublicKey(publicKey), bytes);
-}
-
-/**
- * Ed25519 libraries differ on points of order 1, 2, 4 and 8, and validators must not. Anybody could also sign for such a
- * key. The y of these points is ±1, 0, or a root of d·y⁴ + 2y² − 1, with d = −121665/121666.
- */
-function hasSmallOrder(point: Uint8Array): boolean {
-  const y = point.reduceRight((sum, byte) => (sum << 8n) | BigInt(byte), 0n) % 2n ** 255n;
-  const product = y * (y ** 2n - 1n) * (121_666n * (2n * y ** 2n - 1n) - 121_665n * y ** 4n);
-  return product % (2n ** 255n - 19n) === 0n;
 }

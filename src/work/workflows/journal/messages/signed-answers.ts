@@ -10,6 +10,7 @@
  */
 
 import { createHmac } from 'node:crypto';
+import { isSignedBy } from '../../../../base/identity/foreign-signature.ts';
 import { createIdentity } from '../../../../base/identity/identity.ts';
 import type { RowReader } from '../../../../protocols/store/declare.ts';
 import { siteKeyOf } from '../../../links/rows.ts';
@@ -19,7 +20,7 @@ import type { Change } from '../rows/change.ts';
 import { entryAt } from '../rows/entries.ts';
 import type { MessageOf } from '../rows/message.ts';
 import { payerOf, type Run } from '../rows/run.ts';
-import { answerText, commitmentTo, digestOfSet, digestOfTerms, isSignedBy, rootOf, sealText } from './signatures.ts';
+import { answerText, commitmentTo, digestOfSet, digestOfTerms, rootOf, sealText } from '../rows/signatures.ts';
 
 export const revealPrefix = 'reveal ';
 
