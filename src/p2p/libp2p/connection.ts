@@ -137,7 +137,8 @@ export class GuardedConnection extends AbstractMultiaddrConnection {
   }
 
   #lookAtOpening(data: Uint8Array): void {
-    this.first = Buffer.concat([this.first, data.subarray(0, nonceBytes - this.first.length)]);
+    // A part of a pooled buffer would keep all its 64 KiB for as long as the connection lasts.
+    this.first = new Uint8Array(Buffer.concat([this.first, data.subarray(0, nonceBytes - this.first.length)]));
     const opening = openingOf(this.first);
     if (opening === undefined) return;
     this.#opened.resolve(opening);
