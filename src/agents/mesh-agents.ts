@@ -291,7 +291,10 @@ export class MeshAgents implements Agents {
   }
 
   async kinds(options?: Parameters<Agents['kinds']>[0]): Promise<readonly KindCount[]> {
-    return this.#durable.countByKind(checkCall('kinds', kindsArguments, options));
+    const counts = await this.#durable.countByKind(checkCall('kinds', kindsArguments, options));
+    const { homes } = this.#parts;
+    // The agents of peers are not counted, and a count of 0 would be wrong.
+    return counts.filter(({ kind }) => homes.ruleOf(kind) !== undefined || homes.linksOf(kind).length === 0);
   }
 
   async deleteAll(kind: string, options: KeyRange & DeleteAgentOptions = {}): Promise<number> {

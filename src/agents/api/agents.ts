@@ -38,6 +38,8 @@ export interface KeyedMessaging extends Pick<Messaging, 'call' | 'stream'> {
   readonly isStrict?: boolean;
   /** Whether the method is among the `retryQueries` of its kind. */
   isRepeatable?(method: string): boolean;
+  /** Whether the agent is across a link. */
+  readonly isLinked?: boolean;
   /** Returns the id of the run that a durable call with this idempotency key has. */
   runIdOf?(method: string, key: string): string;
 }

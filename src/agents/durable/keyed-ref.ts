@@ -109,6 +109,7 @@ export function keyedTarget(
   const target: RefTarget & KeyedMessaging = {
     checkSend,
     mayBeDurable: kinds.mayBeDurable(kind) || isLinked(),
+    isLinked: isLinked(),
     runIdOf: (method, key) => runIdAt(callee, id, method, key),
     isStrict: kinds.hosts.definitionOf(kind)?.isStrict === true,
     isRepeatable: (method) => messaging.sendQueues.isRepeatable(id, method),

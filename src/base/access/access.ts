@@ -156,6 +156,8 @@ export interface Principal {
   readonly expiresAt: number;
   /** The home that has signed the token, if any. Only that home vouches for the subject, and only for its own names. */
   readonly home?: string;
+  /** Set if this is the other side of a link, and not the holder of a token. */
+  readonly peer?: string;
   readonly limits: ClientLimits;
   may(need: Need): boolean;
   /** Returns the kinds that keep this method from the holder, even with a grant of all agents. Criteria must skip them. */

@@ -3,7 +3,7 @@
  * `link:shop-7/ada`, so that an erasure finds the work, and no peer can pass for a user of this side or of another peer.
  */
 import { hash } from 'node:crypto';
-import { subjectOfLink } from './links.ts';
+import { type Links, subjectOfLink } from './links.ts';
 
 /** A longer name is replaced by its digest, so that the subject stays within 256 bytes. */
 const maxUserBytes = 160;
@@ -17,6 +17,12 @@ export function subjectFrom(peer: string, user: string | undefined): string {
 
 /** Returns the peer whose work has this subject, if any. */
 export const peerIn = (subject: string | undefined): string | undefined => /^link:([^/]+)/.exec(subject ?? '')?.[1];
+
+/** Like `peerIn`, but only for an actual link. Applications may have subjects of their own that begin with `link:`. */
+export function linkIn(links: Pick<Links, 'has' | 'isForgotten'>, subject: string | undefined): string | undefined {
+  const peer = peerIn(subject);
+  return peer !== undefined && (links.has(peer) || links.isForgotten(peer)) ? peer : undefined;
+}
 
 /** Returns the user whom this side names to a peer, for work with this subject. */
 export function userIn(subject: string | undefined): string | undefined {

@@ -2,7 +2,6 @@
 import type { Gate, Need, Principal } from '../../base/access/access.ts';
 import { agentOfRun, runIdOf } from '../../base/access/owned-ids.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { peerIn } from '../../base/links/users.ts';
 import type { AccessRule, Fields, Input, Operation } from '../operation.ts';
 
 export const notGranted = (text: string, need?: Need): QuorateError =>
@@ -16,7 +15,7 @@ export function demand(client: Principal, need: Need): void {
   const next = name === '' ? 'Name what you want, or ask' : 'Ask';
   const closed =
     verb === 'call' ? " A method of defineAgent must also be named in its 'clients', or in the grant's 'methods'." : '';
-  const holder = peerIn(client.subject) === undefined ? 'This token' : 'This link';
+  const holder = client.peer === undefined ? 'This token' : 'This link';
   throw notGranted(
     `${holder} does not allow '${verb}' on ${what}${part ? ` for '${part}'` : ''}. ${next} for a grant that covers this name, with that verb in 'can'.${closed}`,
     need,

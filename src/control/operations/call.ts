@@ -6,7 +6,6 @@ import { callKeyOf, peerKeyOf, runIdOf, startSuffix } from '../../base/access/ow
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { extraArgument } from '../../base/extra-argument.ts';
 import { forClient, sentBy } from '../../base/forwarding.ts';
-import { peerIn } from '../../base/links/users.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Mesh } from '../../node/mesh.ts';
@@ -158,15 +157,15 @@ export const calls: readonly Operation[] = [
     },
     async run(mesh, { key, again, inStep, ...asked }, context) {
       const [target, message, plain] = callOf(asked, context);
-      const options = { ...plain, ...keyOption(asked, key, plain.subject), ...linkOptions(asked, context) };
+      const options = { ...plain, ...keyOption(asked, key, context.client), ...linkOptions(asked, context) };
       if (again) await untilHosted(mesh, asked, context.signal);
       // Only now may this node know which methods the kind opens.
       if (again && context.client) demand(context.client, calling.needs(asked)[0]);
       const ofKind = messagingOf(mesh, asked);
       const send = (): Promise<Value> =>
         again ? callAgain(ofKind, target, message, options) : (ofKind ?? mesh).call(target, message, options);
-      const sending =
-        inStep === undefined ? send() : withinStep(mesh, { inStep, timeoutMs: asked.timeoutMs }, context, send);
+      const request = { inStep, timeoutMs: asked.timeoutMs, isLinked: ofKind?.isLinked };
+      const sending = inStep === undefined ? send() : withinStep(mesh, request, context, send);
       return { result: await sending };
     },
   }),
@@ -253,9 +252,13 @@ function callOf(
   ];
 }
 
-function keyOption({ agent }: Input<typeof ofOne>, key: string | undefined, subject: string | undefined): CallOptions {
+function keyOption(
+  { agent }: Input<typeof ofOne>,
+  key: string | undefined,
+  client: Principal | undefined,
+): CallOptions {
   if (key === undefined) return {};
-  const peer = peerIn(subject);
+  const { peer, subject } = client ?? {};
   if (peer !== undefined) return { idempotencyKey: peerKeyOf(peer, key) };
   return agent?.includes('/') === false ? {} : { idempotencyKey: callKeyOf(subject, key) };
 }

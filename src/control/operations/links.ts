@@ -8,7 +8,7 @@ import { argument, flag, objectInFile, oneOf, option, period, requiredOption, te
 import { toJson } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
 import { byLinkName, toneOfLink } from '../overview/fleet.ts';
-import { paint, table, until } from '../text.ts';
+import { paint, plural, table, until } from '../text.ts';
 
 type LinkStatus = Awaited<ReturnType<Mesh['links']['list']>>[number];
 
@@ -121,8 +121,11 @@ function describeLinks(all: readonly LinkStatus[]): string {
     link.invitationExpiresAt === undefined ? '–' : `ends in ${until(link.invitationExpiresAt)}`,
   ]);
   const problems = all.map(({ name, problem }) => (problem ? `${paint.red(`${name}: ${printable(problem)}`)}\n` : ''));
+  const erasures = all.map(({ name, pendingErasures: count }) =>
+    count ? `${paint.yellow(`${name}: has yet to erase ${plural(count, 'user')}`)}\n` : '',
+  );
   const headings = ['LINK', 'STATE', 'LAST SEEN', 'OUTGOING', 'INCOMING', 'VERSION', 'INVITATION'];
-  return `${table(headings, rows)}\n${problems.join('')}`;
+  return `${table(headings, rows)}\n${problems.join('')}${erasures.join('')}`;
 }
 
 function lastSeen({ state, lastSeenAt }: LinkStatus): string {

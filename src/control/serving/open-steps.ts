@@ -48,6 +48,8 @@ export function openStep(worker: Pick<Worker, 'client' | 'isLost'>, run: string,
 export const stepField = option('--in-step <name>', 'for a serving client: the step that sends this request', text);
 
 interface Request {
+  /** The request goes across a link, which the list of homes does not show. */
+  readonly isLinked?: boolean | undefined;
   readonly inStep?: string | undefined;
   readonly timeoutMs?: number | undefined;
 }
@@ -55,11 +57,11 @@ interface Request {
 /** Runs `work` as part of the request's step. If that step does not open in time, the request stands alone. */
 export async function withinStep<T>(
   mesh: Mesh,
-  { inStep, timeoutMs = Number.POSITIVE_INFINITY }: Request,
+  { inStep, isLinked, timeoutMs = Number.POSITIVE_INFINITY }: Request,
   { client, signal }: Pick<OperationContext, 'client' | 'signal'>,
   work: () => Promise<T>,
 ): Promise<T> {
-  if (inStep === undefined || !hasHomes(mesh)) return work();
+  if (inStep === undefined || !(isLinked || hasHomes(mesh))) return work();
   const name = nameOf(client, inStep);
   const patienceMs = Math.min(returnMs, timeoutMs / 2);
   const place = open.get(name) ?? (await within(realClock, patienceMs, untilAborted(whenOpen(name), signal)));

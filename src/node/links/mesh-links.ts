@@ -34,6 +34,8 @@ export interface LinkStatus {
    * A site reports a change within 15 s while it is online, and the hub keeps the last report. A hub reports nothing.
    */
   readonly backlog: { readonly outgoing: number; readonly incoming: number | undefined };
+  /** The erasures of users that the other side has not carried out yet, if there are any. */
+  readonly pendingErasures?: number | undefined;
   /** What it may do here. */
   readonly grant: LinkGrant;
   /** Set while an invitation is open. */

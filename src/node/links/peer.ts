@@ -60,6 +60,7 @@ export class Peer implements LinkPeer {
     this.grant = grant && { ...grant, subject };
     this.principal = {
       subject,
+      peer: name,
       expiresAt: Number.MAX_SAFE_INTEGER,
       limits: limitsOf(grant),
       may: (need) => this.#may(need),

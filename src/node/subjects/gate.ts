@@ -27,7 +27,7 @@ export async function callersOf(homes: Homes, ids: readonly string[]): Promise<v
 
 /** A link's peer keeps its users apart by itself. */
 const isOwn = (client: Principal, caller: string | undefined): boolean =>
-  caller === client.subject || (peerIn(caller) !== undefined && peerIn(caller) === peerIn(client.subject));
+  caller === client.subject || (client.peer !== undefined && peerIn(caller) === client.peer);
 
 export class SubjectGate implements Gate {
   readonly #parts: SubjectParts;
@@ -46,7 +46,7 @@ export class SubjectGate implements Gate {
 
   #stateIn({ name, store }: Home, client: Principal): Promise<void> {
     const { storedBytes, openWork } = client.limits;
-    const peer = peerIn(client.subject);
+    const { peer } = client;
     const subject = peer === undefined ? client.subject : subjectOfLink(peer);
     const key = `${name}/${subject}`;
     const limits = `${storedBytes} ${openWork}`;

@@ -5,10 +5,10 @@ import { documentNames } from '../../agents/shared/documents/commands.ts';
 import { kindsSchema, recordsSchema } from '../../agents/shared/states/commands.ts';
 import { isNamedAfter, spellingsOf } from '../../base/access/owned-ids.ts';
 import type { SubjectDataOptions, SubjectItem } from '../../base/access/subjects.ts';
-import { peerIn } from '../../base/links/users.ts';
+import { linkIn, subjectFrom } from '../../base/links/users.ts';
 import type { Value } from '../../base/value.ts';
 import { maxNameLength, type Sort } from '../../protocols/store/declare.ts';
-import { aliasesSchema } from '../../protocols/store/machine/subjects-reducer.ts';
+import { subjectsSchema } from '../../protocols/store/machine/subjects-reducer.ts';
 import { parseReply, type Sent, thingsSchema, unwrap } from '../../protocols/store/store.ts';
 import { messageSchema } from '../../work/endings/commands.ts';
 import type { Home } from '../../work/homes/homes.ts';
@@ -54,10 +54,15 @@ export class Inventory {
   /** Resolves with the inventories of the subject's aliases (`aliasesOf`), and then this one. */
   async withAliases(): Promise<Inventory[]> {
     const { parts, home, subject, options } = this;
-    if (!(await home.store.client.supports('messages', options))) return [this];
-    const pages = await Array.fromAsync(this.#pages({ kind: 'subjects.aliases', of: subject }, aliasesSchema));
+    if (!(await this.#mayHaveAliases())) return [this];
+    const pages = await Array.fromAsync(this.#pages({ kind: 'subjects.aliases', of: subject }, subjectsSchema));
     const same = { ...options, kinds: this.#kinds, user: subject };
-    return [...pages.flatMap(({ aliases }) => aliases.map((one) => new Inventory(parts, home, one, same))), this];
+    const aliases = pages.flatMap((page) => page.subjects).filter((one) => linkIn(parts.links, one) !== undefined);
+    return [...aliases.map((one) => new Inventory(parts, home, one, same)), this];
+  }
+
+  async #mayHaveAliases(): Promise<boolean> {
+    return this.parts.links.origin !== undefined && this.home.store.client.supports('links', this.options);
   }
 
   /** Yields the things in which the subject has a share. */
@@ -165,13 +170,20 @@ export class Inventory {
   }
 
   async #isShared(...items: readonly SubjectItem[]): Promise<boolean> {
-    const whose =
-      (await this.home.store.client.supports('messages', this.options)) && peerIn(this.#user) === undefined
-        ? { of: this.#user, withAliases: true }
-        : { of: this.subject };
-    for (const { type: sort, name } of items)
-      if (await this.ask({ kind: 'subjects.shared', ...whose, sort, name }, v.boolean())) return true;
+    for (const { type: sort, name } of items) {
+      if (!(await this.ask({ kind: 'subjects.shared', of: this.subject, sort, name }, v.boolean()))) continue;
+      if (!(await this.#mayHaveAliases())) return true;
+      for await (const { subjects } of this.#pages({ kind: 'subjects.sharers', sort, name }, subjectsSchema))
+        if (subjects.some((one) => this.#isOtherUser(one))) return true;
+    }
     return false;
+  }
+
+  /** A link that names no user counts as the server. */
+  #isOtherUser(subject: string): boolean {
+    const peer = linkIn(this.parts.links, subject);
+    const aliases = peer === undefined ? [] : [subjectFrom(peer, undefined), subjectFrom(peer, this.#user)];
+    return ![this.subject, this.#user, ...aliases].includes(subject);
   }
 
   async ask<S extends v.GenericSchema>(query: Sent, schema: S): Promise<v.InferOutput<S>> {

@@ -1,6 +1,7 @@
 /** What the code about subjects uses of a node. */
 import type { Agents } from '../../agents/api/agents.ts';
 import type { Definitions } from '../../agents/durable/definition/callers.ts';
+import type { Links } from '../../base/links/links.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Documents } from '../../protocols/documents/documents.ts';
 import type { Home, Homes } from '../../work/homes/homes.ts';
@@ -10,6 +11,7 @@ import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 
 export interface SubjectParts {
   readonly homes: Homes;
+  readonly links: Links;
   readonly clock: Clock;
   readonly definitions?: Definitions | undefined;
   readonly agents: Pick<Agents, 'inspect' | 'delete'>;

@@ -1,11 +1,11 @@
 /** Loads the code for calls across links once this mesh has one. */
 import type { Access } from '../../base/access/access-control.ts';
-import type { LinkCallsParts, LinkedAccess } from '../link-calls/connect.ts';
+import type { LinkCallsParts, LinkedAccess } from '../links/calls/connect.ts';
 
-let loading: Promise<typeof import('../link-calls/connect.ts')> | undefined;
+let loading: Promise<typeof import('../links/calls/connect.ts')> | undefined;
 
 export function loadLinkCalls(): NonNullable<typeof loading> {
-  loading ??= import('../link-calls/connect.ts');
+  loading ??= import('../links/calls/connect.ts');
   return loading;
 }
 

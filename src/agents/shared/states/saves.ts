@@ -5,7 +5,8 @@
  */
 
 import { isNamedAfter } from '../../../base/access/owned-ids.ts';
-import { userIn } from '../../../base/links/users.ts';
+import { hubName } from '../../../base/links/links.ts';
+import { peerIn, userIn } from '../../../base/links/users.ts';
 import {
   type Payer,
   type RangeOptions,
@@ -17,6 +18,7 @@ import {
   table,
 } from '../../../protocols/store/declare.ts';
 import { forgetOrphan } from '../../../work/holds.ts';
+import { sites, uplinkRow } from '../../../work/links/rows.ts';
 import { type OrderedSave, savedTopic } from './commands.ts';
 import { blockBytes, filterBytes, hasBits, positionOf, setBits } from './id-filter.ts';
 import { unlist } from './listing-rows.ts';
@@ -97,12 +99,18 @@ export function pageOfSaves(rows: RowReader, prefix: string, after: string | und
   return { found, next: undefined };
 }
 
+/** Only a hub's root and a site's own home store their links. */
+function isOfLink(rows: RowReader, subject: string | undefined): boolean {
+  const peer = peerIn(subject);
+  return peer !== undefined && (peer === hubName ? rows.has(uplinkRow, []) : rows.has(sites, [peer]));
+}
+
 /**
  * Returns the subject that pays for a state which `writer` saves. Nobody pays for what others may have added: a state is
  * a subject's only while no one else has saved it, or if the agent is named after that subject.
  */
 export function payerOfState(
-  { rows, features }: RowContext,
+  { rows }: RowContext,
   id: string,
   before: readonly StoredSave[],
   writer: string | undefined,
@@ -110,7 +118,7 @@ export function payerOfState(
   const former = rows.subjectOf(saves, [id, fencedKey]);
   if (writer === former || before.every(({ state }) => state === undefined)) return writer;
   // A link that names no user counts as the server.
-  const userOf = (one: string | undefined): string | undefined => (features.links ? userIn(one) : one);
+  const userOf = (one: string | undefined): string | undefined => (isOfLink(rows, one) ? userIn(one) : one);
   const subject = userOf(writer) === undefined ? former : writer;
   const user = userOf(subject);
   return user !== undefined && isNamedAfter(id, user) ? subject : undefined;

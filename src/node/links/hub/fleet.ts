@@ -1,4 +1,5 @@
 /** `mesh.links` at a hub. A change resolves when this node has read it back. */
+
 import * as v from 'valibot';
 import { ignoring } from '../../../base/catching.ts';
 import { checkCall, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
@@ -12,6 +13,7 @@ import { type ErrorMessages, orderingArguments, orderingOptions, unwrap } from '
 import { backlogsByLink } from '../../../work/link-mail/backlogs.ts';
 import { stateOfInvitation } from '../../../work/links/admission.ts';
 import type { Command } from '../../../work/links/commands.ts';
+import { pendingErasures } from '../calls/notices.ts';
 import { decodeGrant, encodeGrant, givenGrant } from '../grants.ts';
 import { digestOf, successionOf } from '../keys.ts';
 import type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from '../mesh-links.ts';
@@ -110,10 +112,12 @@ export class Fleet implements MeshLinks {
     checkCall('list', orderingArguments, options);
     await directory.refresh(options);
     const [outgoing, reported] = await Promise.all([backlogsByLink(homes, links, options), this.#reportedBacklogs()]);
+    const erasures = await pendingErasures(homes, options);
     return [...links.names()].sort().map((name) => {
       const site = directory.sites.get(name) as Entry;
       const incoming = reported.get(name) ?? site.device?.backlog;
-      return { ...this.#statusOf(name, site), backlog: { outgoing: outgoing.get(name) ?? 0, incoming } };
+      const backlog = { outgoing: outgoing.get(name) ?? 0, incoming };
+      return { ...this.#statusOf(name, site), backlog, pendingErasures: erasures.get(name) };
     });
   }
 

@@ -1,4 +1,5 @@
 /** The link of a site, on any of its devices. */
+
 import type { AccessGrant } from '../../../base/access/access.ts';
 import { checkCall } from '../../../base/checks/arguments.ts';
 import { QuorateError } from '../../../base/errors.ts';
@@ -9,6 +10,7 @@ import { type Finding, fail, warn } from '../../../base/reporting/finding.ts';
 import { orderingArguments } from '../../../protocols/store/store.ts';
 import type { Home } from '../../../work/homes/homes.ts';
 import type { Uplink } from '../../../work/links/rows.ts';
+import { pendingErasures } from '../calls/notices.ts';
 import { decodeGrant, encodeGrant } from '../grants.ts';
 import type { LinkStatus, MeshLinks } from '../mesh-links.ts';
 import { defaultOffer, Peer } from '../peer.ts';
@@ -160,6 +162,7 @@ export class SiteSide implements Side {
         version: row?.enrolment?.version,
         key: row?.enrolment?.hubKey,
         backlog: { outgoing, incoming: undefined },
+        pendingErasures: (await pendingErasures(this.#parts.homes, options)).get(hubName),
         grant: structuredClone(this.#link.offer ?? defaultOffer),
         invitationExpiresAt: undefined,
         problem: isUp ? undefined : this.#dialer.problem?.message,

@@ -123,10 +123,10 @@ export function nextThing(rows: RowReader, subject: string, sort: Sort, after: T
 export const someSharers = (rows: RowReader, sort: Sort, name: string): string[] =>
   [false, true].flatMap((reverse) => rows.first(sharers, [sort, name], { reverse })?.[0][2] ?? []);
 
-/** Returns whether another user has a share in a thing. The aliases of this one do not count, nor a link by itself. */
-export function hasOtherSharer(rows: RowReader, sort: Sort, name: string, user: string): boolean {
-  const isOther = (one: string): boolean => ![user, linkOf(one), subjectFrom(peerIn(one) ?? '', user)].includes(one);
-  return rows.range(sharers, [sort, name]).some(([[, , one]]) => isOther(one));
+/** Yields each subject with a share in a thing once, in order. */
+export function* sharersOf(rows: RowReader, sort: Sort, name: string, after = ''): Generator<string, void> {
+  const next = (last: string) => rows.first(sharers, [sort, name], { after: [sort, name, last] })?.[0][2];
+  for (let one = next(after); one !== undefined; one = next(one)) yield one;
 }
 
 interface Accounts {

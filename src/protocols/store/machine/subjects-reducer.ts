@@ -4,16 +4,7 @@ import { type Answer, done } from './context.ts';
 import type { QuotaClass, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
 import { type RowReader, sorts } from './rows.ts';
 import { name, whole } from './shapes.ts';
-import {
-  aliasesOf,
-  hasOtherSharer,
-  limits,
-  nextThing,
-  sharedSorts,
-  someSharers,
-  subjectsBySize,
-  useOf,
-} from './shares.ts';
+import { aliasesOf, limits, nextThing, sharedSorts, sharersOf, someSharers, subjectsBySize, useOf } from './shares.ts';
 import { since } from './since.ts';
 
 /** Limits lapse this long after they were last stated, so that a user who has gone leaves no row. */
@@ -33,18 +24,14 @@ const commands = v.strictObject({
   /** The subject is a link, whose limits hold for all its users together. */
   isPooled: since(9, v.optional(v.literal(true))),
 });
+const sharedThing = { sort: v.picklist(sharedSorts), name: v.string() };
 const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('subjects.use'), of: name }),
   v.strictObject({ kind: v.literal('subjects.largest'), limit: whole(1, maxLargest) }),
   v.strictObject({ kind: v.literal('subjects.things'), of: name, sort, after: v.optional(thing) }),
   /** Answers whether another subject has a share in this thing. */
-  v.strictObject({
-    kind: v.literal('subjects.shared'),
-    of: name,
-    sort: v.picklist(sharedSorts),
-    name: v.string(),
-    withAliases: since(9, v.optional(v.literal(true))),
-  }),
+  v.strictObject({ kind: v.literal('subjects.shared'), of: name, ...sharedThing }),
+  since(9, v.strictObject({ kind: v.literal('subjects.sharers'), ...sharedThing, after: v.optional(name) })),
   since(9, v.strictObject({ kind: v.literal('subjects.aliases'), of: name, after: v.optional(name) })),
 ]);
 type Command = v.InferOutput<typeof commands>;
@@ -52,7 +39,7 @@ type Query = v.InferOutput<typeof queries>;
 
 export const useSchema = v.tuple([whole(), whole(), whole()]);
 export const largestSchema = v.array(v.string());
-export const aliasesSchema = v.object({ aliases: v.array(v.string()), next: v.optional(v.string()) });
+export const subjectsSchema = v.object({ subjects: v.array(v.string()), next: v.optional(v.string()) });
 /** Each is a name and a key. */
 export const thingsSchema = v.object({ things: v.array(thing), next: v.optional(thing) });
 
@@ -86,12 +73,11 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
       }
       case 'subjects.things':
         return done(pageOfThings(rows, query));
-      case 'subjects.aliases': {
-        const aliases = aliasesOf(rows, query.of, query.after).take(maxLargest).toArray();
-        return done({ aliases, next: aliases[maxLargest - 1] });
-      }
+      case 'subjects.aliases':
+        return done(pageOfSubjects(aliasesOf(rows, query.of, query.after)));
+      case 'subjects.sharers':
+        return done(pageOfSubjects(sharersOf(rows, query.sort, query.name, query.after)));
       default:
-        if (query.withAliases) return done(hasOtherSharer(rows, query.sort, query.name, query.of));
         return done(someSharers(rows, query.sort, query.name).some((subject) => subject !== query.of));
     }
   }
@@ -99,6 +85,11 @@ export class SubjectsReducer implements RowReducer<Command, Query> {
   expire({ key }: RowDeadline, { rows }: RowContext): void {
     rows.delete(limits, [String(key)]);
   }
+}
+
+function pageOfSubjects(all: Generator<string, void>): v.InferOutput<typeof subjectsSchema> {
+  const subjects = all.take(maxLargest).toArray();
+  return { subjects, next: subjects[maxLargest - 1] };
 }
 
 function pageOfThings(rows: RowReader, { of, sort, after }: Query & { kind: 'subjects.things' }) {

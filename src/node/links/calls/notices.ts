@@ -3,12 +3,16 @@
  * it out. So a site that is off gets it when it returns, whatever has become of the node that wrote it.
  */
 import { hash } from 'node:crypto';
-import type { Erasure } from '../../base/access/subjects.ts';
-import { ignoring, reportUnless } from '../../base/catching.ts';
-import { delay } from '../../base/runtime/clock.ts';
-import type { StrongMap } from '../../protocols/coordination/primitives/atoms/atoms.ts';
-import { isRetryable } from '../../protocols/store/store.ts';
-import type { Homes } from '../../work/homes/homes.ts';
+import { allows } from '../../../base/access/grant.ts';
+import type { Erasure } from '../../../base/access/subjects.ts';
+import { ignoring, reportUnless } from '../../../base/catching.ts';
+import { addCount } from '../../../base/collections/maps.ts';
+import type { Links } from '../../../base/links/links.ts';
+import { delay } from '../../../base/runtime/clock.ts';
+import type { StrongMap } from '../../../protocols/coordination/primitives/atoms/atoms.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
+import { isRetryable } from '../../../protocols/store/store.ts';
+import type { Homes } from '../../../work/homes/homes.ts';
 import type { Peers } from './peers.ts';
 import { endUser, type InputOf } from './requests.ts';
 import { maxSitesAsked } from './search.ts';
@@ -24,7 +28,6 @@ interface Parts {
   readonly onDone: (peer: string, notice: Notice) => Promise<unknown>;
 }
 
-const noticesMap = 'quorate/links/notices';
 /** An erasure waits for runs that are being undone. Milliseconds. */
 const answerMs = 60_000;
 const againMs = 30_000;
@@ -33,6 +36,24 @@ const againMs = 30_000;
 function keyOf(peer: string, { user, act, kinds }: Notice): string {
   const about = JSON.stringify(act === 'erase' ? [user, kinds] : user);
   return `${peer}/${hash('sha256', about, 'base64url')}`;
+}
+
+const noticesIn = ({ root, own = root, hasRoot }: Homes): StrongMap<Notice> =>
+  (hasRoot ? root : own).coordination.map('quorate/links/notices');
+
+/** A site that offers only some agents has users of its own. The offer of one that has never connected is unknown. */
+export function mayShareUsers(links: Links, site: string): boolean {
+  const offer = links.grantAt(site);
+  return offer === undefined || allows(offer, { verb: 'read', resource: 'agents', name: '' });
+}
+
+/** Counts the erasures that wait for each peer. */
+export async function pendingErasures(homes: Homes, options?: OrderingOptions): Promise<Map<string, number>> {
+  const counts = new Map<string, number>();
+  for await (const { key, value } of noticesIn(homes).entries(options)) {
+    if (value.act === 'erase') addCount(counts, key.slice(0, key.indexOf('/')), 1);
+  }
+  return counts;
 }
 
 export class Notices {
@@ -49,8 +70,12 @@ export class Notices {
   }
 
   get #map(): StrongMap<Notice> {
-    const { root, own = root, hasRoot } = this.#parts.homes;
-    return (hasRoot ? root : own).coordination.map<Notice>(noticesMap);
+    return noticesIn(this.#parts.homes);
+  }
+
+  #isFor(peer: string, { act }: Notice): boolean {
+    const { links } = this.#parts.peers;
+    return !links.isForgotten(peer) && (act === 'erase' || mayShareUsers(links, peer));
   }
 
   /** Resolves with what the peers have done, and with the names of those for which the notice waits. */
@@ -58,7 +83,7 @@ export class Notices {
     const { links } = this.#parts.peers;
     const done: Erasure[] = [];
     const absent: string[] = [];
-    const waiting = [...links.names()].values();
+    const waiting = [...links.names()].filter((peer) => this.#isFor(peer, notice)).values();
     const work = async (): Promise<void> => {
       for (const peer of waiting) {
         const key = keyOf(peer, notice);
@@ -112,8 +137,8 @@ export class Notices {
   /** Resolves with true if no notice is left. */
   async #sendEach(peer: string): Promise<boolean> {
     let isDone = true;
-    for await (const { key } of this.#map.entries({ prefix: `${peer}/` })) {
-      if (this.#parts.peers.links.isForgotten(peer)) await this.#map.delete(key);
+    for await (const { key, value } of this.#map.entries({ prefix: `${peer}/` })) {
+      if (!this.#isFor(peer, value)) await this.#map.delete(key);
       else if (!(await this.#send(peer, key))?.isDone) isDone = false;
     }
     return isDone;

@@ -1,10 +1,10 @@
 /** The errors of operations, as they leave one side of a link and enter the other. Pure. */
-import { agentOfRun } from '../../base/access/owned-ids.ts';
-import { redacted } from '../../base/access/redact.ts';
-import { type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
-import { hubName } from '../../base/links/links.ts';
-import { describeThrown, reviveThrown, type Thrown, thrownIn } from '../../base/thrown.ts';
-import { handlerFailed } from '../../protocols/messaging/outcome.ts';
+import { agentOfRun } from '../../../base/access/owned-ids.ts';
+import { redacted } from '../../../base/access/redact.ts';
+import { type ErrorData, isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { hubName } from '../../../base/links/links.ts';
+import { describeThrown, reviveThrown, type Thrown, thrownIn } from '../../../base/thrown.ts';
+import { handlerFailed } from '../../../protocols/messaging/outcome.ts';
 
 /** The agent or the run that an operation names. */
 export type Target = { readonly agent?: unknown; readonly id?: unknown; readonly method?: unknown };

@@ -1,16 +1,16 @@
 /** `agents.find` and `agents.all` over this mesh and its peers. */
-import type { AgentListings, LinkedAgents, StoredAgent } from '../../agents/durable/linked-agents.ts';
-import { findArguments } from '../../agents/durable/search/agent-search.ts';
-import { checkCall } from '../../base/checks/arguments.ts';
-import { defensiveCopy } from '../../base/encoding/payload-copy.ts';
-import { hubName } from '../../base/links/links.ts';
-import type { Value } from '../../base/value.ts';
-import { compileCriteria, type Test } from '../../crdt/registry/criteria.ts';
-import { type FoundAgent, maxFound } from '../../crdt/registry/search.ts';
-import type { Homes } from '../../work/homes/homes.ts';
-import { homesUnder, reportAbsent } from '../../work/homes/listing.ts';
-import { rootName, zoneIn } from '../../work/homes/names.ts';
-import { kindAbove } from '../../work/host-rules.ts';
+import type { AgentListings, LinkedAgents, StoredAgent } from '../../../agents/durable/linked-agents.ts';
+import { findArguments } from '../../../agents/durable/search/agent-search.ts';
+import { checkCall } from '../../../base/checks/arguments.ts';
+import { defensiveCopy } from '../../../base/encoding/payload-copy.ts';
+import { hubName } from '../../../base/links/links.ts';
+import type { Value } from '../../../base/value.ts';
+import { compileCriteria, type Test } from '../../../crdt/registry/criteria.ts';
+import { type FoundAgent, maxFound } from '../../../crdt/registry/search.ts';
+import type { Homes } from '../../../work/homes/homes.ts';
+import { homesUnder, reportAbsent } from '../../../work/homes/listing.ts';
+import { rootName, zoneIn } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
 import { emptyPage, type Page, type Range } from './pages.ts';
 import type { Peers } from './peers.ts';
 import { listAgents, type ReplyOf, searchAgents } from './requests.ts';

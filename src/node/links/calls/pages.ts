@@ -1,8 +1,8 @@
 /** Merges pages of agents that are ordered by id. Pure. */
-import type { AccessGrant } from '../../base/access/access.ts';
-import { allows } from '../../base/access/grant.ts';
-import { byText } from '../../base/collections/sorted.ts';
-import type { AgentId } from '../../base/value.ts';
+import type { AccessGrant } from '../../../base/access/access.ts';
+import { allows } from '../../../base/access/grant.ts';
+import { byText } from '../../../base/collections/sorted.ts';
+import type { AgentId } from '../../../base/value.ts';
 
 export type Listed = { readonly id: AgentId };
 

@@ -2,18 +2,18 @@
  * Erasures, exports and bans across links. A site that has left its offer at the default shares its users with the hub.
  * Any other peer has users of its own, so a notice reaches only what its sender has brought there.
  */
-import type { Access } from '../../base/access/access-control.ts';
-import { isMessageId } from '../../base/access/owned-ids.ts';
-import type { Erasure, ExportedItem, SubjectDataOptions, SubjectItem } from '../../base/access/subjects.ts';
-import { QuorateError } from '../../base/errors.ts';
-import type { LinkPeer } from '../../base/links/links.ts';
-import { peerIn, subjectFrom } from '../../base/links/users.ts';
-import { firstOf } from '../../base/runtime/waiting.ts';
-import { reportAbsent } from '../../work/homes/listing.ts';
-import { answersPrefix } from '../../work/workflows/journal/rows/asked.ts';
-import { eraseBrought, sumOfErasures } from '../subjects/erase.ts';
-import type { SubjectParts } from '../subjects/parts.ts';
-import { type Notice, Notices } from './notices.ts';
+import type { Access } from '../../../base/access/access-control.ts';
+import { isMessageId } from '../../../base/access/owned-ids.ts';
+import type { Erasure, ExportedItem, SubjectDataOptions, SubjectItem } from '../../../base/access/subjects.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import type { LinkPeer } from '../../../base/links/links.ts';
+import { linkIn, subjectFrom } from '../../../base/links/users.ts';
+import { firstOf } from '../../../base/runtime/waiting.ts';
+import { reportAbsent } from '../../../work/homes/listing.ts';
+import { answersPrefix } from '../../../work/workflows/journal/rows/asked.ts';
+import { eraseBrought, sumOfErasures } from '../../subjects/erase.ts';
+import type { SubjectParts } from '../../subjects/parts.ts';
+import { mayShareUsers, type Notice, Notices } from './notices.ts';
 import type { Peers } from './peers.ts';
 import { endUser, exportUser, maxKept, type ReplyOf } from './requests.ts';
 
@@ -32,7 +32,7 @@ const maxNamed = 10;
 
 function waitsFor(what: string, absent: readonly string[]): QuorateError {
   const more = absent.length > maxNamed ? ` and ${absent.length - maxNamed} more` : '';
-  const text = `No answer came from '${absent.slice(0, maxNamed).join("', '")}'${more}. The ${what} is stored, and takes effect there when the link is back. Repeat it to learn whether it has.`;
+  const text = `No answer came from '${absent.slice(0, maxNamed).join("', '")}'${more}. The ${what} is stored, and takes effect there when the link is back. Repeat it to learn whether it has. For a site that is banned or gone for good, run 'quorate homes forget NAME'.`;
   return new QuorateError('NO_QUORUM', text, { absent });
 }
 
@@ -46,7 +46,7 @@ export function usersOver(peers: Peers, parts: UsersParts): UserAccess {
     onDone: async (peer, { act, user, kinds }) =>
       act === 'erase' && eraseBrought(parts, subjectFrom(peer, user), { user, kinds }),
   });
-  const isForSites = (subject: string): boolean => links.site === undefined && peerIn(subject) === undefined;
+  const isForSites = (subject: string): boolean => links.site === undefined && linkIn(links, subject) === undefined;
   const tellSites = async (notice: Notice, what: string): Promise<void> => {
     if (!isForSites(notice.user)) return;
     const { absent } = await notices.post(notice);
@@ -57,7 +57,7 @@ export function usersOver(peers: Peers, parts: UsersParts): UserAccess {
   return {
     async erase(user, options = {}) {
       const here = await access.erase(user, options);
-      if (peerIn(user) !== undefined) return here;
+      if (linkIn(links, user) !== undefined) return here;
       const { kinds, signal, onAbsent } = options;
       const { done, absent } = await notices.post({ act: 'erase', user, kinds: kinds && [...kinds] }, signal);
       if (absent.length > 0 && onAbsent === undefined) throw waitsFor('erasure', absent);
@@ -67,12 +67,12 @@ export function usersOver(peers: Peers, parts: UsersParts): UserAccess {
     async *export(user, options = {}) {
       yield* access.export(user, options);
       const absent = new Map<string, unknown>();
-      for (const site of isForSites(user) ? [...links.names()] : []) {
+      for (const site of isForSites(user) ? [...links.names()].filter((one) => mayShareUsers(links, one)) : []) {
         try {
           yield* exportAt(peers, site, user, options);
         } catch (error) {
           options.signal?.throwIfAborted();
-          absent.set(site, error);
+          if (!isQuorateError(error, 'NOT_PERMITTED')) absent.set(site, error);
         }
       }
       reportAbsent(absent, options.onAbsent);
@@ -118,7 +118,7 @@ function mayBeAnswer({ name }: SubjectItem): boolean {
 export function serveUsers({ links }: Peers, parts: UsersParts): void {
   const { access, homes } = parts;
   const isShared = ({ grant }: LinkPeer, user: string): boolean =>
-    grant === undefined && !homes.hasRoot && peerIn(user) === undefined;
+    grant === undefined && !homes.hasRoot && linkIn(links, user) === undefined;
   const replyOf = ({ erased, kept }: Erasure): ReplyOf<typeof endUser> => ({
     erased,
     kept: kept.slice(0, maxKept),

@@ -1,12 +1,12 @@
 /** The requests by which operations, searches and erasures cross a link (docs/protocol/link-operations.md). */
 import * as v from 'valibot';
-import { subjectSchema } from '../../base/access/grant.ts';
-import { text, wholeFrom } from '../../base/checks/arguments.ts';
-import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
-import type { LinkRequest } from '../../base/links/links.ts';
-import type { Value } from '../../base/value.ts';
-import { maxFound } from '../../crdt/registry/search.ts';
-import { maxActivities } from '../../work/workflows/journal/commands.ts';
+import { subjectSchema } from '../../../base/access/grant.ts';
+import { text, wholeFrom } from '../../../base/checks/arguments.ts';
+import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
+import type { LinkRequest } from '../../../base/links/links.ts';
+import type { Value } from '../../../base/value.ts';
+import { maxFound } from '../../../crdt/registry/search.ts';
+import { maxActivities } from '../../../work/workflows/journal/commands.ts';
 
 const request = <Input, Reply>(declared: LinkRequest<Input, Reply>): LinkRequest<Input, Reply> => declared;
 

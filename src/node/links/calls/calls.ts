@@ -2,24 +2,30 @@
  * Calls the agents of peers. The router makes single attempts here, so breakers, limits and traces apply as usual. A
  * reference of `agents.get` also waits for the link, and repeats a durable call under its key.
  */
-import type { LinkedCall } from '../../agents/durable/linked-agents.ts';
-import { calledMethod, isGeneratedKey, isRunOf, peerKeyOf, runIdOf, startSuffix } from '../../base/access/owned-ids.ts';
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import { hubName } from '../../base/links/links.ts';
-import { userIn } from '../../base/links/users.ts';
-import { delay, every } from '../../base/runtime/clock.ts';
-import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
-import type { AgentId } from '../../base/value.ts';
-import type { CallOptions } from '../../protocols/messaging/call-options.ts';
-import { noAnswer, unknownOutcome } from '../../protocols/messaging/outcome.ts';
+import type { LinkedCall } from '../../../agents/durable/linked-agents.ts';
+import {
+  calledMethod,
+  isGeneratedKey,
+  isRunOf,
+  peerKeyOf,
+  runIdOf,
+  startSuffix,
+} from '../../../base/access/owned-ids.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { hubName } from '../../../base/links/links.ts';
+import { delay, every } from '../../../base/runtime/clock.ts';
+import { Deadline, firstOf } from '../../../base/runtime/waiting.ts';
+import type { AgentId } from '../../../base/value.ts';
+import type { CallOptions } from '../../../protocols/messaging/call-options.ts';
+import { noAnswer, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
 import {
   checkAgentId,
   checkMessageOptions,
   linkCancellation,
   type Outgoing,
-} from '../../protocols/messaging/outgoing.ts';
-import { heldUp } from '../../work/workflows/handles/delays.ts';
-import { inRun, type PlaceInRun } from '../../work/workflows/run/tenure.ts';
+} from '../../../protocols/messaging/outgoing.ts';
+import { heldUp } from '../../../work/workflows/handles/delays.ts';
+import { inRun, type PlaceInRun } from '../../../work/workflows/run/tenure.ts';
 import { peerInWords } from './errors.ts';
 import { type Asked, mayPass, type Peers } from './peers.ts';
 import { resultReply } from './requests.ts';
@@ -42,13 +48,13 @@ function linkDown(link: string, agent: AgentId): QuorateError {
   return new QuorateError('NOT_DELIVERED', text, { agent, link, reason: 'unreachable' });
 }
 
-function askedBy(outgoing: Outgoing, leftMs: number): Asked {
+function askedBy(peers: Peers, outgoing: Outgoing, leftMs: number): Asked {
   const { agent, method, message, idempotencyKey: key, subject, isForClient, dependent } = outgoing;
   const timeoutMs = Math.min(dayMs, Math.ceil(leftMs - Math.min(replyMs, leftMs / 10)));
   return {
     name: 'agents call',
     input: { agent, method, message, noMessage: message === undefined, key, timeoutMs },
-    user: userIn(subject),
+    user: peers.userOf(subject),
     isForClient,
     step: dependent && { home: dependent.home, run: dependent.run, token: dependent.token, call: dependent.call },
   };
@@ -70,7 +76,7 @@ export async function attemptCall(peers: Peers, peer: string, outgoing: Outgoing
   );
   try {
     const options = { signal: over.signal, timeoutMs: Number.POSITIVE_INFINITY };
-    const { result } = await peers.run(peer, askedBy(outgoing, leftMs), resultReply, options);
+    const { result } = await peers.run(peer, askedBy(peers, outgoing, leftMs), resultReply, options);
     const called = calledMethod(outgoing);
     if (called === method) return result;
     // The caller will read or cancel this run, so the peer must not choose it.

@@ -2,15 +2,15 @@
  * Adds the agents of peers to searches and listings. The ids of a site begin with `KIND/SITE`, so the sites are asked in
  * that order until the page is full, and reading all pages costs about one request for each site and page.
  */
-import { ignoring } from '../../base/catching.ts';
-import { byText } from '../../base/collections/sorted.ts';
-import { isQuorateError } from '../../base/errors.ts';
-import { hubName } from '../../base/links/links.ts';
-import type { AgentId } from '../../base/value.ts';
-import { isRetryable } from '../../protocols/store/store.ts';
-import type { Homes } from '../../work/homes/homes.ts';
-import { rootName } from '../../work/homes/names.ts';
-import { kindAbove } from '../../work/host-rules.ts';
+import { ignoring } from '../../../base/catching.ts';
+import { byText } from '../../../base/collections/sorted.ts';
+import { isQuorateError } from '../../../base/errors.ts';
+import { hubName } from '../../../base/links/links.ts';
+import type { AgentId } from '../../../base/value.ts';
+import { isRetryable } from '../../../protocols/store/store.ts';
+import type { Homes } from '../../../work/homes/homes.ts';
+import { rootName } from '../../../work/homes/names.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
 import {
   emptyPage,
   type Listed,

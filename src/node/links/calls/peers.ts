@@ -1,13 +1,14 @@
 /** Sends operations to the peers of this mesh, and waits for peers that are away. */
 import * as v from 'valibot';
-import { getOrInsert } from '../../base/collections/maps.ts';
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import type { LinkRequest, Links } from '../../base/links/links.ts';
-import { Backoff } from '../../base/runtime/backoff.ts';
-import { type Clock, delay, type Rng } from '../../base/runtime/clock.ts';
-import { endsNormally } from '../../base/runtime/closable.ts';
-import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
-import type { OrderingOptions } from '../../protocols/store/options.ts';
+import { getOrInsert } from '../../../base/collections/maps.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import type { LinkRequest, Links } from '../../../base/links/links.ts';
+import { linkIn, userIn } from '../../../base/links/users.ts';
+import { Backoff } from '../../../base/runtime/backoff.ts';
+import { type Clock, delay, type Rng } from '../../../base/runtime/clock.ts';
+import { endsNormally } from '../../../base/runtime/closable.ts';
+import { Deadline, firstOf } from '../../../base/runtime/waiting.ts';
+import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { errorFromPeer, peerInWords } from './errors.ts';
 import { askOperation, followOperation, type InputOf, type ReplyOf } from './requests.ts';
 
@@ -47,6 +48,11 @@ export class Peers {
     parts.stopping.addEventListener('abort', () => {
       for (const peer of this.#waiting.keys()) wake(peer);
     });
+  }
+
+  /** Returns the user whom a request names, for work with this subject. */
+  userOf(subject: string | undefined): string | undefined {
+    return linkIn(this.links, subject) === undefined ? subject : userIn(subject);
   }
 
   isAway(peer: string): boolean {

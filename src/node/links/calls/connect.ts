@@ -1,19 +1,19 @@
 /** Joins the calls, runs, views, searches and erasures of a node to its links. Only a hub or a site loads this folder. */
 
 import * as v from 'valibot';
-import type { MeshAgents } from '../../agents/mesh-agents.ts';
-import type { Principal } from '../../base/access/access.ts';
-import { whenSettled } from '../../base/catching.ts';
-import { QuorateError } from '../../base/errors.ts';
-import { hubName } from '../../base/links/links.ts';
-import { subjectFrom, userIn } from '../../base/links/users.ts';
-import type { AgentId } from '../../base/value.ts';
-import { kindOfId } from '../../crdt/registry/record.ts';
-import type { LocalMessaging } from '../../protocols/messaging/local.ts';
-import type { LinkRoutes } from '../../protocols/messaging/router.ts';
-import type { Registry } from '../../protocols/registry/registry.ts';
-import type { MeshOutbox } from '../../work/outbox/mesh-outbox.ts';
-import type { HomeRounds } from '../../work/workflows/round-records/home-rounds.ts';
+import type { MeshAgents } from '../../../agents/mesh-agents.ts';
+import type { Principal } from '../../../base/access/access.ts';
+import { whenSettled } from '../../../base/catching.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { hubName } from '../../../base/links/links.ts';
+import { subjectFrom, userIn } from '../../../base/links/users.ts';
+import type { AgentId } from '../../../base/value.ts';
+import { kindOfId } from '../../../crdt/registry/record.ts';
+import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
+import type { LinkRoutes } from '../../../protocols/messaging/router.ts';
+import type { Registry } from '../../../protocols/registry/registry.ts';
+import type { MeshOutbox } from '../../../work/outbox/mesh-outbox.ts';
+import type { HomeRounds } from '../../../work/workflows/round-records/home-rounds.ts';
 import { attemptCall, callPatiently, linkedRunId } from './calls.ts';
 import { peerInWords } from './errors.ts';
 import { runAt, viewsAt } from './handles.ts';

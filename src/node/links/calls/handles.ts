@@ -1,20 +1,19 @@
 /** The runs and the views of a peer's agents. A wait or a watch outlasts a cut, and a single request fails at once. */
 import { isDeepStrictEqual } from 'node:util';
 import type * as v from 'valibot';
-import { checkCall, checked } from '../../base/checks/arguments.ts';
-import { encodeLarge } from '../../base/encoding/codec.ts';
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
-import { QuorateError, stopped } from '../../base/errors.ts';
-import { userIn } from '../../base/links/users.ts';
-import { duration } from '../../base/reporting/duration.ts';
-import { closable } from '../../base/runtime/closable.ts';
-import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
-import type { AgentId, Value } from '../../base/value.ts';
-import type { ForSubject, OrderingOptions } from '../../protocols/store/options.ts';
-import { orderingArguments, signalArguments } from '../../protocols/store/store.ts';
-import { approvalSchema, sendArguments, statusArguments } from '../../work/workflows/handles/run-handle.ts';
-import { untilStored } from '../../work/workflows/run/tenure.ts';
-import type { RunDelay, WorkflowRun, WorkflowStatus } from '../../work/workflows/workflows.ts';
+import { checkCall, checked } from '../../../base/checks/arguments.ts';
+import { encodeLarge } from '../../../base/encoding/codec.ts';
+import { copyPayload } from '../../../base/encoding/payload-copy.ts';
+import { QuorateError, stopped } from '../../../base/errors.ts';
+import { duration } from '../../../base/reporting/duration.ts';
+import { closable } from '../../../base/runtime/closable.ts';
+import { Deadline, firstOf } from '../../../base/runtime/waiting.ts';
+import type { AgentId, Value } from '../../../base/value.ts';
+import type { ForSubject, OrderingOptions } from '../../../protocols/store/options.ts';
+import { orderingArguments, signalArguments } from '../../../protocols/store/store.ts';
+import { approvalSchema, sendArguments, statusArguments } from '../../../work/workflows/handles/run-handle.ts';
+import { untilStored } from '../../../work/workflows/run/tenure.ts';
+import type { RunDelay, WorkflowRun, WorkflowStatus } from '../../../work/workflows/workflows.ts';
 import { peerInWords } from './errors.ts';
 import type { Peers } from './peers.ts';
 import { resultReply, statusReply, viewReply } from './requests.ts';
@@ -65,7 +64,12 @@ export function runAt(peers: Peers, peer: string, id: string): Partial<WorkflowR
   const tell = async (word: string, given: object, options: OrderingOptions & ForSubject): Promise<void> => {
     const input = { ...(copyPayload(given) as object), id };
     await untilStored();
-    await peers.run(peer, { name: `workflows ${word}`, input, user: userIn(options.subject) }, statusReply, options);
+    await peers.run(
+      peer,
+      { name: `workflows ${word}`, input, user: peers.userOf(options.subject) },
+      statusReply,
+      options,
+    );
   };
   async function* statuses(signal: AbortSignal): AsyncGenerator<WorkflowStatus, void> {
     const replies = peers.follow(peer, { name: 'workflows watch', input: { id } }, statusReply, signal);
