@@ -116,7 +116,8 @@ export async function assembleOnMachine<Custom>(
   // Founding needs the node's id, and its key must not reach the disk in the clear.
   if (keys !== undefined) await loadOrCreateIdentity(here.dataDir, await openDataDir(here.dataDir, keys, options));
   const decides = !isTold && here.validatorDir === here.dataDir;
-  if (isRootless(options) && !isTold && !decides && options.listen.length === 0) throw needsPort(options.zone, here);
+  const site = isRootless(options) ? options.zone : undefined;
+  if (site !== undefined && !isTold && !decides && options.listen.length === 0) throw needsPort(site, here);
   if (decides) await here.declareMachines();
   const founding = isHybrid || isTold ? undefined : { founder: await prepareFounding(here, options, dialsOut) };
   const assembled = await assembleCluster<Custom>(
@@ -125,7 +126,8 @@ export async function assembleOnMachine<Custom>(
       onListening: (addresses) => here.listening(addresses),
       neighbours: [...here.neighbours, ...here.beside],
       isDataDirLocked: true,
-      stoppedBeside: options.dataDir === undefined ? () => stoppedBeside(here.dataDir, options.mesh, keys) : undefined,
+      stoppedBeside:
+        options.dataDir === undefined ? () => stoppedBeside(here.dataDir, options.mesh, keys, site) : undefined,
       mayDecide: isHybrid ? decides : here.homeSeat === undefined || here.homeSeat.validatorDir === here.dataDir,
       founding,
       options: {

@@ -6,6 +6,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { StoppedNode } from '../../agents/supervised/resumption/last-run.ts';
 import { readFeedFile } from '../../crdt/feeds/feed-file.ts';
+import { formerNodesOf } from '../../protocols/membership/entries.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { cipherOfDirectory } from '../../storage/encryption/directory-key.ts';
 import type { EncryptionKeys } from '../../storage/encryption/keys.ts';
@@ -16,11 +17,15 @@ import { isFree } from './neighbourhood.ts';
 /** Nodes that stop together close their files within this time of each other. Milliseconds. */
 const togetherMs = 60_000;
 
-/** Returns the nodes beside `dataDir` that stopped together with its node, or later. Throws `DATA_DIR_UNUSABLE`. */
+/**
+ * Returns the nodes beside `dataDir` that stopped together with its node, or later. A linked `site` gets only the feeds of
+ * its own nodes. Throws `DATA_DIR_UNUSABLE`.
+ */
 export async function stoppedBeside(
   dataDir: string,
   mesh: string,
   keys?: EncryptionKeys,
+  site?: string,
 ): Promise<readonly StoppedNode[]> {
   const writtenAt = async (path: string): Promise<number | undefined> =>
     (await ifThere(stat(join(path, feedsName))))?.mtimeMs;
@@ -34,7 +39,9 @@ export async function stoppedBeside(
       const at = /^node-\d+$/.test(name) && path !== dataDir ? await writtenAt(path) : undefined;
       if (at === undefined || at < ownAt - togetherMs || !(await isFree(path))) continue;
       const { feeds } = readFeedFile(await readFile(join(path, feedsName)), mesh, await cipherOfDirectory(path, keys));
-      stopped.push({ id: await ensureNodeKey(path), feeds, isLater: at > ownAt });
+      const authors = site === undefined ? undefined : formerNodesOf(feeds, site);
+      const wanted = feeds.filter(({ author }) => authors?.includes(author) !== false);
+      stopped.push({ id: await ensureNodeKey(path), feeds: wanted, isLater: at > ownAt });
     }
   } catch (error) {
     throw unusable(folder, error);
