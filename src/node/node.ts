@@ -2,7 +2,7 @@
 
 import type { Agents } from '../agents/api/agents.ts';
 import type { Access } from '../base/access/access-control.ts';
-import { reportUnless } from '../base/catching.ts';
+import { attempt, reportUnless } from '../base/catching.ts';
 import { QuorateError, stopped } from '../base/errors.ts';
 import { endOfId, type NodeId } from '../base/identity/node-id.ts';
 import type { RunForPeer } from '../base/links/operations.ts';
@@ -42,6 +42,7 @@ import type { Workflows } from '../work/workflows/workflows.ts';
 import { HealthWatch } from './health/health.ts';
 import type { MeshHomes } from './health/mesh-homes.ts';
 import type { MeshStatus } from './health/status.ts';
+import { isRootless } from './link-options.ts';
 import type { MeshLinks } from './links/mesh-links.ts';
 import type { ResolvedOptions } from './options.ts';
 import { type Assembly, checkEventName, type MeshEvents, type MeshParts } from './parts.ts';
@@ -299,7 +300,7 @@ export class Node<Custom> {
       mode: this.#options.mode,
       state: this.#state,
       mesh: this.#options.mesh,
-      meshId: coordination.group,
+      meshId: isRootless(this.#options) ? groupOf(parts.homes, zone) : coordination.group,
       id: parts.id,
       name,
       zone,
@@ -429,4 +430,8 @@ export class Node<Custom> {
     if (this.#parts === undefined) throw new Error('unreachable: createMesh hands out only nodes that have started');
     return this.#parts;
   }
+}
+
+function groupOf(homes: MeshHomes, home: string): string | undefined {
+  return attempt(() => homes.at(home).validators.list().group, 'NO_VALIDATORS', 'NOT_FOUND');
 }

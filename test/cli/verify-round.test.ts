@@ -1,4 +1,4 @@
-/** `round-1.json` stands for the files that users keep. It must always verify, so never export it again. */
+/** The JSON files stand for those that users keep. They must always verify, so never export them again. */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
@@ -25,4 +25,27 @@ it.each([
   [[], exitCodes.usage, '--mesh ID alone'],
 ])('quorate verify refuses a round with %j', async (flags, code, why) => {
   expect(await run('verify', file, ...flags)).toMatchObject({ code, out: '', err: expect.stringContaining(why) });
+});
+
+const sealed = [
+  join(import.meta.dirname, 'sealed-round-1.json'),
+  '--mesh',
+  '983402c223e1195a0d5b0602d692a980ed508229e0e0eaabba4a19b4b2dbb58f',
+];
+const acmeKey = '12D3KooWS77m4AA84ob7skh9rcvAgyJnBY3yiWSgfsiJCzMnSamt';
+const boltKey = '12D3KooWRjX77CTqu4YyCgSCABfGyqk6bWKHQoNed512MKR8rmri';
+
+it('quorate verify checks a stored sealed round against the keys of partners', async () => {
+  const { code, out } = await run('verify', ...sealed, '--keys', `acme=${acmeKey},bolt=${boltKey}`);
+  expect(code).toBe(exitCodes.ok);
+  expect(out).toMatch(/\nconfirmed: the keys of 2 participants.*sealed.*\nunconfirmed: .* for delegate\/crux\n/);
+});
+
+it.each([
+  [`acme=${boltKey}`, exitCodes.failure, "another key for 'acme'"],
+  [`dart=${boltKey}`, exitCodes.failure, "no participant at 'dart'"],
+  ['acme=', exitCodes.usage, 'the whole key'],
+  [acmeKey, exitCodes.usage, 'each site once'],
+])('quorate verify refuses a round with --keys %s', async (keys, code, why) => {
+  expect(await run('verify', ...sealed, '--keys', keys)).toMatchObject({ code, err: expect.stringContaining(why) });
 });

@@ -7,7 +7,7 @@ from ._flow import Approval, Flow
 from ._handles import FlowVariable, RunLock
 from ._link import NonRetryableError
 from ._messages import Recipient, send, subscribe, unsubscribe
-from ._rounds import AskedRound, Round
+from ._rounds import AskedRound, Round, Seal
 from ._serving import Serving
 from ._work import Work, current
 
@@ -25,6 +25,7 @@ __all__ = [
     "Recipient",
     "Round",
     "RunLock",
+    "Seal",
     "Serving",
     "UnawardedLot",
     "Work",

@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { ignorePromise, isThenable } from '../../../base/catching.ts';
 import { custom, invalid } from '../../../base/checks/arguments.ts';
 import { decodeLarge } from '../../../base/encoding/codec.ts';
+import { isRefusalReason, refusals } from '../../../base/links/refusals.ts';
 import { bytes } from '../../../protocols/store/declare.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
 import { decoded, failureOf } from '../failures.ts';
@@ -31,6 +32,7 @@ const whyGone: Readonly<Record<string, string>> = {
   unrevealed: 'It has sealed an answer, which was not revealed in time.',
   forgotten: 'Its home was forgotten.',
   discarded: 'An operator has discarded its question or answer.',
+  replaced: 'The device of its site was replaced.',
   restored: 'Its question or answer was lost in the restore of a home.',
 };
 
@@ -50,7 +52,8 @@ export function answerOf(view: SeatView, correction?: Correction): RoundAnswer {
   const { state, why = '' } = view;
   const seat = seatOf(view);
   if (state === 'abstained') return { ...seat, state };
-  if (state === 'gone') return { ...seat, state, cause: whyGone[why] ?? 'It is gone.' };
+  if (state === 'gone')
+    return { ...seat, state, cause: isRefusalReason(why) ? refusals[why].text : (whyGone[why] ?? 'It is gone.') };
   if (state !== 'answered' && state !== 'failed') return { ...seat, state: 'late' };
   // The validators never read a value, so one participant may have stored any bytes.
   const read = decodeLarge(correction?.value ?? view.value ?? new Uint8Array());
