@@ -21,7 +21,6 @@ import { documentsProtocol } from '../../protocols/documents/limits.ts';
 import { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
 import type { DocumentsParts } from '../../protocols/documents/parts.ts';
 import { answerCheckups } from '../../protocols/membership/checkup.ts';
-import { formerNodesOf } from '../../protocols/membership/entries.ts';
 import { holdsAll } from '../../protocols/membership/membership.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { ClusterMessaging } from '../../protocols/messaging/cluster.ts';
@@ -53,6 +52,7 @@ import { type ClusterCoordination, clusterCoordination } from './coordination.ts
 import { Departures } from './departures.ts';
 import { join, logRefusals, untilJoinedOrAlone } from './joining.ts';
 import { resumptionOver } from './resumption.ts';
+import { feedsOfSite } from './site-feeds.ts';
 
 export class ClusterPlatform<Custom> implements Platform<Custom> {
   readonly self: NodeId;
@@ -87,8 +87,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     this.#host = host;
     this.self = host.identity.id;
     // A site that was a member keeps nothing of the nodes outside it.
-    if (isRootless(options))
-      host.journal?.keepOnly(new Set([this.self, ...formerNodesOf(host.journal.former, options.zone)]));
+    if (isRootless(options)) host.journal?.keepOnly(feedsOfSite(host.journal.former, options.zone, this.self));
     this.#reputation = new Reputation(clock);
     this.#refusals = new RefusalCounts(clock);
     const store = new OwnStore(

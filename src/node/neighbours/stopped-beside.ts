@@ -6,12 +6,12 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { StoppedNode } from '../../agents/supervised/resumption/last-run.ts';
 import { readFeedFile } from '../../crdt/feeds/feed-file.ts';
-import { formerNodesOf } from '../../protocols/membership/entries.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { cipherOfDirectory } from '../../storage/encryption/directory-key.ts';
 import type { EncryptionKeys } from '../../storage/encryption/keys.ts';
 import { ifThere, unusable } from '../../storage/whole-file.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
+import { feedsOfSite } from '../modes/site-feeds.ts';
 import { isFree } from './neighbourhood.ts';
 
 /** Nodes that stop together close their files within this time of each other. Milliseconds. */
@@ -39,9 +39,8 @@ export async function stoppedBeside(
       const at = /^node-\d+$/.test(name) && path !== dataDir ? await writtenAt(path) : undefined;
       if (at === undefined || at < ownAt - togetherMs || !(await isFree(path))) continue;
       const { feeds } = readFeedFile(await readFile(join(path, feedsName)), mesh, await cipherOfDirectory(path, keys));
-      const authors = site === undefined ? undefined : formerNodesOf(feeds, site);
-      const wanted = feeds.filter(({ author }) => authors?.includes(author) !== false);
-      stopped.push({ id: await ensureNodeKey(path), feeds: wanted, isLater: at > ownAt });
+      const id = await ensureNodeKey(path);
+      stopped.push({ id, feeds: site === undefined ? feeds : feedsOfSite(feeds, site, id), isLater: at > ownAt });
     }
   } catch (error) {
     throw unusable(folder, error);

@@ -117,9 +117,9 @@ export class FeedJournal implements JournalMirror {
     return this.#former;
   }
 
-  /** Drops the former feeds of all other authors, from the file too. Call it before `start`. */
-  keepOnly(authors: ReadonlySet<NodeId>): void {
-    this.#former = this.#former.filter(({ author }) => authors.has(author));
+  /** Keeps only a part of the former feeds. The rest leaves the file too, within a minute. Call it before `start`. */
+  keepOnly(former: readonly FormerFeed[]): void {
+    this.#former = former;
   }
 
   /** The error that currently prevents writing, if any. */
