@@ -1,10 +1,16 @@
-// The office: the validator of the whole mesh, and the host of the ledger.
+// The office: the hub that the shops dial, and the host of the ledger.
 import { createMesh } from 'quorate';
-import { ledger } from './agents.ts';
-import { common, office } from './mesh.ts';
+import { serveControl } from 'quorate/admin';
+import { ledger, pricesIn } from './agents.ts';
 
-const mesh = await createMesh({ ...common, mode: 'cluster', name: 'office', listen: [office] });
+const { OFFICE = '127.0.0.1:4710' } = process.env;
+const mesh = await createMesh({ mode: 'cluster', mesh: 'example-office', name: 'office', acceptLinks: [OFFICE] });
 const ledgers = mesh.agents.host(ledger);
+await serveControl(mesh); // For `quorate invite` and `quorate map set`.
+
+// Version 0 means that the item has no price yet.
+for (const [item, price] of Object.entries({ Tea: 3, Coffee: 4, Cake: 5 }))
+  await pricesIn(mesh).compareAndSet(item, 0, price);
 
 console.log('The office is open.');
 for await (const shops of ledgers.watch('all')) {

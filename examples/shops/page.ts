@@ -1,6 +1,6 @@
 // The page of a till. It talks only to its own shop.
 import { connect } from 'quorate/client';
-import type { till } from './agents.ts';
+import type { Till } from './agents.ts';
 
 const get = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
 const { shop, prices } = await (await fetch('shop.json')).json();
@@ -16,7 +16,7 @@ client.onStatus((_, error) => {
 async function sell(item: string): Promise<void> {
   get('note').textContent = 'Selling…';
   try {
-    await client.agents.get<typeof till>('till', shop).sell(item);
+    await client.agents.get<Till>('till', shop).sell(item);
     get('note').textContent = `${item} is sold.`;
   } catch (error) {
     get('note').textContent = `${error}`;
@@ -24,7 +24,7 @@ async function sell(item: string): Promise<void> {
 }
 
 get('shop').textContent = shop;
-for (const [item, price] of Object.entries(prices)) {
+for (const [item, price] of prices) {
   const button = Object.assign(document.createElement('button'), { textContent: `${item} €${price}` });
   button.onclick = () => sell(item);
   get('items').append(button);

@@ -1,4 +1,4 @@
-// One shop: an edge device that is its own home. It serves the page of its till, and grants that page's token.
+// One shop: a site that is linked to the office. It serves the page of its till, and grants that page's token.
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
@@ -6,19 +6,21 @@ import { join } from 'node:path';
 import { build } from 'esbuild';
 import { createMesh, isQuorateError } from 'quorate';
 import { serveClients } from 'quorate/http';
-import { prices, till } from './agents.ts';
-import { common, office } from './mesh.ts';
+import { pricesIn, tillIn } from './agents.ts';
 
-const [shop = 'north', port = '8001'] = process.argv.slice(2);
-const mesh = await createMesh({ ...common, mode: 'hybrid', name: shop, zone: shop, bootstrap: [office] });
-mesh.agents.host(till);
+const [port = '8001'] = process.argv.slice(2);
+const mesh = await createMesh({ mesh: 'example-shops', link: { invitation: process.env['QUORATE_LINK'] } });
+mesh.agents.host(tillIn(mesh));
+
+const shop = mesh.status().home;
+const prices = () => Array.fromAsync(pricesIn(mesh).entries(), ({ key, value }) => [key, value]);
 
 const here = (name: string) => join(import.meta.dirname, name);
 const bundle = () => build({ entryPoints: [here('page.ts')], bundle: true, format: 'esm', write: false });
 const routes: Record<string, () => Promise<[type: string, content: string | undefined]>> = {
   'GET /': async () => ['text/html', await readFile(here('index.html'), 'utf8')],
   'GET /page.js': async () => ['text/javascript', (await bundle()).outputFiles[0]?.text],
-  'GET /shop.json': async () => ['application/json', JSON.stringify({ shop, prices })],
+  'GET /shop.json': async () => ['application/json', JSON.stringify({ shop, prices: await prices() })],
   // Put your login in front of this. The till is the shop's own, so it needs no link to grant it.
   'POST /token': async () => ['text/plain', await mesh.access.grant({ subject: 'cashier', agents: [`till/${shop}`] })],
 };

@@ -25,6 +25,13 @@ table ip faults {
     jump wall
   }
 }`;
+const translation = `
+table ip translation {
+  chain leaving {
+    type nat hook postrouting priority 100;
+    oifname eth0 masquerade random
+  }
+}`;
 
 /** Runs a command to its end and gives what it printed. Rejects with what it complained of. */
 function run(command: string, args: readonly string[], input = ''): Promise<string> {
@@ -118,6 +125,27 @@ export class Hosts {
   async wall(hosts: readonly number[]): Promise<void> {
     const rule = 'add rule ip faults wall iifname eth0 tcp flags & (syn | ack) == syn drop';
     await Promise.all(hosts.map((host) => this.#nft(host, rule)));
+  }
+
+  /** Moves a host into a private network, whose router is another host. Its address is then that of the router. */
+  async hide(host: number, router: number): Promise<void> {
+    const [inside, outside] = [this.#namespace(host), this.#namespace(router)];
+    await this.#ip('-n', inside, 'link', 'delete', 'eth0');
+    await this.#ip('link', 'add', 'eth0', 'netns', inside, 'type', 'veth', 'peer', 'name', 'lan', 'netns', outside);
+    await this.#ip('-n', outside, 'address', 'add', '192.168.1.1/24', 'dev', 'lan');
+    await this.#ip('-n', outside, 'link', 'set', 'lan', 'up');
+    await this.#ip('-n', inside, 'address', 'add', '192.168.1.2/24', 'dev', 'eth0');
+    await this.#ip('-n', inside, 'link', 'set', 'eth0', 'up');
+    await this.#ip('-n', inside, 'route', 'add', 'default', 'via', '192.168.1.1');
+    await this.#ip('netns', 'exec', outside, 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/ip_forward');
+    await this.#nft(router, translation);
+    this.#addresses[host] = this.address(router);
+  }
+
+  /** Resolves with the TCP addresses on which a host listens. */
+  async listening(host: number): Promise<string[]> {
+    const lines = await this.#ip('netns', 'exec', this.#namespace(host), 'ss', '-Htln');
+    return lines.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? []);
   }
 
   /** The host's link carries so much in each direction. */

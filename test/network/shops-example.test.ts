@@ -1,39 +1,47 @@
-/** examples/shops on three hosts, with a real cut, a real kill, and the till's page in a real browser. */
+/** examples/shops with each shop behind a NAT, with a real cut, a real kill, and the till's page in a real browser. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
 import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { bundleApplication } from '../../scripts/build.ts';
 import { chromiumProgram, startBrowser } from '../process/pages.ts';
-import { execArgv } from '../programs.ts';
+import { cli, execArgv } from '../programs.ts';
 import { Hosts, whyNoHosts } from './hosts.ts';
 
 const reason = chromiumProgram === undefined ? 'it needs Chromium' : await whyNoHosts();
 const patiently = { timeout: 120_000, interval: 100 };
 const [office, north, south] = [0, 1, 2];
+const routers = [3, 4] as const;
+const example = join(import.meta.dirname, '../../examples/shops');
 
 it.skipIf(reason !== undefined)(
-  `a shop sells through a cut and a kill, and the office counts each sale once (skipped where ${reason ?? 'there are no such hosts'})`,
+  `a shop sells at its last prices through a cut and a kill, and the office counts each sale once (skipped where ${reason ?? 'there are no such hosts'})`,
   async () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-shops-'));
     onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
-    const hosts = await Hosts.create(3);
+    const hosts = await Hosts.create(5);
     onTestFinished(() => hosts.stop());
-    const mesh = { OFFICE: `${hosts.address(office)}:4700`, QUORATE_NETWORK_KEY: randomBytes(32).toString('hex') };
+    await Promise.all([hosts.hide(north, routers[0]), hosts.hide(south, routers[1])]);
     const counted: Record<string, string> = {};
 
-    async function start(host: number, file: string, ...given: string[]): Promise<ChildProcess> {
+    function run(host: number, program: string, given: readonly string[], link?: string) {
       const [command, ...rest] = hosts.command(host) as [string, ...string[]];
-      const program = join(import.meta.dirname, '../../examples/shops', file);
-      const child = spawn(command, [...rest, process.execPath, ...execArgv, program, ...given], {
-        env: { ...process.env, ...mesh, QUORATE_STATE_DIR: join(folder, `${host}`) },
+      const settings = { OFFICE: `${hosts.address(office)}:4710`, QUORATE_LINK: link };
+      return spawn(command, [...rest, process.execPath, ...execArgv, program, ...given], {
+        env: { ...process.env, ...settings, QUORATE_STATE_DIR: join(folder, `${host}`) },
         stdio: ['ignore', 'pipe', 'inherit'],
       });
+    }
+    const quorate = (...given: string[]) => text(run(office, cli, [...given, '--node', 'example-office']).stdout);
+    const invite = (name: string) => quorate('invite', name, '--grant', join(example, 'grant.json'));
+
+    async function start(host: number, file: string, link?: string): Promise<ChildProcess> {
+      const child = run(host, join(example, file), [], link);
       const lines = createInterface(child.stdout).on('line', (line) => {
         const [shop = '', count] = line.split(': ');
         if (count !== undefined) counted[shop] = count;
@@ -65,19 +73,34 @@ it.skipIf(reason !== undefined)(
     const shows = (page: Page, sold: number, reported: number) =>
       expect.poll(() => page.locator('dd').allTextContents(), patiently).toEqual([`${sold}`, `${reported}`]);
 
+    async function offers(page: Page, ...items: string[]): Promise<void> {
+      const look = async (): Promise<string[]> => {
+        await page.reload();
+        await page.getByRole('button').first().waitFor();
+        return page.getByRole('button').allTextContents();
+      };
+      await expect.poll(look, patiently).toEqual(items);
+    }
+
+    await start(office, 'office.ts');
+    const [ofNorth, ofSouth] = await Promise.all([invite('north'), invite('south')]);
     const [shop, page, other] = await Promise.all([
-      start(north, 'shop.ts', 'north'),
+      start(north, 'shop.ts', ofNorth),
       pageOn(north),
       pageOn(south),
-      start(south, 'shop.ts', 'south'),
-      start(office, 'office.ts'),
+      start(south, 'shop.ts', ofSouth),
       isBuilt || bundleApplication('examples/shops/page.ts', join(folder, 'page')),
     ]);
     await Promise.all([page, other].map((one) => one.goto('http://127.0.0.1:8001/')));
     await sell(page, 'Tea');
     await shows(page, 1, 1);
 
+    expect(await hosts.listening(north)).toEqual(['127.0.0.1:8001']);
+    await quorate('map', 'set', 'prices', 'Tea', '6');
+    await offers(page, 'Cake €5', 'Coffee €4', 'Tea €6');
+
     await hosts.cut([north], [office, south]);
+    await quorate('map', 'set', 'prices', 'Tea', '9');
     await sell(page, 'Coffee');
     await sell(page, 'Cake');
     await sell(other, 'Cake');
@@ -85,14 +108,15 @@ it.skipIf(reason !== undefined)(
 
     shop.kill('SIGKILL');
     await once(shop, 'exit');
-    await start(north, 'shop.ts', 'north');
-    await page.reload();
+    await start(north, 'shop.ts', ofNorth);
+    await offers(page, 'Cake €5', 'Coffee €4', 'Tea €6');
     await sell(page, 'Tea');
     await shows(page, 4, 1);
     expect(counted).toEqual({ north: '1 sold for €3', south: '1 sold for €5' });
 
     await hosts.mend([north], [office, south]);
     await shows(page, 4, 4);
-    await expect.poll(() => counted, patiently).toEqual({ north: '4 sold for €15', south: '1 sold for €5' });
+    await expect.poll(() => counted, patiently).toEqual({ north: '4 sold for €18', south: '1 sold for €5' });
+    await offers(page, 'Cake €5', 'Coffee €4', 'Tea €9');
   },
 );
