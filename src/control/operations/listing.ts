@@ -35,13 +35,14 @@ export const without = option('--without <homes>', "go on even if these homes do
 export async function lacking<List>(
   tolerated: readonly string[] = [],
   list: (onAbsent: (home: string) => void) => Promise<List>,
+  consequence = 'The answer would not be whole.',
 ): Promise<List> {
   const absent = new Set<string>();
   const found = await list((home) => absent.add(home));
   const missed = [...absent].filter((home) => !tolerated.includes(home));
   if (missed.length === 0) return found;
   const flag = quote([...tolerated, ...missed].join(','));
-  throw homesAbsent(missed, `The answer would not be whole. To go on, add: --without ${flag}`);
+  throw homesAbsent(missed, `${consequence} To go on, add: --without ${flag}`);
 }
 
 export const tooLong = (narrowing?: string): QuorateError =>

@@ -18,6 +18,8 @@ const kinds = option('--kinds <names>', "further kinds whose agents KIND/SUBJECT
 });
 
 const reasons = { shared: 'it may have the data of others', open: 'it is still in use; erase again later' };
+const notErased =
+  "A linked site erases when it is back, unless 'quorate homes forget' gives it up. For another home, repeat this later.";
 const nameOf = ({ name, key }: SubjectItem): string => printable(key === undefined ? name : `${name} ${key}`);
 
 export const users: readonly Operation[] = [
@@ -89,7 +91,7 @@ export const users: readonly Operation[] = [
     summary: "revoke a user's tokens, and delete all that is the user's alone",
     input: { subject, kinds, without },
     run: ({ access }, { subject: user, without: homes, ...options }, { signal }) =>
-      lacking(homes, (onAbsent) => access.erase(user, { ...options, signal, onAbsent })),
+      lacking(homes, (onAbsent) => access.erase(user, { ...options, signal, onAbsent }), notErased),
     text({ erased, kept }) {
       const rows = kept.map((item) => [item.type, nameOf(item), reasons[item.reason]]);
       return `${plural(erased, 'item')} erased\n${rows.length === 0 ? '' : table(['KEPT', 'NAME', 'BECAUSE'], rows)}`;

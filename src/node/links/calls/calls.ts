@@ -17,10 +17,11 @@ import { delay, every } from '../../../base/runtime/clock.ts';
 import { Deadline, firstOf } from '../../../base/runtime/waiting.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { CallOptions } from '../../../protocols/messaging/call-options.ts';
-import { noAnswer, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
+import { noAnswer, notDelivered, unknownOutcome } from '../../../protocols/messaging/outcome.ts';
 import {
   checkAgentId,
   checkMessageOptions,
+  isCancelled,
   linkCancellation,
   type Outgoing,
 } from '../../../protocols/messaging/outgoing.ts';
@@ -64,6 +65,8 @@ function askedBy(peers: Peers, outgoing: Outgoing, leftMs: number): Asked {
 export async function attemptCall(peers: Peers, peer: string, outgoing: Outgoing): Promise<unknown> {
   const { agent, method, idempotencyKey: key, beganAt, deadlineAt } = outgoing;
   checkAgentId(agent);
+  await peers.whenDialled(peer, outgoing.signal, deadlineAt);
+  if (isCancelled(outgoing)) throw notDelivered(agent, 'cancelled');
   if (peers.isAway(peer)) throw linkDown(peer, agent);
   const leftMs = deadlineAt - peers.clock.now();
   if (leftMs <= 0) throw noAnswer(agent, false, deadlineAt - beganAt);

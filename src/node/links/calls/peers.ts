@@ -26,6 +26,9 @@ export type Asked = InputOf<typeof askOperation>;
 const firstPauseMs = 100;
 const longestPauseMs = 10_000;
 
+/** A site starts without waiting for its link, so its first reads wait this long. Milliseconds. */
+const firstDialMs = 3_000;
+
 const passing = ['NOT_DELIVERED', 'UNKNOWN_OUTCOME', 'RATE_LIMITED', 'NO_QUORUM', 'NO_VALIDATORS'] as const;
 
 /** Returns true if the same request may succeed later, without a change of code or grant. */
@@ -36,12 +39,15 @@ export class Peers {
   readonly clock: Clock;
   readonly #parts: PeersParts;
   readonly #waiting = new Map<string, Set<() => void>>();
+  #dialsUntil: number;
 
   constructor(parts: PeersParts) {
     this.links = parts.links;
     this.clock = parts.clock;
     this.#parts = parts;
+    this.#dialsUntil = parts.clock.now() + (parts.links.site === undefined ? 0 : firstDialMs);
     const wake = (peer: string): void => {
+      if (parts.links.isUp(peer)) this.#dialsUntil = Number.NEGATIVE_INFINITY;
       for (const look of this.#waiting.get(peer) ?? []) look();
     };
     parts.links.onChange(wake);
@@ -74,6 +80,14 @@ export class Peers {
     signal.addEventListener('abort', look);
     look();
     return promise;
+  }
+
+  /** Waits for the first connection of a site that has just started. Otherwise it resolves at once. */
+  async whenDialled(peer: string, signal: AbortSignal | undefined, latest = this.#dialsUntil): Promise<void> {
+    const leftMs = Math.min(latest, this.#dialsUntil) - this.clock.now();
+    if (leftMs <= 0) return;
+    using deadline = new Deadline(this.clock, leftMs);
+    await this.whenBack(peer, firstOf(deadline.signal, signal));
   }
 
   backoff(): Backoff {

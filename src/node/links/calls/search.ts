@@ -101,6 +101,7 @@ export class PeerSearch {
   async #pageOf<Item extends Listed>(peer: string, search: Search<Item>): Promise<Page<Item>> {
     const { prefix, after = '', signal } = search;
     const absent = { ...emptyPage, absent: [peer] };
+    await this.#peers.whenDialled(peer, signal);
     if (this.#peers.isAway(peer)) return absent;
     const isInRange = (id: AgentId): boolean => id > after && id.startsWith(prefix);
     const isOwn = (id: AgentId): boolean => isInRange(id) && this.#homes.linkOf(id) === peer;

@@ -185,3 +185,10 @@ it('subjects that only look like those of a link stay apart, with their keys', a
   expect(await one('workflows result', run)).toEqual({ result: 1 });
   expect(await office.workflows.list({ open: true })).toHaveLength(2);
 });
+
+it('the first query of a site that has just started waits for its link', async () => {
+  await using fleet = await fleetOf(['north']);
+  fleet.sim.crash(fleet.shops[0]);
+  const shop = await fleet.sim.restart(fleet.shops[0]);
+  expect(await shop.agents.get(ledger, 'all').notes()).toEqual([]);
+});
