@@ -19,6 +19,9 @@ export interface LinkRequest<Input, Reply> {
   readonly reply: GenericSchema<unknown, Reply>;
 }
 
+/** Declares a request, whose types follow from its schemas. */
+export const linkRequest = <Input, Reply>(request: LinkRequest<Input, Reply>): LinkRequest<Input, Reply> => request;
+
 /** The other side of a link, as this side has stored it. */
 export interface LinkPeer {
   /** The name of a site, which is also that of its home, or `hubName`. */

@@ -31,6 +31,8 @@ export const successionOf = (former: Identity, key: NodeId, generation: number):
   signature: former.sign(statement('succession', generation, key)),
 });
 
+export const keyOf = ({ origin, successions }: Hub): NodeId => successions.at(-1)?.key ?? origin;
+
 export type Lineage = Pick<Hub, 'generation' | 'successions'>;
 
 /** Returns the successions that came after a generation. */

@@ -1,13 +1,11 @@
 /** The requests with which a link begins, and keeps itself up to date (docs/protocol/links.md). */
 import * as v from 'valibot';
 import { QuorateError } from '../../base/errors.ts';
-import type { LinkRequest } from '../../base/links/links.ts';
+import { type LinkRequest, linkRequest } from '../../base/links/links.ts';
 import { addresses, count, key, kinds, secret, signature, siteName, word } from '../../base/links/shapes.ts';
 import { ratchetSchema } from '../../work/links/ratchet.ts';
 import { maxSuccessions, successionSchema } from '../../work/links/rows.ts';
 import { statedGrant } from './grants.ts';
-
-const declared = <Input, Reply>(request: LinkRequest<Input, Reply>): LinkRequest<Input, Reply> => request;
 
 const lineage = {
   generation: count,
@@ -25,14 +23,14 @@ const termsSchema = v.object({
 });
 export type Terms = v.InferOutput<typeof termsSchema>;
 
-export const challenge = declared({
+export const challenge = linkRequest({
   name: 'link.challenge',
   servedBy: 'hub',
   input: v.object({ generation: count }),
   reply: v.object({ ...lineage, proof: signature }),
 });
 
-export const hello = declared({
+export const hello = linkRequest({
   name: 'link.hello',
   servedBy: 'hub',
   input: v.object({
@@ -53,17 +51,17 @@ export const hello = declared({
 export type Hello = v.InferOutput<typeof hello.input>;
 export type HelloReply = v.InferOutput<typeof hello.reply>;
 
-export const newTerms = declared({ name: 'link.terms', servedBy: 'site', input: termsSchema, reply: v.unknown() });
+export const newTerms = linkRequest({ name: 'link.terms', servedBy: 'site', input: termsSchema, reply: v.unknown() });
 
 /** Asks a connected site whether a second hello under its key comes from one of its own devices. */
-export const probe = declared({
+export const probe = linkRequest({
   name: 'link.probe',
   servedBy: 'site',
   input: v.object({ mark: word }),
   reply: v.object({ isOwn: v.boolean() }),
 });
 
-export const report = declared({
+export const report = linkRequest({
   name: 'link.report',
   servedBy: 'hub',
   input: v.object({ backlog: count, kinds }),

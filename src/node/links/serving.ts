@@ -24,7 +24,7 @@ export const sessionLimits = (limits: ClientLimits): SessionLimits => ({
 });
 
 /** Returns the error that a peer may see, and logs one that no part of the mesh has expected. */
-export function errorForPeer(error: unknown, { onError }: Pick<SideParts, 'onError'>): Error {
+export function logAndRedact(error: unknown, { onError }: Pick<SideParts, 'onError'>): Error {
   if (isQuorateError(error)) return redacted(error);
   onError(error, 'serving a link');
   return redacted(new QuorateError('HANDLER_FAILED', 'A request over a link has failed.'));
@@ -47,7 +47,7 @@ export function serve(
   const release = peer.principal.onEnd((reason) => ended.abort(reason));
   const fail = (error: unknown): never => {
     ended.signal.throwIfAborted();
-    throw errorForPeer(error, parts);
+    throw logAndRedact(error, parts);
   };
 
   async function* guarded(items: AsyncIterable<unknown>): AsyncIterable<unknown> {

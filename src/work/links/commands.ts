@@ -45,7 +45,11 @@ export const commands = v.variant('kind', [
   // It takes effect only if its revision is the next one.
   request('links.save', { uplink: uplinkSchema }),
 ]);
-export const queries = v.variant('kind', [request('links.changes', { after: count }), request('links.uplink', {})]);
+export const queries = v.variant('kind', [
+  request('links.changes', { after: count }),
+  request('links.seed', {}),
+  request('links.uplink', {}),
+]);
 export type Command = v.InferOutput<typeof commands>;
 export type CommandOf<Verb extends string> = Extract<Command, { kind: `links.${Verb}` }>;
 export type Query = v.InferOutput<typeof queries>;
@@ -57,4 +61,5 @@ export const changesAnswer = v.object({
   hasMore: v.boolean(),
 });
 export type Changes = v.InferOutput<typeof changesAnswer>;
+export const seedAnswer = v.object({ hub: hubSchema, seed: secret });
 export const uplinkAnswer = v.object({ uplink: v.optional(uplinkSchema), isBanned: v.boolean() });

@@ -10,7 +10,7 @@ import * as v from 'valibot';
 import { count, word } from '../../base/links/shapes.ts';
 
 /** A full list is presented as it is, so a site that is refused for months stops writing. */
-export const maxMarks = 32;
+const maxMarks = 32;
 
 export const ratchetSchema = v.object({
   /** The number of the first mark. */

@@ -17,7 +17,17 @@ import {
 } from '../../protocols/store/declare.ts';
 import { refusalOf, stateOfInvitation } from './admission.ts';
 import { type Changes, type Command, type CommandOf, commands, linksTopic, type Query, queries } from './commands.ts';
-import { bannedPeers, changes, type Hub, hubRow, maxSuccessions, type Site, sites, uplinkRow } from './rows.ts';
+import {
+  bannedPeers,
+  changes,
+  type Hub,
+  hubRow,
+  maxSuccessions,
+  type Site,
+  seedRow,
+  sites,
+  uplinkRow,
+} from './rows.ts';
 
 /** With one more site of the largest size, a page still fits in an answer. */
 const pageBytes = 56 * 1024;
@@ -60,6 +70,7 @@ export class LinksReducer implements RowReducer<Command, Query> {
 
   query(query: Query, rows: RowReader): Answer {
     if (query.kind === 'links.changes') return done(changesAfter(query.after, rows));
+    if (query.kind === 'links.seed') return done({ hub: rows.get(hubRow, []), seed: rows.get(seedRow, []) });
     return done({ uplink: rows.get(uplinkRow, []), isBanned: rows.has(bannedPeers, [hubName]) });
   }
 
@@ -112,7 +123,8 @@ const withoutDevice = (site: Partial<Site>): Partial<Site> => ({
 
 function onFound({ origin, seed }: CommandOf<'found'>, context: RowContext): Answer {
   if (context.rows.has(hubRow, [])) return done();
-  return saveHub({ origin, seed, generation: 0, successions: [], restores: 0 }, context);
+  context.rows.put(seedRow, [], seed, payer);
+  return saveHub({ origin, generation: 0, successions: [], restores: 0 }, context);
 }
 
 /** If another rotation came first, the key that this one would retire is retired already. */
@@ -121,7 +133,8 @@ function onRotate({ generation, seed, succession }: CommandOf<'rotate'>, context
   if (hub === undefined || generation > hub.generation + 1) return refused('CONFLICT');
   if (generation <= hub.generation) return done();
   const successions = [...hub.successions, succession].slice(-maxSuccessions);
-  return saveHub({ ...hub, seed, generation, successions }, context);
+  context.rows.put(seedRow, [], seed, payer);
+  return saveHub({ ...hub, generation, successions }, context);
 }
 
 function onInvite({ name, digest, expiresInMs, grant, replace }: CommandOf<'invite'>, context: RowContext): Answer {

@@ -24,7 +24,6 @@ export type Succession = v.InferOutput<typeof successionSchema>;
 export const hubSchema = v.object({
   /** Its first key. */
   origin: key,
-  seed: secret,
   generation: count,
   /** The last one is that of `generation`. */
   successions: v.array(successionSchema),
@@ -91,6 +90,8 @@ export const uplinkSchema = v.object({
 export type Uplink = v.InferOutput<typeof uplinkSchema>;
 
 export const hubRow = table<[], Hub>('links.hub');
+/** The seed of the hub's present key. It is apart, so that only the nodes that sign read it. */
+export const seedRow = table<[], Uint8Array>('links.seed');
 export const sites = table<[name: string], Site>('links.site');
 /** Each site under the token of its last change, so that a node reads only what is new to it. */
 export const changes = table<[change: number], string>('links.change');

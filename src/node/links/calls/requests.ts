@@ -3,12 +3,10 @@ import * as v from 'valibot';
 import { subjectSchema } from '../../../base/access/grant.ts';
 import { text, wholeFrom } from '../../../base/checks/arguments.ts';
 import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
-import type { LinkRequest } from '../../../base/links/links.ts';
+import { type LinkRequest, linkRequest } from '../../../base/links/links.ts';
 import type { Value } from '../../../base/value.ts';
 import { maxFound } from '../../../crdt/registry/search.ts';
 import { maxActivities } from '../../../work/workflows/journal/commands.ts';
-
-const request = <Input, Reply>(declared: LinkRequest<Input, Reply>): LinkRequest<Input, Reply> => declared;
 
 export type InputOf<Request> = Request extends LinkRequest<infer Input, unknown> ? Input : never;
 export type ReplyOf<Request> = Request extends LinkRequest<unknown, infer Reply> ? Reply : never;
@@ -39,8 +37,8 @@ const operation = {
   reply: v.object({ value: v.optional(v.unknown()), error: v.optional(v.unknown()) }),
 } as const;
 
-export const askOperation = request({ name: 'operations.ask', ...operation });
-export const followOperation = request({ name: 'operations.follow', ...operation });
+export const askOperation = linkRequest({ name: 'operations.ask', ...operation });
+export const followOperation = linkRequest({ name: 'operations.follow', ...operation });
 
 export const resultReply = v.object({ result: value });
 export const viewReply = v.object({ state: value });
@@ -67,7 +65,7 @@ export const statusReply = v.object({
 });
 
 /** Tells for whom the asker has made each of these calls. An item is null unless the call is the asker's. */
-export const askCallers = request({
+export const askCallers = linkRequest({
   name: 'runs.callers',
   servedBy: 'both',
   input: v.object({ ids: listOf(name, maxActivities) }),
@@ -82,7 +80,7 @@ const pageOf = <Fields extends v.ObjectEntries>(fields: Fields) =>
     isPartial: v.boolean(),
   });
 
-export const searchAgents = request({
+export const searchAgents = linkRequest({
   name: 'agents.search',
   servedBy: 'both',
   input: v.object({ ...range, where: value }),
@@ -95,7 +93,7 @@ export const searchAgents = request({
   }),
 });
 
-export const listAgents = request({
+export const listAgents = linkRequest({
   name: 'agents.list',
   servedBy: 'both',
   input: v.object(range),
@@ -111,7 +109,7 @@ export const maxKept = 1_000;
 const ofUser = { user: subjectSchema, kinds: v.optional(listOf(text(128), maxFound)) };
 const item = { type: text(32), name: text(1_024), key: v.optional(v.string()) };
 
-export const endUser = request({
+export const endUser = linkRequest({
   name: 'users.end',
   servedBy: 'both',
   input: v.object({
@@ -126,7 +124,7 @@ export const endUser = request({
   }),
 });
 
-export const exportUser = request({
+export const exportUser = linkRequest({
   name: 'users.export',
   servedBy: 'site',
   input: v.object(ofUser),

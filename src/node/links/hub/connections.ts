@@ -9,6 +9,7 @@ import { every } from '../../../base/runtime/clock.ts';
 import { LinkSession } from '../../../p2p/link/session.ts';
 import type { LinkConnection, LinkTransport } from '../../../p2p/link/transport.ts';
 import { isExpected } from '../../../protocols/store/store.ts';
+import type { Hub } from '../../../work/links/rows.ts';
 import { lineageSince, randomWord } from '../keys.ts';
 import {
   challenge,
@@ -20,11 +21,11 @@ import {
   report,
   type Terms,
 } from '../requests.ts';
-import { errorForPeer, type Replies, serve, sessionLimits } from '../serving.ts';
+import { logAndRedact, type Replies, serve, sessionLimits } from '../serving.ts';
 import type { SideParts } from '../side.ts';
 import { openTransport } from '../transport.ts';
 import { Departures } from './departures.ts';
-import type { Directory, KeyedHub } from './directory.ts';
+import type { Directory } from './directory.ts';
 import { HubHandshake } from './handshake.ts';
 import type { Listeners } from './listeners.ts';
 
@@ -145,7 +146,7 @@ export class Connections {
     if (connection.peer !== undefined) return serve(this.#parts, connection.peer, name, input, signal);
     const fail = (error: unknown): never => {
       signal.throwIfAborted();
-      throw errorForPeer(error, this.#parts);
+      throw logAndRedact(error, this.#parts);
     };
     if (name === challenge.name)
       return this.#handshake.prove(connection.binding, checkInput(challenge, input).generation).catch(fail);
@@ -164,7 +165,7 @@ export class Connections {
   }
 
   #nextTerms(connection: Connection, peer: LinkPeer, knownGeneration: number): Terms {
-    const hub = this.#directory.hub as KeyedHub;
+    const hub = this.#directory.hub as Hub;
     const { subject: _, ...grant } = { ...peer.grant };
     const revision = (connection.told?.revision ?? 0) + 1;
     const addresses = this.#listeners.addressesFor(peer.name);

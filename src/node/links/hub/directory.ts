@@ -4,14 +4,15 @@ import { createIdentity, type Identity } from '../../../base/identity/identity.t
 import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { type Following, isExpected, parseReply, type Store, unwrap } from '../../../protocols/store/store.ts';
-import { type Changes, changesAnswer, linksTopic } from '../../../work/links/commands.ts';
+import { type Changes, changesAnswer, linksTopic, seedAnswer } from '../../../work/links/commands.ts';
 import type { Hub, Site } from '../../../work/links/rows.ts';
+import { keyOf } from '../keys.ts';
 
 export interface Entry extends Site {
   readonly isBanned: boolean;
 }
 
-export interface KeyedHub extends Hub {
+interface SigningHub extends Hub {
   readonly identity: Identity;
 }
 
@@ -26,12 +27,13 @@ const rereadMs = 60_000;
 export class Directory {
   /** It includes forgotten sites. */
   readonly sites = new Map<string, Entry>();
-  hub: KeyedHub | undefined;
+  hub: Hub | undefined;
   /** The copy has all changes from before this time, on the monotonic clock. */
   confirmedAt = Number.NEGATIVE_INFINITY;
   readonly #store: Store;
   readonly #events: DirectoryEvents;
   readonly #following: Following;
+  #signing: SigningHub | undefined;
   #cursor = 0;
   #running: Promise<void> | undefined;
   #next: Promise<void> | undefined;
@@ -62,6 +64,16 @@ export class Directory {
     return untilAborted(this.#next, options?.signal);
   }
 
+  /** Fetches the hub's private key, which a node needs only to accept a site or to rotate. The hub must have one. */
+  async signing(options?: OrderingOptions): Promise<SigningHub> {
+    if (this.#signing === undefined || this.#signing.identity.id !== (this.hub && keyOf(this.hub))) {
+      const answer = await this.#store.client.query({ kind: 'links.seed' }, options);
+      const { hub, seed } = parseReply(seedAnswer, unwrap(answer));
+      this.#signing = { ...hub, identity: createIdentity(seed) };
+    }
+    return this.#signing;
+  }
+
   async #read(options?: OrderingOptions): Promise<void> {
     const { client, clock } = this.#store;
     const beganAt = clock.now();
@@ -80,7 +92,7 @@ export class Directory {
       return true;
     }
     if (hub.generation > (this.hub?.generation ?? -1)) {
-      this.hub = { ...hub, identity: createIdentity(hub.seed) };
+      this.hub = hub;
       this.#events.onKey();
     }
     for (const { name, site, isBanned } of changed) {

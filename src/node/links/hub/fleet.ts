@@ -13,13 +13,14 @@ import { type ErrorMessages, orderingArguments, orderingOptions, unwrap } from '
 import { backlogsByLink } from '../../../work/link-mail/backlogs.ts';
 import { stateOfInvitation } from '../../../work/links/admission.ts';
 import type { Command } from '../../../work/links/commands.ts';
+import type { Hub } from '../../../work/links/rows.ts';
 import { pendingErasures } from '../calls/notices.ts';
 import { decodeGrant, encodeGrant, givenGrant } from '../grants.ts';
-import { digestOf, successionOf } from '../keys.ts';
+import { digestOf, keyOf, successionOf } from '../keys.ts';
 import type { InviteOptions, LinkGrant, LinkStatus, MeshLinks } from '../mesh-links.ts';
 import type { LinkRouter } from '../router.ts';
 import type { SideParts } from '../side.ts';
-import type { Directory, Entry, KeyedHub } from './directory.ts';
+import type { Directory, Entry } from './directory.ts';
 import type { Listeners } from './listeners.ts';
 
 const dayMs = 86_400_000;
@@ -72,8 +73,8 @@ export class Fleet implements MeshLinks {
     const terms = { digest: digestOf('invitation', secret), expiresInMs, replace, grant: grant && encodeGrant(grant) };
     await this.#found(within);
     await this.#change({ kind: 'links.invite', name, ...terms }, within);
-    const { identity, generation } = this.#hub;
-    return encodeInvitation({ name, mesh: options.mesh, addresses, hubKey: identity.id, generation, secret });
+    const { generation } = this.#hub;
+    return encodeInvitation({ name, mesh: options.mesh, addresses, hubKey: keyOf(this.#hub), generation, secret });
   }
 
   async setGrant(name: string, grant: LinkGrant, options?: OrderingOptions): Promise<void> {
@@ -86,8 +87,9 @@ export class Fleet implements MeshLinks {
     await this.#found(options);
     await this.#parts.directory.refresh(options);
     const { id, seed } = createIdentity(this.#parts.rng.bytes(secretBytes));
-    const generation = this.#hub.generation + 1;
-    const succession = successionOf(this.#hub.identity, id, generation);
+    const former = await this.#parts.directory.signing(options);
+    const generation = former.generation + 1;
+    const succession = successionOf(former.identity, id, generation);
     await this.#change({ kind: 'links.rotate', generation, seed, succession }, options);
   }
 
@@ -95,7 +97,7 @@ export class Fleet implements MeshLinks {
     checkCall('key', orderingArguments, options);
     await this.#found(options);
     await this.#parts.directory.refresh(options);
-    return this.#hub.identity.id;
+    return keyOf(this.#hub);
   }
 
   async forget(name: string, options?: OrderingOptions): Promise<void> {
@@ -155,8 +157,8 @@ export class Fleet implements MeshLinks {
     return new Map((await Promise.all(asked)).flatMap((backlogs) => backlogs ?? []));
   }
 
-  get #hub(): KeyedHub {
-    return this.#parts.directory.hub as KeyedHub;
+  get #hub(): Hub {
+    return this.#parts.directory.hub as Hub;
   }
 
   /** Gives the hub its first key, unless it has one. */

@@ -37,8 +37,8 @@ export class HubHandshake {
   /** A node without its validators rejects, so that the site tries another. */
   async prove(binding: Uint8Array, generation: number): Promise<Lineage & { readonly proof: Uint8Array }> {
     await this.#directory.refresh();
-    const { hub } = this.#directory;
-    if (hub === undefined) throw new QuorateError('NOT_FOUND', 'This hub has invited no site.');
+    if (this.#directory.hub === undefined) throw new QuorateError('NOT_FOUND', 'This hub has invited no site.');
+    const hub = await this.#directory.signing();
     return { ...lineageSince(hub, generation), proof: hub.identity.sign(hubStatement(binding)) };
   }
 
