@@ -15,6 +15,7 @@ const idleUtilization = 0.05;
 /** Returns the function that stops it. */
 export function releaseMemoryWhenIdle(clock: Clock): () => void {
   if (!canReleaseFreeHeap()) return () => undefined;
+  const { performance } = process.getBuiltinModule('node:perf_hooks');
   let leanBytes = 0;
   let before = performance.eventLoopUtilization();
   return every(clock, lookMs, async () => {
