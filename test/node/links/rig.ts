@@ -105,7 +105,11 @@ export async function start(rig: Rig, disk: Disk, invitation?: string, onDial?: 
   const runtime = { clock, rng, onError: (error: unknown) => void rig.errors.push(error) };
   const timeoutMs = 5_000;
   const store = { ...runtime, timeoutMs, client: new CommandClient({ ...runtime, ordering: disk, timeoutMs }) };
-  const home = { name: '', store, coordination: { status: () => ({ validators: [identity.id] }) } };
+  const home = {
+    name: '',
+    store,
+    coordination: { map: () => ({ entries: () => [] }), status: () => ({ validators: [identity.id] }) },
+  };
   const none = () => [];
   const homes = { root: home, own: home, all: () => [home], listed: none, kinds: none, onChange: () => none };
   const linkTransport: LinkTransport = {
