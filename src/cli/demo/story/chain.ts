@@ -24,6 +24,9 @@ const till = defineAgent({
   clients: ['sell'],
 });
 
+/** All that the shop may do at the office. */
+export const grantOfShop = { agents: [{ name: 'ledger/all', methods: ['count'] }] };
+
 export function hostOffice(mesh: Mesh, services: Services): void {
   mesh.agents.host(ledgerWith(services));
 }

@@ -10,8 +10,8 @@ import { serveClients } from '../../../http.ts';
 import { type AccessGrant, createMesh } from '../../../index.ts';
 import type { Started } from '../processes.ts';
 import { layCable } from './cable.ts';
-import { hostOffice, hostShop } from './chain.ts';
-import type { Cable, HostSettings, Join, Joined } from './hosts.ts';
+import { grantOfShop, hostOffice, hostShop } from './chain.ts';
+import type { Cable, HostSettings, Invite, Join, Joined } from './hosts.ts';
 import { servicesAt } from './services.ts';
 import { hostTeam } from './team.ts';
 
@@ -27,13 +27,13 @@ const tell = (message: Started | Joined | string): unknown => process.send?.(mes
 
 const dataDir = join(folder, name);
 tell({ node: await ensureNodeKey(dataDir) });
-const [{ validators, bootstrap, cable }] = (await once(process, 'message')) as [Join];
+const [{ validators, bootstrap, link, cable }] = (await once(process, 'message')) as [Join];
 const setCable = cable && layCable(cable.isCut);
 
 const mesh = await createMesh({
   ...(cable === undefined
-    ? { mode: 'cluster', coordination: { validators, timeoutMs: 60_000 } }
-    : { mode: 'hybrid', zone: name, listen: [], coordination: { zoneValidators: ['self'], timeoutMs: 60_000 } }),
+    ? { mode: 'cluster', link: false, acceptLinks: ['127.0.0.1:0'], coordination: { validators, timeoutMs: 60_000 } }
+    : { link, coordination: { zoneValidators: ['self'], timeoutMs: 60_000 } }),
   mesh: meshName,
   name,
   dataDir,
@@ -53,9 +53,10 @@ const server = createServer();
 serveClients(mesh, { server });
 await once(server.listen(0, '127.0.0.1'), 'listening');
 
-process.on('message', async (asked: AccessGrant | Cable) => {
+process.on('message', async (asked: AccessGrant | Invite | Cable) => {
   // An application would grant tokens behind its login.
   if ('subject' in asked) return tell(await mesh.access.grant(asked));
+  if ('site' in asked) return tell(await mesh.links.invite(asked.site, { grant: grantOfShop }));
   setCable?.(asked.isCut);
   return tell('done');
 });

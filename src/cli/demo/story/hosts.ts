@@ -14,7 +14,7 @@ export interface Hosts {
   readonly shop: Shop;
 }
 
-/** An edge device that joins the hosts, and is the home `shop`. */
+/** The site `shop`, which has a link to the hosts. */
 export interface Shop {
   /** Starts it from its data directory, and resolves with its address for clients. */
   start(cable: Cable): Promise<string>;
@@ -41,8 +41,14 @@ export interface HostSettings {
 export interface Join {
   readonly validators: readonly NodeId[];
   readonly bootstrap: readonly string[];
-  /** Only the shop has one. */
+  /** Only the shop has these. */
+  readonly link?: string;
   readonly cable?: Cable;
+}
+
+/** A host answers with the line of the invitation. */
+export interface Invite {
+  readonly site: string;
 }
 
 export interface Joined {
@@ -59,7 +65,7 @@ export function hostsIn(
   signal: AbortSignal,
 ): Hosts {
   let hosts = new Map<string, DemoProcess>();
-  let addresses: readonly string[] = [];
+  let link: string | undefined;
   const named = (name: string): DemoProcess => hosts.get(name) as DemoProcess;
   return {
     async start() {
@@ -71,8 +77,7 @@ export function hostsIn(
       const join = (name: string, bootstrap: readonly string[]): Promise<Joined> =>
         named(name).ask({ validators, bootstrap } satisfies Join);
       const first = await join(names[0], []);
-      addresses = first.addresses;
-      const others = await Promise.all(names.slice(1).map((name) => join(name, addresses)));
+      const others = await Promise.all(names.slice(1).map((name) => join(name, first.addresses)));
       return [first, ...others].map(({ url }) => url);
     },
     grant: (grant) => named(names[0]).ask(grant),
@@ -83,8 +88,9 @@ export function hostsIn(
     killAll: () => processes.kill(),
     shop: {
       async start(cable) {
+        link ??= await named(names[0]).ask<string>({ site: 'shop' } satisfies Invite);
         hosts.set('shop', await processes.start(program, { ...settings, name: 'shop' }, signal));
-        return (await named('shop').ask<Joined>({ validators: [], bootstrap: addresses, cable } satisfies Join)).url;
+        return (await named('shop').ask<Joined>({ validators: [], bootstrap: [], link, cable } satisfies Join)).url;
       },
       grant: (grant) => named('shop').ask(grant),
       setCable: (cable) => named('shop').ask(cable),

@@ -157,7 +157,7 @@ async function sellOffline({ hosts: { shop }, services, narrator }: Stage): Prom
   using page = await open(false);
   await sell(page, 'tea');
   await untilBooked('tea');
-  narrator.say('A shop joins, and sells tea. The three hosts are its office.');
+  narrator.say('A shop is invited, and sells tea. The three hosts are its office.');
   await shop.setCable({ isCut: true });
   await sell(page, 'coffee');
   narrator.say('Its link is cut. It sells coffee.');
