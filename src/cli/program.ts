@@ -126,7 +126,6 @@ const wrapping = { minWidthToWrap: 20 };
 export function createProgram({ terminal, interrupted }: Shell, exit: (code: number) => void): Command {
   const program = new Command('quorate')
     .addHelpText('before', 'Durable agents, with no server or database to run.')
-    .usage('<command> [options] | -h, --help | -V, --version')
     .version(describeVersion({ version, commit: currentCommit(), formats }))
     .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock show`.
     .showHelpAfterError('(add --help for usage)')
@@ -151,7 +150,6 @@ export function createProgram({ terminal, interrupted }: Shell, exit: (code: num
   program.configureHelp({
     ...wrapping,
     subcommandTerm: (command) => command.name(),
-    visibleOptions: () => [], // The usage line names both.
     // The list of commands fits a screen only without blank lines.
     formatHelp: (command, help) => Help.prototype.formatHelp.call(help, command, help).replaceAll('\n\n', '\n'),
   });
