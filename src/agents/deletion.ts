@@ -29,7 +29,10 @@ export async function deleteAgent(parts: DeletionParts, id: AgentId, given: Opti
   checkAgentId(id);
   parts.policies.require(id);
   const { keepDocuments, ...options } = given;
-  const { resources, documents } = parts.features;
+  const { documents } = parts.features;
+  // A site's supervised agent has no validators, and so cannot own anything.
+  const mayOwn = parts.homes.known(id)?.link === undefined || !supervised.knows(id);
+  const resources = mayOwn ? parts.features.resources : [];
   const had = await Promise.all(resources.filter(canWake).map((owned) => owned.delete(id, options)));
   const wasRunning = await (durable.has(id)
     ? durable.stop(id, options, { isDeleted: true })
@@ -37,7 +40,7 @@ export async function deleteAgent(parts: DeletionParts, id: AgentId, given: Opti
   await supervised.untilEnded(id, options);
   // The agent's resources go first, because an alarm could wake it anew.
   had.push(...(await Promise.all(resources.map((owned) => owned.delete(id, options)))));
-  if (!keepDocuments && (wasRunning || (await namesAgent(parts, id, options))))
+  if (mayOwn && !keepDocuments && (wasRunning || (await namesAgent(parts, id, options))))
     had.push(await documents.delete(id, options));
   const { replicator } = supervised.supervisor;
   const sleeps = durable.kinds.mayWake(id) || parts.homes.ruleOf(kindOfId(id)) !== undefined;

@@ -48,6 +48,10 @@ it('keeps its work through a crash, and is ready, although it has never reached 
   expect(await Array.fromAsync(shop.streams.list())).toMatchObject([{ name: 'kiosk/shop/1/display' }]);
   expect(await shop.coordination.counter('sold', { scope: 'home' }).add(1)).toBe(1);
   expect(await shop.agents.delete('kiosk/shop/1')).toBe(true);
+  expect(await shop.agents.delete('receipts')).toBe(true);
+  await using plan = await shop.documents.open('plan');
+  plan.getText('body').insert(0, 'Order tea');
+  await sim.advance(10_000);
   expect(shop.health()).toMatchObject({ ready: true, findings: [{ check: 'link' }] });
   expect(shop.homes.list()).toMatchObject([
     { isAcrossLink: true, state: 'absent' },
@@ -87,6 +91,8 @@ it('refuses at once what needs the validators of the other side', async () => {
     () => office.streams.get('till/shop/display').append(1),
     () => first(office.streams.list({ prefix: 'till/shop' })),
     () => office.workflows.list({ agent: 'till/shop/1' }),
+    () => shop.documents.open('plan', { durable: true }),
+    () => office.documents.open('till/shop/plan'),
     () => office.homes.at('shop').storage(),
   ];
   for (const attempt of attempts) {

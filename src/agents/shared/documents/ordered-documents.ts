@@ -12,6 +12,7 @@ import { maxNameLength } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { hasQuorum } from '../../../protocols/store/status.ts';
 import { type CommandClient, isExpected, isReleased, parseReply, unwrap } from '../../../protocols/store/store.ts';
+import { acrossLink } from '../../../work/homes/across-link.ts';
 import { Homed } from '../../../work/homes/homed.ts';
 import { type Home, type Homes, servedBy } from '../../../work/homes/homes.ts';
 import { kindAbove } from '../../../work/host-rules.ts';
@@ -52,7 +53,7 @@ export class OrderedDocuments implements UpdateLog {
 
   isReachable(name: string): boolean {
     const home = this.#firstAsked(name);
-    if (home === undefined) return false;
+    if (home === undefined || home.link !== undefined) return false;
     return this.#isServed(home) ? hasQuorum(home.coordination.status()) : mayAnswer(home);
   }
 
@@ -64,7 +65,8 @@ export class OrderedDocuments implements UpdateLog {
     const { clock, entries } = this.#parts;
     const home = this.#firstAsked(name) ?? this.#parts.homes().root;
     const isOffline = (): boolean =>
-      entries.nodes().length <= 1 && !home.coordination.status().validators.includes(entries.self);
+      home.link !== undefined ||
+      (entries.nodes().length <= 1 && !home.coordination.status().validators.includes(entries.self));
     while (clock.now() < this.#startedBy && !this.isReachable(name) && !isOffline()) await pause(clock, 20);
   }
 
@@ -108,6 +110,10 @@ export class OrderedDocuments implements UpdateLog {
   }
 
   requireHolder(name: string): void {
+    const homes = this.#parts.homes();
+    // The devices of a site share their documents without a root, but not those of a peer's agents.
+    const link = homes.hasRoot || this.isOfAgent(name) ? homes.linkOf(name) : undefined;
+    if (link !== undefined) throw acrossLink(link);
     this.#parts.policies.require(name);
   }
 
