@@ -45,6 +45,8 @@ export const limits = table<[subject: string], Limits>('subjects.limit');
 const pools = table<[link: string], Use>('subjects.pool');
 
 function linkOf(subject: string): string | undefined {
+  // Each write of a user comes through here.
+  if (!subject.startsWith('link:')) return undefined;
   const peer = peerIn(subject);
   return peer && subjectOfLink(peer);
 }
