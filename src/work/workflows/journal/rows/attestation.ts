@@ -42,7 +42,6 @@ export const askingRound = v.object({
 
 /** A site's signature of an answer, of its `commitment` to a sealed one, or of one that it reveals with its `salt`. */
 export const attestation = v.object({ signature, commitment: v.optional(digest), salt: v.optional(digest) });
-export type Attestation = v.InferOutput<typeof attestation>;
 
 /** What a site keeps with the run of an answer that it will sign. No message can set this. */
 export type Pledge = {
