@@ -35,6 +35,10 @@ export function collectGarbageSooner(): void {
   process.getBuiltinModule('node:v8').setFlagsFromString('--heap-growing-percent=60');
 }
 
+/** Whether a worker can use a file descriptor of the main thread. That is only known of Node.js. */
+export const threadsShareDescriptors = (): boolean =>
+  (process.versions['bun'] ?? process.versions['deno']) === undefined;
+
 /** Reports whether Deno's permissions forbid a call. Unlike that of Node.js, its error has no code. */
 export const isDeniedByDeno = (error: unknown): boolean => error instanceof Error && error.name === 'NotCapable';
 

@@ -1,6 +1,12 @@
-/** The thread that writes a chunk file. Each file has its own, so a large write to one delays no other. */
+/**
+ * The thread that writes a chunk file. Each file has its own, so a large write to one delays no other. A thread takes
+ * about 10 MB, so it ends while its file is idle.
+ */
 import { EventEmitter } from 'node:events';
+import { closeSync, fstatSync, openSync, statSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
+import { attempt, isSystemError } from '../base/catching.ts';
+import { threadsShareDescriptors } from '../base/runtimes.ts';
 import type { Changes } from './write-behind.ts';
 
 /** `lengths` has -1 for a delete. `bytes` holds the new chunks one after another. */
@@ -11,7 +17,8 @@ interface Request {
 }
 
 interface Report {
-  readonly kind: 'written' | 'tidied';
+  /** `settled` means that nothing is left to do until the next write. */
+  readonly kind: 'written' | 'tidied' | 'settled';
   /** The size of the file and its log. */
   readonly bytes: number;
 }
@@ -29,7 +36,10 @@ const tuning = {
   truncateMs: 10_000,
 };
 
-type Settings = typeof tuning & { readonly file: string };
+/** A thread ends this long after it has settled. The next write then starts another. */
+export const lingerMs = 20_000;
+
+type Settings = typeof tuning & { readonly file: string; readonly shared: number | undefined };
 
 function startWorker(workerData: Settings): Worker {
   const program = `const { parentPort: port, workerData } = process.getBuiltinModule('node:worker_threads');
@@ -73,17 +83,77 @@ class OnThisThread extends EventEmitter {
 }
 
 export class ChunkWriter {
+  readonly #settings: Settings;
+  readonly #onSize: (bytes: number) => void;
+  #thread: Thread | undefined;
+  /** Resolves when the former thread has ended. */
+  #retired: Promise<void> | undefined;
+  #lingering: NodeJS.Timeout | undefined;
+  #closed: Promise<void> | undefined;
+
+  /** The file must exist. `onSize` gets the bytes of the file and its log whenever they may have changed. */
+  constructor(file: string, onSize: (bytes: number) => void) {
+    // The descriptor outlives the threads, because closing it releases SQLite's locks in the whole process.
+    this.#settings = { file, shared: threadsShareDescriptors() ? openSync(file, 'r+') : undefined, ...tuning };
+    this.#onSize = onSize;
+    this.#thread = this.#start();
+  }
+
+  /** Writes must not overlap. */
+  async write(changes: Changes): Promise<void> {
+    if (this.#thread === undefined) await this.#retired;
+    if (this.#closed !== undefined) throw new Error('it is closed');
+    clearTimeout(this.#lingering);
+    this.#thread ??= this.#start();
+    await this.#thread.write(changes);
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  async #close(): Promise<void> {
+    const { shared } = this.#settings;
+    await this.#retired;
+    // Only a connection that may write removes the log.
+    if (this.#thread === undefined && this.#isInPlace()) this.#thread = this.#start();
+    await this.#retire();
+    if (shared !== undefined) closeSync(shared);
+  }
+
+  #isInPlace(): boolean {
+    const { file, shared } = this.#settings;
+    return shared !== undefined && attempt(() => statSync(file).ino === fstatSync(shared).ino, isSystemError) === true;
+  }
+
+  #start(): Thread {
+    return new Thread(this.#settings, ({ kind, bytes }) => {
+      this.#onSize(bytes);
+      clearTimeout(this.#lingering);
+      if (kind === 'settled' && this.#settings.shared !== undefined)
+        this.#lingering = setTimeout(() => void this.#retire(), lingerMs).unref();
+    });
+  }
+
+  async #retire(): Promise<void> {
+    clearTimeout(this.#lingering);
+    this.#retired = this.#thread?.close() ?? this.#retired;
+    this.#thread = undefined;
+    await this.#retired;
+  }
+}
+
+class Thread {
   readonly #worker: Pick<Worker, 'postMessage' | 'ref' | 'unref'> & EventEmitter;
   readonly #ended: Promise<void>;
   #answer: PromiseWithResolvers<void> | undefined;
   #failure: unknown;
 
-  /** The file must exist. `onSize` gets the bytes of the file and its log whenever they may have changed. */
-  constructor(file: string, onSize: (bytes: number) => void) {
-    const settings = { file, ...tuning };
+  constructor(settings: Settings, onReport: (report: Report) => void) {
     this.#worker = process.permission?.has('worker') === false ? new OnThisThread(settings) : startWorker(settings);
     this.#worker.on('message', (report: Report) => {
-      onSize(report.bytes);
+      onReport(report);
       if (report.kind === 'written') this.#answer?.resolve();
     });
     this.#worker.on('error', (error) => this.#fail(error));
@@ -129,7 +199,7 @@ export class ChunkWriter {
  * It may use nothing else from this module. Its functions are methods, because bundlers wrap other named functions.
  */
 function writeChunks(
-  { file, logBytes, sparePages, stepMs, idleMs, truncateMs }: Settings,
+  { file, shared, logBytes, sparePages, stepMs, idleMs, truncateMs }: Settings,
   report: (report: Report) => void,
   guard: (work: () => void) => void,
 ): (request: Request | 'close') => void {
@@ -147,8 +217,7 @@ function writeChunks(
   let timer: NodeJS.Timeout | undefined;
   let checkpointAt = logBytes;
   let truncateAt = performance.now() + truncateMs;
-  // It stays open as long as the database, because closing it releases SQLite's locks.
-  const descriptor = openSync(file, 'r+');
+  const descriptor = shared ?? openSync(file, 'r+');
   const logDescriptor = openSync(`${file}-wal`, 'r');
   // From SQLite's file format.
   const [logHeadBytes, frameHeadBytes, leafHeadBytes, tableLeaf] = [32, 24, 8, 13];
@@ -185,8 +254,8 @@ function writeChunks(
         thread.report('tidied');
       }
       clearTimeout(timer);
-      if (isLast && checkpointAt === logBytes) return;
-      timer = setTimeout(() => guard(() => thread.tidy(isIdle || !shrinks)), shrinks ? stepMs : idleMs).unref();
+      if (isLast && checkpointAt === logBytes) thread.report('settled');
+      else timer = setTimeout(() => guard(() => thread.tidy(isIdle || !shrinks)), shrinks ? stepMs : idleMs).unref();
     },
     /** This waits for a read of the main thread, but not for a view. It then returns false, and the log grows. */
     checkpoint(mode: 'RESTART' | 'TRUNCATE'): boolean {
@@ -248,7 +317,7 @@ function writeChunks(
       thread.checkpoint('RESTART');
     } finally {
       database.close();
-      closeSync(descriptor);
+      if (shared === undefined) closeSync(descriptor);
       closeSync(logDescriptor);
     }
   };

@@ -5,10 +5,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { build } from 'esbuild';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
 import { openChunkFile, removeChunkFile, viewChunkFile } from '../../src/storage/chunk-file.ts';
 import { type ChunkStore, hashOf, isDamage, MemoryChunkStore } from '../../src/storage/chunk-store.ts';
+import { lingerMs } from '../../src/storage/chunk-writer.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { followsContract } from './chunk-contract.ts';
 
@@ -38,6 +39,23 @@ async function fill(store: ChunkStore, count: number, value = 1): Promise<void> 
   for (let index = 0; index < count; index++) store.put(`c${index}`, chunk(value));
   await store.flush();
 }
+
+it('ends the thread of an idle file, and writes and closes as usual afterwards', async () => {
+  const { setTimeout } = globalThis;
+  const hastened = (fire: () => void, ms?: number) => setTimeout(fire, ms === lingerMs ? 0 : ms);
+  using _timers = vi.spyOn(globalThis, 'setTimeout').mockImplementation(hastened as typeof setTimeout);
+  const store = await openChunkFile(file);
+  for (const value of [1, 2]) {
+    const [[thread]] = await Promise.all([once(process, 'worker'), fill(store, 3, value)]);
+    await once(thread, 'exit');
+    expect(store.get('c2')).toEqual(chunk(value));
+  }
+  await store.close();
+  expect(await readdir(dirname(file))).toEqual(['chunks.db']);
+  const reopened = await openChunkFile(file);
+  expect(reopened.get('c2')).toEqual(chunk(2));
+  await reopened.close();
+});
 
 it('keeps nothing of a deleted chunk, also where SQLite has moved rows between pages', async () => {
   const [store, rng] = [await openChunkFile(file), seededRng(1)];
