@@ -73,6 +73,8 @@ export interface Links {
   /** Returns undefined until the invitation has been redeemed. */
   peer(name: string): LinkPeer | undefined;
   isUp(peer: string): boolean;
+  /** True at a site until its first attempt to connect has ended. `onChange` reports that. */
+  readonly isStarting?: boolean;
   /** Returns true if this node has the connection. */
   holds(peer: string): boolean;
   /** Returns what this side may do at a peer, as that has last said. It explains and routes, and guards nothing. */

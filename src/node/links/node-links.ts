@@ -122,6 +122,10 @@ export class NodeLinks implements Links {
     return this.#side?.isUp(peer) ?? false;
   }
 
+  get isStarting(): boolean {
+    return this.#side?.isStarting ?? false;
+  }
+
   holds(peer: string): boolean {
     return this.#side?.holds(peer) ?? false;
   }

@@ -26,7 +26,7 @@ export type Asked = InputOf<typeof askOperation>;
 const firstPauseMs = 100;
 const longestPauseMs = 10_000;
 
-/** A site starts without waiting for its link, so its first reads wait this long. Milliseconds. */
+/** A site starts without waiting for its link, so a read waits for its first attempt, at most this long. Milliseconds. */
 const firstDialMs = 3_000;
 
 const passing = ['NOT_DELIVERED', 'UNKNOWN_OUTCOME', 'RATE_LIMITED', 'NO_QUORUM', 'NO_VALIDATORS'] as const;
@@ -39,15 +39,12 @@ export class Peers {
   readonly clock: Clock;
   readonly #parts: PeersParts;
   readonly #waiting = new Map<string, Set<() => void>>();
-  #dialsUntil: number;
 
   constructor(parts: PeersParts) {
     this.links = parts.links;
     this.clock = parts.clock;
     this.#parts = parts;
-    this.#dialsUntil = parts.clock.now() + (parts.links.site === undefined ? 0 : firstDialMs);
     const wake = (peer: string): void => {
-      if (parts.links.isUp(peer)) this.#dialsUntil = Number.NEGATIVE_INFINITY;
       for (const look of this.#waiting.get(peer) ?? []) look();
     };
     parts.links.onChange(wake);
@@ -67,10 +64,14 @@ export class Peers {
 
   /** Resolves when the peer is no longer away, or the signal aborts. Waits end in the order in which they began. */
   whenBack(peer: string, signal: AbortSignal): Promise<void> {
+    return this.#waitWhile(peer, () => this.isAway(peer), signal);
+  }
+
+  #waitWhile(peer: string, mustWait: () => boolean, signal: AbortSignal): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const waiting = getOrInsert(this.#waiting, peer, () => new Set());
     const look = (): void => {
-      if (this.isAway(peer) && !signal.aborted) return;
+      if (mustWait() && !signal.aborted) return;
       waiting.delete(look);
       if (waiting.size === 0) this.#waiting.delete(peer);
       signal.removeEventListener('abort', look);
@@ -82,12 +83,13 @@ export class Peers {
     return promise;
   }
 
-  /** Waits for the first connection of a site that has just started. Otherwise it resolves at once. */
-  async whenDialled(peer: string, signal: AbortSignal | undefined, latest = this.#dialsUntil): Promise<void> {
-    const leftMs = Math.min(latest, this.#dialsUntil) - this.clock.now();
-    if (leftMs <= 0) return;
+  /** Waits for the first attempt of a site that has just started. Otherwise it resolves at once. */
+  async whenDialled(peer: string, signal: AbortSignal | undefined, latest = Number.POSITIVE_INFINITY): Promise<void> {
+    const isDialling = (): boolean => this.links.isStarting === true && this.isAway(peer);
+    const leftMs = Math.min(firstDialMs, latest - this.clock.now());
+    if (!isDialling() || leftMs <= 0) return;
     using deadline = new Deadline(this.clock, leftMs);
-    await this.whenBack(peer, firstOf(deadline.signal, signal));
+    await this.#waitWhile(peer, isDialling, firstOf(deadline.signal, signal));
   }
 
   backoff(): Backoff {

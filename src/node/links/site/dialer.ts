@@ -44,6 +44,8 @@ export class Dialer {
   session: LinkSession | undefined;
   /** Why this device has no connection. While it has one: why a new invitation was not redeemed. */
   problem: LinkProblem | undefined = connecting();
+  /** The first attempt has not ended. */
+  isStarting = true;
   readonly #parts: DialerParts;
   readonly #unsubscribe: () => void;
   /** Aborts the present attempt or pause. */
@@ -101,16 +103,24 @@ export class Dialer {
       if (this.#hasStopped) return;
       if (stored.isBanned || this.holder !== undefined) {
         this.problem = stored.isBanned ? bannedHub() : connecting();
+        this.#endStart();
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
         backoff.reset();
       } else {
         await this.#connect(transport).catch((error: unknown) => this.#onFailure(error));
+        this.#endStart();
         if (this.session !== undefined && (await this.#hold(this.session)) >= stableMs) backoff.reset();
       }
       pauseMs = backoff.next();
     }
+  }
+
+  #endStart(): void {
+    if (!this.isStarting) return;
+    this.isStarting = false;
+    this.#parts.onChange(hubName);
   }
 
   async #connect(transport: LinkTransport): Promise<void> {

@@ -92,6 +92,10 @@ export class SiteSide implements Side {
     return this.#dialer.transport;
   }
 
+  get isStarting(): boolean {
+    return this.#dialer.isStarting;
+  }
+
   get isReady(): boolean {
     return this.#stored.isRead;
   }
