@@ -1,6 +1,7 @@
 /** The option `link`: what it implies for the other options, and which of them contradict it. */
 import * as v from 'valibot';
-import { grantEntries } from '../base/access/grant.ts';
+import type { Resource } from '../base/access/access.ts';
+import { grantEntries, resources } from '../base/access/grant.ts';
 import { type Problems, problemOf, problemsIn } from '../base/checks/arguments.ts';
 import { isQuorateError } from '../base/errors.ts';
 import { decodeInvitation } from '../base/links/invitation.ts';
@@ -9,10 +10,22 @@ import type { MeshOptions, ResolvedOptions } from './options.ts';
 const linkVariable = 'QUORATE_LINK';
 
 const noInvitation = "must be the line that 'quorate invite' has printed";
-const { subject: _, ...offerEntries } = grantEntries;
+
+const crossing: readonly Resource[] = ['agents', 'workflows', 'runs', 'rounds', 'tasks', 'maps', 'variables'];
+
+/** The fields of a link's grant or offer. A permission that could have no effect is refused. */
+export const linkGrantEntries = {
+  ...grantEntries,
+  ...v.entriesFromList(
+    resources.filter((resource) => !crossing.includes(resource)),
+    v.optional(v.never('do not cross a link; grant the action of an agent that uses them')),
+  ),
+  subject: v.optional(v.never("must be left out, because the subject of a link is 'link:NAME'")),
+};
+
 const linkSchema = v.strictObject({
   invitation: v.pipe(v.string(noInvitation), v.trim()),
-  offer: v.optional(v.strictObject(offerEntries)),
+  offer: v.optional(v.strictObject(linkGrantEntries)),
 });
 
 type Options = MeshOptions<unknown, unknown>;

@@ -67,6 +67,16 @@ it('invite a site, show it on both sides, change its grant and replace it', asyn
   expect(await out('links shop-8')).toContain("no link 'shop-8'");
   expect(await out('links rotate')).toContain((await out('links key')).trim());
 
+  expect(await out('access ban shop-7')).toContain("whose subject is 'link:shop-7'");
+  expect(await out('access ban link:shop7')).toContain("there is no link 'shop7'");
+  expect(await out('access banned')).toContain('Nobody is banned');
+  expect(await out('access ban shop-7 --user')).toBe('banned\n');
+
+  const backup = join(await directory(), 'shop.backup');
+  expect((await run('backup', backup, '--node', 'shop-7')).out).toContain('It has the state of shop-7.');
+  const restored = await directory();
+  expect((await run('recover', '--backup', backup, '--data-dir', restored)).out).toContain('invite shop-7 --replace');
+
   await shop.stop();
   await expect.poll(() => out('links --state offline')).toMatch(/^shop-7 +offline .* ago/m);
   expect(await out('doctor')).toMatch(/✓ fleet +1 offline/);
@@ -74,6 +84,10 @@ it('invite a site, show it on both sides, change its grant and replace it', asyn
   vi.stubEnv('QUORATE_LINK', await out('invite shop-7 --replace'));
   await up();
   await expect.poll(() => out('links', 'shop-7')).toMatch(/^hub +online/m);
+
+  const otherLine = await out('invite shop-9 --grant {}');
+  expect((await run('up', '--link', otherLine, '--data-dir', restored)).err).toContain("an invitation for 'shop-7'");
+  expect(await out('access ban link:shop-9')).toBe('banned\n');
 
   await office.stop();
   await expect.poll(() => out('doctor', 'shop-7')).toMatch(/^! link .*connection refused/m);

@@ -2,6 +2,7 @@
 import type { RecoveredNode } from '../../admin.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { printable } from '../../base/reporting/printable.ts';
+import { lacksRoot } from '../../control/default-home.ts';
 import { argument, flag, option, text, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { quote, type StorageFacts, storageWords, upWords } from '../../control/shell/join-line.ts';
@@ -33,7 +34,7 @@ export const backup = command({
   },
   async run({ file, dataDir, incomplete, encryptionKeyFile: keyFile }, { terminal, json, node }) {
     const { backupDataDir, validatorDataDir } = await import('../../admin.ts');
-    const { dataDir: own, homes: known } = dataDir === undefined ? await askNode(node) : { dataDir, homes: [] };
+    const { dataDir: own, homes: known } = dataDir === undefined ? await askNode(node) : { dataDir, homes: [''] };
     const ofValidator = await validatorDataDir(own);
     const path = dataDir === undefined && node === undefined ? (ofValidator ?? own) : own;
     const losses: string[] = [];
@@ -52,7 +53,7 @@ export const backup = command({
     });
     const lines = [`Backed up ${path} to ${file}. Keep it secret.`, ...losses.map(lossLine)];
     const lacksState = homes.length === 0;
-    const lacks = ['', ...known].filter((home) => !homes.includes(home));
+    const lacks = known.filter((home) => !homes.includes(home));
     const hasHomes = [...homes, ...lacks].some(Boolean);
     if (hasHomes && !lacksState)
       lines.push(describeHomes(homes, lacks, "Back up a validator of each ('quorate homes' lists them)."));
@@ -90,7 +91,7 @@ export const homeFlags = (verb: string) => ({
   root: option('--root', `${verb} the root of a mesh that has homes`, flag),
 });
 
-type AskedStatus = {
+type AskedStatus = Parameters<typeof lacksRoot>[0] & {
   readonly dataDir?: string;
   readonly name: string;
   readonly homes?: readonly { readonly name: string }[];
@@ -99,8 +100,10 @@ type AskedStatus = {
 async function askNode(node: string | undefined): Promise<{ dataDir: string; homes: string[] }> {
   const { client } = await chooseNode(node, { mustBeNamed: node !== undefined });
   try {
-    const { dataDir, name, homes = [] } = (await client.request('status')) as AskedStatus;
-    if (dataDir !== undefined) return { dataDir, homes: homes.map((home) => home.name) };
+    const status = (await client.request('status')) as AskedStatus;
+    const { dataDir, name, homes = [] } = status;
+    const root = lacksRoot(status) ? [] : [''];
+    if (dataDir !== undefined) return { dataDir, homes: [...root, ...homes.map((home) => home.name)] };
     throw new QuorateError('INVALID_ARGUMENT', `${name} cannot be backed up: it has no data directory.`, {
       node: name,
     });
@@ -172,7 +175,7 @@ interface StartFlags extends StorageFacts {
 }
 
 export function describeRecovery(dataDir: string, node: RecoveredNode, flags: StartFlags): string[] {
-  const { id, group, asOf, losses, home, homes, otherHomes } = node;
+  const { id, group, asOf, losses, zone, home, homes, otherHomes } = node;
   const state = asOf === 0 ? 'Nothing had been agreed' : `It has what was agreed until ${new Date(asOf).toISOString()}`;
   return [
     `${dataDir} is node ${id} now, the only validator of the new group ${group.slice(0, 8)}. ${state}.`,
@@ -182,6 +185,9 @@ export function describeRecovery(dataDir: string, node: RecoveredNode, flags: St
       : [`The root lists ${namesOfHomes(otherHomes)}. Those that are lost need a restore of their own, with --home.`]),
     ...losses.map(lossLine),
     `Start it first, with its usual addresses and keys. Run your application, or: ${startLine(node, flags)}`,
+    ...(zone === undefined
+      ? []
+      : [`If it is a linked site, set QUORATE_LINK to the line of 'quorate invite ${quote(zone)} --replace'.`]),
   ];
 }
 

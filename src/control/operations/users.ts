@@ -2,9 +2,13 @@
 
 import * as v from 'valibot';
 import type { SubjectItem } from '../../base/access/subjects.ts';
+import { ignoring } from '../../base/catching.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { subjectOfLink } from '../../base/links/links.ts';
+import { peerIn } from '../../base/links/users.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { printable } from '../../base/reporting/printable.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, option, text, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
@@ -21,6 +25,19 @@ const reasons = { shared: 'it may have the data of others', open: 'it is still i
 const notErased =
   "A linked site erases when it is back, unless 'quorate homes forget' gives it up. For another home, repeat this later.";
 const nameOf = ({ name, key }: SubjectItem): string => printable(key === undefined ? name : `${name} ${key}`);
+
+/** A ban of the wrong subject would succeed, and leave a stolen device connected. */
+async function refuseMisnamedLink({ links }: Mesh, user: string): Promise<void> {
+  // A shard must be able to ban while the root, which lists the links, is down.
+  const all = await links.list({ timeoutMs: 3_000 }).catch(ignoring('NO_QUORUM', 'NO_VALIDATORS', 'TIMED_OUT'));
+  if (all === undefined) return;
+  const names = new Set(all.map(({ name }) => name));
+  const refusal = (why: string): QuorateError =>
+    new QuorateError('INVALID_ARGUMENT', `Nobody was banned: ${why}. For a user of that name, add --user.`);
+  if (names.has(user)) throw refusal(`'${user}' is a link, whose subject is '${subjectOfLink(user)}'`);
+  const peer = peerIn(user);
+  if (peer !== undefined && !names.has(peer)) throw refusal(`there is no link '${peer}'. 'quorate links' lists them`);
+}
 
 export const users: readonly Operation[] = [
   operation({
@@ -45,8 +62,15 @@ export const users: readonly Operation[] = [
     name: 'access ban',
     access: 'administration',
     summary: "refuse all present and future tokens of a user, and cancel the user's work",
-    input: { subject, keepWork: option('--keep-work', 'let open calls, runs and tasks go on', flag) },
-    run: ({ access }, { subject: user, keepWork }) => access.ban(user, { work: keepWork ? 'keep' : 'cancel' }),
+    input: {
+      subject,
+      keepWork: option('--keep-work', 'let open calls, runs and tasks go on', flag),
+      user: option('--user', 'the subject is a user, although it looks like a link', flag),
+    },
+    async run(mesh, { subject: banned, keepWork, user: isUser }) {
+      if (!isUser && mesh.status().links !== undefined) await refuseMisnamedLink(mesh, banned);
+      await mesh.access.ban(banned, { work: keepWork ? 'keep' : 'cancel' });
+    },
     text: () => 'banned\n',
   }),
   operation({

@@ -1,18 +1,16 @@
 /** The grant of a link: as a user writes it, as a peer states it, and as it is stored. */
 import * as v from 'valibot';
-import { defaultLimits, grantEntries, resources } from '../../base/access/grant.ts';
+import { defaultLimits, resources } from '../../base/access/grant.ts';
 import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { parseReply } from '../../protocols/store/store.ts';
 import { maxGrantBytes } from '../../work/links/rows.ts';
+import { linkGrantEntries } from '../link-options.ts';
 import type { LinkGrant } from './mesh-links.ts';
 
 export const givenGrant = v.pipe(
   v.custom<object>((given) => !Array.isArray(given), 'must be an object, such as { agents: [...] }'),
-  v.strictObject({
-    ...grantEntries,
-    subject: v.optional(v.never("must be left out, because the subject of a link is 'link:NAME'")),
-  }) as v.GenericSchema<object>,
+  v.strictObject(linkGrantEntries) as v.GenericSchema<object>,
 ) as v.GenericSchema<unknown, LinkGrant>;
 
 const text = v.optional(v.string());

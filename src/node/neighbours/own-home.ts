@@ -20,15 +20,17 @@ export async function requireOwnHome({
   mesh,
   mode,
   home,
+  link,
   logger,
-}: Pick<ResolvedOptions, 'dataDir' | 'mesh' | 'mode' | 'home' | 'logger'>): Promise<void> {
+}: Pick<ResolvedOptions, 'dataDir' | 'mesh' | 'mode' | 'home' | 'link' | 'logger'>): Promise<void> {
   if (dataDir === undefined || home === undefined) return;
   const homes = await homesKeptIn(dataDir, mesh);
   const [kept] = homes;
   if (kept === undefined || homes.includes(home)) return;
   const option = mode === 'hybrid' ? 'zone' : 'home';
-  const text = `The data directory ${dataDir} belongs to the home '${kept}', not to '${home}'. A home cannot be renamed. Start this node with ${option}: '${kept}', or give it an empty directory.`;
+  const remedy = link === undefined ? `${option}: '${kept}'` : `an invitation for '${kept}'`;
+  const text = `The data directory ${dataDir} belongs to the home '${kept}', not to '${home}'. A home cannot be renamed. Start this node with ${remedy}, or give it an empty directory.`;
   // The default zone of a hybrid node is its host name, which a container changes at each start.
-  if (mode === 'hybrid' && home === hostName()) logger.warn(text);
+  if (mode === 'hybrid' && link === undefined && home === hostName()) logger.warn(text);
   else throw new QuorateError('DATA_DIR_UNUSABLE', text, { path: dataDir, home: kept });
 }

@@ -395,7 +395,10 @@ export class MeshWaker implements Waker {
     const { kinds, homes, reach } = this.#parts;
     if (reach.isCutOff(kind, home)) return `this node cannot reach ${homeInWords(home)}, where it lives`;
     const ofHome = home === rootName ? '' : ` of ${homeInWords(home)}`;
-    if (kinds.hosts.serving(kind, home).length === 0)
+    const lacksHost = kinds.hosts.serving(kind, home).length === 0;
+    if (lacksHost && home === rootName && homes.linksOf(kind).length > 0)
+      return `its key does not begin with the name of a site, and no live node hosts the kind '${kind}'. See 'quorate links'`;
+    if (lacksHost)
       return `no live node${ofHome} hosts the kind '${kind}'. Start a process that calls agents.host or agents.define('${kind}', …)`;
     if (!reach.lacksQuorum(home)) return withoutStop(printable(why));
     return homes.at(home).coordination.status().quorum === 0

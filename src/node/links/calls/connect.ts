@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import type { MeshAgents } from '../../../agents/mesh-agents.ts';
 import type { Principal } from '../../../base/access/access.ts';
 import { whenSettled } from '../../../base/catching.ts';
-import { QuorateError } from '../../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { hubName } from '../../../base/links/links.ts';
 import { subjectFrom, userIn } from '../../../base/links/users.ts';
 import type { AgentId } from '../../../base/value.ts';
@@ -12,6 +12,7 @@ import { kindOfId } from '../../../crdt/registry/record.ts';
 import type { LocalMessaging } from '../../../protocols/messaging/local.ts';
 import type { LinkRoutes } from '../../../protocols/messaging/router.ts';
 import type { Registry } from '../../../protocols/registry/registry.ts';
+import { kindAbove } from '../../../work/host-rules.ts';
 import type { MeshOutbox } from '../../../work/outbox/mesh-outbox.ts';
 import type { HomeRounds } from '../../../work/workflows/round-records/home-rounds.ts';
 import { attemptCall, callPatiently, linkedRunId } from './calls.ts';
@@ -47,6 +48,14 @@ function notAcross(link: string, agent: AgentId, sort: 'cast' | 'stream'): Quora
   return new QuorateError('NOT_PERMITTED', text, { reason: 'across-link', link, agent });
 }
 
+/** A site sends the hub each key that does not begin with its own name, so the mistake may be the key, not the grant. */
+function withHintOnKey({ links: { site }, homes }: LinkCallsParts, agent: AgentId, error: unknown): unknown {
+  const isOwnKind = site !== undefined && homes.ruleOf(kindAbove(agent)) === 'zone';
+  if (!isOwnKind || !isQuorateError(error, 'NOT_PERMITTED')) return error;
+  const hint = `The keys of this site's agents begin with '${site}', and a site cannot reach another site.`;
+  return new QuorateError(error.code, `${hint} ${error.message}`, error.data);
+}
+
 function routesOf({ homes, stopping }: LinkCallsParts): Pick<LinkRoutes, 'peerOf' | 'whenRouted'> {
   // The mesh's own agents, and the replicas of a kind, are never a peer's.
   const mayCross = (agent: unknown): agent is AgentId =>
@@ -70,7 +79,14 @@ export function connectCalls(parts: LinkCallsParts): LinkedAccess {
   const { homes, messaging, agents, workflows } = parts;
   const peers = new Peers({ ...parts, timeoutMs: homes.root.store.timeoutMs });
   const routes = routesOf(parts);
-  messaging.setLinks({ ...routes, call: (...call) => attemptCall(peers, ...call), refusalOf: notAcross });
+  messaging.setLinks({
+    ...routes,
+    call: (peer, outgoing) =>
+      attemptCall(peers, peer, outgoing).catch((error: unknown) => {
+        throw withHintOnKey(parts, outgoing.agent, error);
+      }),
+    refusalOf: notAcross,
+  });
   agents.setLinks({
     ...listingsOver(peers, homes, agents.own),
     ...routes,
