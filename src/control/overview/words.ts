@@ -79,7 +79,11 @@ export const backlogOfChannel = ({ backlog, ageMs }: ChannelStatus): string =>
   backlog === 0 ? 'nothing waits' : `${backlog} waiting, up to ${duration(ageMs)}`;
 
 export const toneOfChannel = (channel: ChannelStatus): Tone =>
-  channel.losses.length > 0 ? 'bad' : isLate(channel) || channel.why !== undefined ? 'doubtful' : 'good';
+  channel.losses.length > 0 || channel.refused
+    ? 'bad'
+    : isLate(channel) || channel.why !== undefined
+      ? 'doubtful'
+      : 'good';
 
 /** Says which homes a list lacks. Returns undefined if it is whole. */
 export function absenceInWords(absent: readonly string[] = []): string | undefined {

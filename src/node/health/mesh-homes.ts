@@ -68,7 +68,8 @@ export interface HomeChannels {
   /** Clears the `losses` of the channel to a home, and so ends health's warning. Resolves with false if it has none. */
   acknowledge(to: string, options?: OrderingOptions): Promise<boolean>;
   /**
-   * Gives up the message that is first in a channel, if it is for this `receiver`, so that those behind it can pass.
+   * Gives up the messages for this `receiver` that the other side of a link has refused. If there are none, it gives up
+   * the message that is first in a channel, if it is for this `receiver`, so that those behind it can pass.
    * Otherwise it gives up all that wait because the receiver's home is not known, as after a mistake in a key. That
    * covers the agents of the kind whose keys have the same first segment. Callers fail with `UNKNOWN_OUTCOME`.
    * Resolves with the number of messages.

@@ -4,6 +4,7 @@ import { kindKey } from '../../agents/shared/hosts/entries.ts';
 import { startSuffix } from '../../base/access/owned-ids.ts';
 import { ignoring, whenSettled } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
+import { hubName } from '../../base/links/links.ts';
 import { warnOnce } from '../../base/reporting/warn-once.ts';
 import { backoffDelay } from '../../base/runtime/backoff.ts';
 import { delay } from '../../base/runtime/clock.ts';
@@ -58,6 +59,11 @@ export function sleepersOver<Custom>(
     has,
     learn: (agent) => messaging.unheard?.learn(agent),
     mayBeElsewhere: (agent) => has(agent) && homes().known(agent)?.name !== home,
+    linkOf(agent) {
+      const link = homes().linkOf(agent);
+      // A site takes any unknown name for the hub's, but the participant of a barrier need not be an agent.
+      return link === hubName && !has(agent) ? undefined : link;
+    },
     async isHostOf(agent, within) {
       const kind = kindOfId(agent);
       if (entries.own(kindKey(kind)) === undefined) return false;

@@ -16,7 +16,7 @@ const text = (most: number) =>
   );
 const name = text(maxNameLength);
 const home = v.pipe(v.string(), v.regex(/^[\w.-]{0,64}$/));
-const origin = text(128);
+const origin = v.pipe(text(128), v.excludes(' '));
 const agent = v.pipe(name, v.regex(/^[^/]{1,128}\/./s));
 const flag = v.optional(v.literal(true));
 const bytes = v.custom<Uint8Array>((given) => given instanceof Uint8Array);

@@ -41,6 +41,16 @@ export function learnKinds({ sleepers }: Store, ids: readonly string[]): Promise
   return learning.length === 0 ? undefined : Promise.all(learning);
 }
 
+/** Throws if a participant lives across a link, from where it could never answer. */
+export function refuseLinked({ sleepers }: Store, ids: readonly string[]): void {
+  for (const agent of ids) {
+    const link = typeof agent === 'string' ? sleepers?.linkOf(agent) : undefined;
+    if (link === undefined) continue;
+    const text = `'${agent}' is across a link, which votes, auctions and barriers do not cross. Ask it in a round, with flow.ask.`;
+    throw new QuorateError('NOT_PERMITTED', text, { reason: 'across-link', link, agent });
+  }
+}
+
 /** Returns the node to name for a participant, as far as this one knows it. */
 export const nodeOf = (store: Store, id: string): NodeId | undefined =>
   store.sleepers?.mayBeElsewhere(id) ? undefined : store.locate(id)?.node;

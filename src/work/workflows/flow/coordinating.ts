@@ -37,6 +37,7 @@ import {
   invite,
   isAway,
   learnKinds,
+  refuseLinked,
   requireHost,
   roams,
 } from '../../../protocols/coordination/primitives/voices.ts';
@@ -216,7 +217,10 @@ export class Coordinator implements Coordinating {
     const zone = standsInZone ?? store.zone;
     const isForOther = standsInZone === undefined && config.who.kind === 'list' && as !== this.#agent;
     const needsHost = isForOther && roams(store, as) && isAway(store, as);
-    const check: Claim['check'] = needsHost ? (within) => requireHost(store, id, as, within) : undefined;
+    const check: Claim['check'] = async (within) => {
+      if (config.who.kind === 'list') refuseLinked(store, config.who.agents);
+      if (needsHost) await requireHost(store, id, as, within);
+    };
     if (!isHere) {
       const losable = config.onLost !== 'wait' && { run: this.tenure.id };
       const request = { what: 'arrive', name, options: { ...terms, as }, ...losable } as const;
@@ -284,6 +288,7 @@ export class Coordinator implements Coordinating {
     const idAt = (call: number): string =>
       this.#place(chosen ?? `${name.slice(0, 64).toWellFormed()}-${this.hashOf(call, label).slice(0, 16)}`, scope).id;
     const check: Claim['check'] = async (within) => {
+      refuseLinked(store, agents);
       const learning = learnKinds(store, agents);
       if (learning !== undefined) await untilAborted(learning, within.signal);
     };

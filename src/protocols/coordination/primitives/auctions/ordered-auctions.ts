@@ -10,7 +10,7 @@ import type { AgentId } from '../../../../base/value.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import { namesIn, newId, orderingArguments, type Store } from '../../../store/store.ts';
 import { warnOfFields } from '../ignored.ts';
-import { idOf, invite, learnKinds, nodeOf, roams } from '../voices.ts';
+import { idOf, invite, learnKinds, nodeOf, refuseLinked, roams } from '../voices.ts';
 import { configFrom, stateFrom, viewFrom } from './answers.ts';
 import type { Auction, AuctionOptions, AuctionState, AuctionSummary, Auctions, BidAnswer, Bidder } from './auctions.ts';
 import { AutomaticBidder } from './automatic-bidder.ts';
@@ -63,7 +63,9 @@ export class OrderedAuctions implements Auctions {
     warnOfFields(this.#store, 'An auction', bidders);
     const { signal, timeoutMs } = options;
     const { clock, client } = this.#store;
-    const learning = learnKinds(this.#store, bidders?.map(idOf) ?? []);
+    const ids = bidders?.map(idOf) ?? [];
+    refuseLinked(this.#store, ids);
+    const learning = learnKinds(this.#store, ids);
     if (learning !== undefined) await untilAborted(within(clock, client.timeoutOf(timeoutMs), learning), signal);
     const terms = configFrom(
       options,

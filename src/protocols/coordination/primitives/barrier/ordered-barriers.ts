@@ -8,7 +8,7 @@ import { QuorateError, stopped } from '../../../../base/errors.ts';
 import type { OrderingOptions } from '../../../store/options.ts';
 import { orderingArguments, orderingOptions, type Store } from '../../../store/store.ts';
 import { warnOfFields } from '../ignored.ts';
-import { isAway, isPerson, requireHost, roams } from '../voices.ts';
+import { isAway, isPerson, refuseLinked, requireHost, roams } from '../voices.ts';
 import type {
   ArriveOptions,
   Barrier,
@@ -101,7 +101,9 @@ export class OrderedBarriers implements Barriers {
     checkCall('barrier', orderingArguments, how);
     checkId(options.id);
     warnOfFields(this.#store, 'A barrier', options.participants);
-    const known = new BarrierView(options.id, configFromOptions(options), this.#group, this.#store);
+    const config = configFromOptions(options);
+    if (config.who.kind === 'list') refuseLinked(this.#store, config.who.agents);
+    const known = new BarrierView(options.id, config, this.#group, this.#store);
     known.vanished(); // Records which agents are registered now.
     await known.reopen(how);
     return known;

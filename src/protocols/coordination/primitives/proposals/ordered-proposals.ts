@@ -17,7 +17,7 @@ import {
   type Store,
   waitingOptions,
 } from '../../../store/store.ts';
-import { invite, isAway, learnKinds } from '../voices.ts';
+import { invite, isAway, learnKinds, refuseLinked } from '../voices.ts';
 import { decisionTopic, type OpenCommand, type ProposalRecord, readRecord } from './commands.ts';
 import { type Decided, toDecided, toProposal } from './decisions.ts';
 import type { Decision, Proposal, Proposals, ProposeOptions, Voter } from './proposals.ts';
@@ -45,6 +45,7 @@ export class OrderedProposals implements Proposals {
     const id = options.id ?? newId(this.#store);
     const terms = checkTerms(this.#store, { ...options, id, deadlineMs });
     const unplaced = terms.participants.flatMap(({ agent, node }) => (node === undefined ? agent : []));
+    refuseLinked(this.#store, unplaced);
     const learning = learnKinds(this.#store, unplaced);
     const patienceMs = Math.min(deadlineMs, this.#store.timeoutMs);
     if (learning !== undefined) await untilAborted(within(this.#store.clock, patienceMs, learning), signal);
