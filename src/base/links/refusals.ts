@@ -1,7 +1,7 @@
 /** Why the other side of a link refuses one message, and what to do about it. */
 import type { ErrorCode } from '../errors.ts';
 
-export const refusalReasons = ['not-granted', 'too-large', 'other-link', 'unsupported'] as const;
+export const refusalReasons = ['not-granted', 'no-host', 'too-large', 'other-link', 'unsupported'] as const;
 export type RefusalReason = (typeof refusalReasons)[number];
 
 export const isRefusalReason = (reason: string): reason is RefusalReason => Object.hasOwn(refusals, reason);
@@ -10,6 +10,10 @@ export const refusals: Readonly<Record<RefusalReason, { readonly code: ErrorCode
   'not-granted': {
     code: 'NOT_PERMITTED',
     text: "The link may not call this action. Name it in the agent's 'methods', in the hub's grant ('quorate links grant') or in the site's offer.",
+  },
+  'no-host': {
+    code: 'NOT_PERMITTED',
+    text: "The other side has no host of this kind, so it cannot tell which actions are open. Start one, or list them in the grant's methods.",
   },
   'too-large': {
     code: 'PAYLOAD_TOO_LARGE',

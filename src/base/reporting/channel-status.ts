@@ -21,7 +21,7 @@ export interface ChannelStatus {
   readonly link?: { readonly name: string; readonly isUp: boolean };
   /**
    * The one-way messages that the other side of a link has refused, with the receiver and the reason of one. They stay on
-   * disk, and are tried again with each connection and each change of a grant.
+   * disk, and are tried again when the grant changes, and from time to time.
    */
   readonly refused?: { readonly count: number; readonly receiver: string; readonly reason: RefusalReason };
   /** They stay until an operator acknowledges them. */

@@ -22,6 +22,6 @@ export function connectMail({ links, homes, hosts, clock }: MailParts): (from: S
   const side = { site: links.site, hasRoot: homes.hasRoot };
   const carrierOf = (from: SendingGroup): Carrier => new MeshCarrier(homes, from);
   const knowsMethods = (kind: string): boolean => (hosts?.definitionOf(kind) ?? hosts?.of(kind)[0]) !== undefined;
-  receiveMessages(links, { homes, side, clock, carrierOf, originOf, knowsMethods });
+  receiveMessages(links, { homes, side, clock, startedAt: clock.now(), carrierOf, originOf, knowsMethods });
   return (from) => new LinkCarrier({ links, homes, side, clock, from, inner: carrierOf(from) });
 }

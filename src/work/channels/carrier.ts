@@ -23,6 +23,8 @@ export interface LinkState {
   readonly isUp: boolean;
   /** Rises with each connection, and each change of a grant. */
   readonly changes: number;
+  /** What this side may do at the peer. Channels only compare it. */
+  readonly grant: unknown;
 }
 
 export interface SendingGroup {
@@ -33,6 +35,8 @@ export interface SendingGroup {
 export interface Receiver {
   /** Stays the same when the group is restored, and differs if another group has taken over the home's name. */
   readonly origin: string;
+  /** The origin under which this group has known the same receiver before it was linked. */
+  readonly formerOrigin?: string;
   /** Set if the receiver takes less than the usual `batchBytes`. */
   readonly batchBytes?: number;
   /** Resolves with undefined if the group has never heard of the channel. */

@@ -58,6 +58,8 @@ const envelope = v.strictObject({
   message: v.custom<Value>((input) => input !== undefined),
   /** The number of its row, by which a receiver can refuse it. */
   number: v.optional(whole()),
+  /** Set if it must not pass an earlier message that was refused for this reason. */
+  withheld: v.optional(refusal),
 });
 export type Envelope = v.InferOutput<typeof envelope>;
 

@@ -205,8 +205,12 @@ export class ChannelDriver implements Reasons {
       if (stalledMs >= rank * standbyMs) forwarder.wake();
     } else if (link === undefined) {
       if (now - forwarder.triedAt >= idleMs || (!isCurrent && forwarder.why !== undefined)) forwarder.wake();
-    } else if (rank > 0 || forwarder.isDoneWith(link)) this.#rest(watched, link);
-    else if (!forwarder.isRunning) forwarder.wake();
+    } else if (rank > 0) this.#rest(watched, link);
+    else if (!forwarder.isRunning) {
+      const { retry } = forwarder;
+      if (!forwarder.isDoneWith(link) || (retry !== undefined && now >= retry.at)) forwarder.wake();
+      else if (retry === undefined) this.#rest(watched, link);
+    }
   }
 
   #rest(watched: Watched, { peer }: LinkState): void {

@@ -5,12 +5,14 @@
  *
  * A forwarder keeps nothing that matters, so any validator can take over at any time.
  */
+import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { isOneOf } from '../../base/catching.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { storedApart } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
-import { Backoff } from '../../base/runtime/backoff.ts';
+import { refusals } from '../../base/links/refusals.ts';
+import { Backoff, backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import { referencesIn } from '../../protocols/store/declare.ts';
 import { parseReply, type Sent, type Store } from '../../protocols/store/store.ts';
@@ -34,6 +36,9 @@ const maxBatches = 16;
 const windowBytes = 4 << 20;
 /** A restore makes a cursor jump once. Further jumps lead to a pause, so that no peer can keep this group busy. */
 const maxJumps = 3;
+/** A deploy can open an action too. So refused messages are tried again, after pauses that double. Milliseconds. */
+const firstRetryMs = 60_000;
+const longestRetryMs = 86_400_000;
 
 const optionalState = v.optional(channelState);
 const optionalPage = v.optional(rowsPage);
@@ -57,6 +62,8 @@ export class Forwarder {
   /** When the last attempt ended. */
   triedAt = Number.NEGATIVE_INFINITY;
   isRunning = false;
+  /** While messages are set aside: how often they were tried under this grant, and when that is due again. */
+  retry: { readonly grant: unknown; readonly tries: number; readonly at: number } | undefined;
   readonly #parts: ForwarderParts;
   readonly #channel: ChannelKey;
   readonly #backoff: Backoff;
@@ -79,9 +86,9 @@ export class Forwarder {
     if (!this.isRunning && this.#parts.store.clock.now() >= this.#pausedUntil) void this.#run();
   }
 
-  /** Returns true if this forwarder has nothing to do until it is woken, or its link changes. */
+  /** Returns true if this forwarder has done all for which it was woken, since the last change of its link. */
   isDoneWith({ changes }: LinkState): boolean {
-    return !this.isRunning && !this.#isDue && this.why === undefined && this.#checkedAt === changes;
+    return !this.#isDue && this.why === undefined && this.#checkedAt === changes;
   }
 
   get #link(): LinkState | undefined {
@@ -118,7 +125,7 @@ export class Forwarder {
       const before: ChannelState = state;
       const receiver = await carrier.reach(to, state.origin, signal);
       const origin = receiver?.origin;
-      if (receiver !== undefined && origin === (state.origin ?? origin)) {
+      if (receiver !== undefined && [undefined, origin, receiver.formerOrigin].includes(state.origin)) {
         state = await this.#exchange(state, receiver, link);
         if (state !== undefined && state.acknowledged <= before.acknowledged) jumps += 1;
         else if (jumps === 0) this.#backoff.reset();
@@ -135,16 +142,25 @@ export class Forwarder {
     const { origin } = receiver;
     const isKnown = isSameMark(cursor, state.cursor) && origin === state.origin;
     const next = isKnown ? undefined : await this.#tell(state, { kind: 'channels.acknowledge', origin, cursor });
-    // Only now are all messages set aside that were refused before the change.
-    if (link?.changes !== this.#checkedAt && (next ?? state).refused !== undefined) await this.#retryRefused();
+    // Rows that still wait could pass the refused messages.
+    const isDrained = (next ?? state).acknowledged >= state.acknowledged + state.backlog;
+    const hasRetried = link !== undefined && isDrained && (await this.#retryIfDue(next ?? state, link));
     this.#checkedAt = link?.changes;
+    // The next round reads the channel again, with the rows that this has added.
+    if (hasRetried) return undefined;
     return next?.backlog === 0 && isSameMark(cursor, next.cursor) ? undefined : next;
   }
 
-  async #retryRefused(): Promise<void> {
+  async #retryIfDue({ refused }: ChannelState, { grant }: LinkState): Promise<boolean> {
     const { store, signal } = this.#parts;
+    if (refused === undefined || !isDeepStrictEqual(grant, this.retry?.grant)) this.retry = undefined;
+    const now = store.clock.now();
+    const { tries = 0, at = now } = this.retry ?? {};
+    if (refused === undefined || now < at) return false;
     const command = { kind: 'channels.retry', channel: this.#channel };
     while (accepted(await store.client.submit(command, { signal })) === true) this.#isDue = true;
+    this.retry = { grant, tries: tries + 1, at: now + backoffDelay(tries, firstRetryMs, longestRetryMs) };
+    return true;
   }
 
   /** An empty batch tells a group of a channel that it has never heard of, or has forgotten in a restore. */
@@ -233,8 +249,7 @@ const isAbsent = (error: unknown): boolean =>
 
 /** The texts of these errors advise the caller of a command, and not the operator of a channel. */
 function explain(error: unknown): string {
-  if (isQuorateError(error) && error.data['reason'] === 'no-host')
-    return 'The other side of the link has no host of this kind yet, and so cannot tell whether the action is open to it.';
+  if (isQuorateError(error) && error.data['reason'] === 'no-host') return refusals['no-host'].text;
   if (isAbsent(error)) return "Too few validators of the receiver or the sender answer. 'quorate homes' shows which.";
   return isQuorateError(error, 'LIMIT_EXCEEDED') ? `The receiver has no room. ${error.message}` : messageOf(error);
 }

@@ -14,8 +14,8 @@ import {
   type RowsPage,
 } from './commands.ts';
 import { epochOf } from './history.ts';
-import { summaryOfAside } from './refused.ts';
-import { cursors, heads, held, heldByAge, heldCount, losses, noParcel, parcels, sent } from './rows.ts';
+import { refusalAhead, summaryOfAside } from './refused.ts';
+import { cursors, heads, held, heldByAge, heldCount, losses, noParcel, type Parcel, parcels, sent } from './rows.ts';
 import { lastPlace } from './sending.ts';
 import { overdueCalls } from './unknown-kinds.ts';
 
@@ -72,7 +72,7 @@ function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }):
   const later = rows.range(sent, channel, { after: [...channel, after] }).take(batchSize);
   for (const [[, , number], [id, date, digest, gapUntil]] of later) {
     const parcel = rows.get(parcels, [id]);
-    const envelope = parcel && { receiver: parcel.receiver, subject: parcel.subject, message: parcel.message, number };
+    const envelope = parcel && { ...envelopeOf(parcel, refusalAhead(rows, channel[0], id, parcel)), number };
     const references = referencesIn(envelope);
     large ??= references;
     inlineBytes += encodeValue(envelope).length;
@@ -85,6 +85,9 @@ function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }):
   }
   return page;
 }
+
+const envelopeOf = ({ receiver, subject, message }: Parcel, withheld: Envelope['withheld']): Envelope =>
+  withheld === undefined ? { receiver, subject, message } : { receiver, message: null, withheld };
 
 /** Only the check of a deploy asks this, so delayed messages have no index. */
 function pageOfDelayed(rows: RowReader, { date, after = 0 }: ChannelQuery & { kind: 'channels.delayed' }): Value {

@@ -66,9 +66,12 @@ export const losses = table<readonly [to: string, kind: Loss['kind']], Loss>('ch
 export const cursorCounts = table<[peer: string, device: string], number>('channels.cursorCount');
 
 /** The one-way messages that a receiver has refused. */
-export const aside = table<[to: string, unit: string, turn: number], readonly [parcel: number, RefusalReason]>(
-  'channels.aside',
-);
+export const aside = table<
+  [to: string, unit: string, turn: number],
+  readonly [parcel: number, RefusalReason, action: string]
+>('channels.aside');
+/** Those of them whose action is closed to the link. Later messages for that action stay behind them. */
+export const asideByAction = table<[to: string, action: string, turn: number], RefusalReason>('channels.asideByAction');
 export const asideCounts = table<[to: string], number>('channels.asideCount');
 
 /** The parcels that wait for the home of their unit. */

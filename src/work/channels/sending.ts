@@ -6,7 +6,7 @@ import type { RowContext, RowReader } from '../../protocols/store/declare.ts';
 import { batchSize, type ChannelKey, type CommandOf, channelsTopic, keepSentMs } from './commands.ts';
 import { beginning, isSameMark, locate, withEpoch } from './history.ts';
 import { bounce, bounceAwaited, noteLoss } from './losses.ts';
-import { takeAside, takeBackRefused } from './refused.ts';
+import { refusalAhead, setAside, takeAside, takeBackRefused } from './refused.ts';
 import {
   awaited,
   awaitedRows,
@@ -63,6 +63,12 @@ function nextRow(context: RowContext, channel: ChannelKey, content: Value): read
 
 export function append(context: RowContext, to: string, id: number, parcel: Parcel): void {
   const { rows } = context;
+  const refusal = refusalAhead(rows, to, id, parcel);
+  if (refusal !== undefined) {
+    rows.delete(parcels, [id]);
+    setAside(context, to, { ...parcel, turn: id }, refusal);
+    return;
+  }
   const [row, date, digest] = nextRow(context, [to, parcel.lane], parcel.message);
   const payer = payerOf(parcel);
   rows.put(sent, row, [id, date, digest], payer);

@@ -10,7 +10,7 @@
  * Only the validators know whether a result is awaited from the peer (`channels/from-link.ts`).
  */
 import * as v from 'valibot';
-import type { ClientLimits, Principal } from '../../base/access/access.ts';
+import type { ClientLimits, Need } from '../../base/access/access.ts';
 import { agentInIds } from '../../base/access/owned-ids.ts';
 import { redacted } from '../../base/access/redact.ts';
 import { decodeInert } from '../../base/encoding/codec.ts';
@@ -46,8 +46,8 @@ export function exportBatch({ after, end, envelopes, gapUntil }: Batch, departur
     if (!storedApart.has(value)) return value;
     return values.includes(value) ? values.indexOf(value) : values.push(value) - 1;
   };
-  const rows = envelopes.map(({ number = 0, message }): [number, WireMessage] => {
-    const sent = exportMessage(message as Message, departure, pack);
+  const rows = envelopes.map(({ number = 0, message, withheld }): [number, WireMessage] => {
+    const sent = withheld ?? exportMessage(message as Message, departure, pack);
     return [number, typeof sent === 'string' ? { kind: 'withheld', reason: sent } : sent];
   });
   return { after, end, rows, values, ...(gapUntil !== undefined && { hasGap: true }) };
@@ -111,12 +111,14 @@ interface Group {
 
 export interface Arrival {
   readonly peer: string;
-  readonly principal: Pick<Principal, 'may' | 'limits'>;
+  readonly limits: Limits;
   readonly from: Group & { readonly origin: string };
   readonly to: Group;
   readonly lane: Lane;
   /** The date of this mesh. */
   readonly now: number;
+  /** Returns undefined if the grant allows this. */
+  refusalOf(need: Need): RefusalReason | undefined;
   /** Whether the grant names this agent, with any method. */
   grantsSome(agent: string): boolean;
   /** Whether the peer may address this agent at all: it is of this mesh, and not across another link. */
@@ -128,7 +130,7 @@ type Unpack = (value: Uint8Array | number) => Uint8Array | RefusalReason;
 /** Returns the batch without the messages that are refused. Its end names those. */
 export function importBatch({ after, end, rows, values, hasGap }: WireBatch, arrival: Arrival): Batch {
   const check = (value: Uint8Array): ReturnType<Unpack> => {
-    if (value.length > largestValue(arrival.principal.limits)) return 'too-large';
+    if (value.length > largestValue(arrival.limits)) return 'too-large';
     return decodeInert(value).ok ? value : 'unsupported';
   };
   const shared = values.map(check);
@@ -188,13 +190,14 @@ function importMessage(given: WireMessage, arrival: Arrival, unpack: Unpack): Im
 }
 
 function importCall(call: WireOf<'call'>, arrival: Arrival, unpack: Unpack): MessageOf<'call'> | RefusalReason {
-  const { peer, principal, from } = arrival;
+  const { peer, from } = arrival;
   const { kind, agent, method, trace, round, isFinal, unlessGone } = call;
   if (round === undefined && !isCallable(method)) return 'unsupported';
   const part = round === undefined ? method : answersPrefix + method;
-  if (!principal.may({ verb: 'call', resource: 'agents', name: agent, part })) return 'not-granted';
+  // Only a peer with a grant for the agent learns where that lives.
+  if (!arrival.grantsSome(agent)) return 'not-granted';
   if (!arrival.livesHere(agent)) return 'other-link';
-  const input = unpack(call.input);
+  const input = arrival.refusalOf({ verb: 'call', resource: 'agents', name: agent, part }) ?? unpack(call.input);
   if (typeof input === 'string') return input;
   const confined = (name: string): string => `${subjectOfLink(peer)}/${agentInIds(name)}`;
   const sender = {

@@ -7,6 +7,7 @@ import { Deadline } from '../../base/runtime/waiting.ts';
 import type { Carrier, LinkState, Receiver, SendingGroup } from '../channels/carrier.ts';
 import type { Lane, Mark } from '../channels/commands.ts';
 import type { Homes } from '../homes/homes.ts';
+import { rootName } from '../homes/names.ts';
 import { exportBatch } from './border.ts';
 import { type FarGroup, farGroupOf, type Side } from './far-groups.ts';
 import { type Delivery, deliverRequest, type Receipt, type WireBatch } from './wire.ts';
@@ -49,7 +50,7 @@ export class LinkCarrier implements Carrier {
     const { links } = this.#parts;
     const peer = this.#groupOf(home)?.peer;
     if (peer === undefined || links.isForgotten(peer)) return undefined;
-    return { peer, isUp: links.isUp(peer), changes: this.#changes.get(peer) ?? 0 };
+    return { peer, isUp: links.isUp(peer), changes: this.#changes.get(peer) ?? 0, grant: links.grantAt(peer) };
   }
 
   onLinkChange(listener: (peer: string) => void): () => void {
@@ -68,9 +69,13 @@ export class LinkCarrier implements Carrier {
     if (links.isForgotten(group.peer)) await links.refresh({ signal });
     if (links.isForgotten(group.peer)) return undefined;
 
-    const isSure = former !== undefined && !this.#doubted.has(home);
-    const origin = isSure ? former : (await this.#ask(group, { lane: 'calls' }, signal)).origin;
-    if (origin === former) this.#doubted.delete(home);
+    if (!links.isUp(group.peer)) throw new QuorateError('NOT_DELIVERED', 'The link is down.');
+    const [known, hub = links.origin] = former?.split(' ') ?? [];
+    // The further homes of a former hub have no successors.
+    if (hub !== links.origin && group.home !== rootName) return undefined;
+    const isSure = known !== undefined && !this.#doubted.has(home);
+    const origin = isSure ? known : (await this.#ask(group, { lane: 'calls' }, signal)).origin;
+    if (origin === known) this.#doubted.delete(home);
     return origin === undefined ? undefined : this.#receiver(home, group, origin, signal);
   }
 
@@ -83,7 +88,9 @@ export class LinkCarrier implements Carrier {
       throw new QuorateError('CONFLICT', 'The receiver has been replaced. The channel turns to its successor.');
     };
     return {
-      origin,
+      // All roots have the same origin, and another hub must not get what the former one has acknowledged.
+      origin: links.site === undefined ? origin : `${origin} ${links.origin}`,
+      formerOrigin: origin,
       batchBytes,
       cursor: (lane) => exchange(lane),
       async deliver(lane, batch) {

@@ -3,9 +3,11 @@ import type { Need } from '../../base/access/access.ts';
 import { namesAgent } from '../../base/access/grant.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { LinkContext, LinkPeer, Links } from '../../base/links/links.ts';
+import type { RefusalReason } from '../../base/links/refusals.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Carrier, SendingGroup } from '../channels/carrier.ts';
 import { accepted, type Batch } from '../channels/commands.ts';
+import { unknownGraceMs } from '../gone.ts';
 import { type Home, type Homes, servedBy } from '../homes/homes.ts';
 import { rootName, zoneIn } from '../homes/names.ts';
 import { kindAbove } from '../host-rules.ts';
@@ -17,6 +19,7 @@ export interface ReceptionParts {
   readonly homes: Homes;
   readonly side: Side;
   readonly clock: Clock;
+  readonly startedAt: number;
   /** Returns the way to the groups of this mesh in the name of a far one. */
   carrierOf(from: SendingGroup): Carrier;
   /** Whether this node has seen a host of the kind, and so knows which methods that opens to clients. */
@@ -54,13 +57,15 @@ const isOfThisMesh = (homes: Homes, home: string): boolean =>
   homes.isForgotten(home) ||
   homes.all().some(({ name }) => name === home);
 
-/** A link may be up before the application hosts its kinds. Throws while the answer depends on one of those. */
-function may({ side, knowsMethods }: ReceptionParts, { grant, principal }: LinkPeer, need: Need): boolean {
+/** A link may be up before the application hosts its kinds. For a while, this throws if the answer depends on one. */
+function refusalOf(parts: ReceptionParts, { grant, principal }: LinkPeer, need: Need): RefusalReason | undefined {
+  const { side, clock, startedAt, knowsMethods } = parts;
   // Such a site offers its whole home, and has no other agents.
-  if (grant === undefined && !side.hasRoot) return true;
+  if (grant === undefined && !side.hasRoot) return undefined;
   const isGranted = principal.may(need);
   const isCertain = grant !== undefined && isGranted === principal.may({ ...need, mustBeNamed: true });
-  if (isCertain || knowsMethods(kindAbove(need.name as string))) return isGranted;
+  if (isCertain || knowsMethods(kindAbove(need.name as string))) return isGranted ? undefined : 'not-granted';
+  if (clock.now() >= startedAt + unknownGraceMs) return 'no-host';
   throw new QuorateError('NOT_FOUND', `No node hosts the kind of '${need.name}'.`, { reason: 'no-host' });
 }
 
@@ -70,7 +75,8 @@ function checked(parts: ReceptionParts, delivery: Delivery, given: WireBatch, pe
   const { name, principal, grant } = peer;
   const batch = importBatch(given, {
     peer: name,
-    principal: { limits: principal.limits, may: (need) => may(parts, peer, need) },
+    limits: principal.limits,
+    refusalOf: (need) => refusalOf(parts, peer, need),
     from: { name: farName(side, { peer: name, home: delivery.from }), origin },
     to: { name: to, origin: parts.originOf(homes.at(to)) },
     lane,

@@ -2,12 +2,20 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { clauses } from './clauses.ts';
-import { differences } from './differences.ts';
+import { clausesOf, differences } from './differences.ts';
 import { perform } from './perform.ts';
 import { placements } from './placements.ts';
 
 /** Every tier runs these. The other pairs are large. */
-const usual = ['process sleep', 'cluster blackout', 'zone sleep', 'zone crash', 'spread restart', 'hosts crash'];
+const usual = [
+  'process sleep',
+  'cluster blackout',
+  'zone sleep',
+  'zone crash',
+  'link crash',
+  'spread restart',
+  'hosts crash',
+];
 
 describe.each(Object.entries(placements))('%s', (name, placement) => {
   // A single process keeps everything in memory, so only its code can be replaced.
@@ -25,5 +33,5 @@ test('the guide shows the table of differences', () => {
   const section = guide.split('\n## ').find((text) => text.startsWith('Where an agent lives')) ?? '';
   const rows = section.split('\n').filter((line) => line.startsWith('|'));
   expect(rows.slice(2)).toEqual(differences.map(({ clause, kind, instead }) => `| ${clause} | ${kind} | ${instead} |`));
-  expect(differences.filter(({ clause }) => !(clause in clauses))).toEqual([]);
+  expect(differences.flatMap(clausesOf).filter((clause) => !(clause in clauses))).toEqual([]);
 });

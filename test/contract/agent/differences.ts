@@ -1,11 +1,14 @@
 /** Where a clause does not hold. `docs/guide/guarantees.md` shows this table, and a test holds the two equal. */
 import type { HostOptions } from '../../../src/index.ts';
+import { invitations } from './clauses/invitations.ts';
 
 export type KindOptions = Pick<HostOptions, 'home' | 'hosts'> & { readonly eager?: boolean };
 
 export interface Setting extends KindOptions {
   /** The mesh is one process, which is in every home. */
   readonly isAlone?: boolean;
+  /** `ada` and `cy` live at a linked site, and `bo` in a home of its hub. */
+  readonly isLinked?: boolean;
 }
 
 const kinds = {
@@ -14,10 +17,13 @@ const kinds = {
   "with `home: 'byKey'`, or spread in a mesh": ({ home, isAlone }) =>
     home === 'zone' || (home === 'spread' && !isAlone),
   "without `home: 'byKey'`": ({ home }) => home !== 'zone',
+  'at a linked site': ({ isLinked }) => isLinked === true,
 } satisfies Record<string, (setting: Setting) => boolean>;
 
 export interface Difference {
   readonly clause: string;
+  /** The clauses for which `clause` stands, if it sums up several. */
+  readonly covers?: readonly string[];
   readonly kind: keyof typeof kinds;
   readonly instead: string;
   /** The clause must fail with this, so a row cannot outlive its difference. */
@@ -59,7 +65,34 @@ export const differences: readonly Difference[] = [
     instead: 'The key names no home, so the call fails',
     failure: /only in the calls of a kind with home: 'byKey'/,
   },
+  {
+    clause: 'A call can use the locks, barriers, votes and auctions of the whole mesh',
+    covers: [
+      ...Object.keys(invitations),
+      'A lock stays with its call, and passes on with a higher token',
+      'A wait that times out or is cancelled takes no lock',
+      'A semaphore admits several, and a call that fails or is cancelled frees its permit',
+      'A barrier opens when all have arrived, and again for other participants',
+      'A cancelled call withdraws its arrival',
+      'A child is cancelled with its parent, which frees its lock',
+      'A child can invite the agent that waits for it',
+      'The action of an alarm can lock, start a child and hold a vote',
+      'Deleting an agent frees the locks of its call and its child, and withdraws their proposal',
+    ],
+    kind: 'at a linked site',
+    instead: "It is refused. Use `scope: 'home'` within the site, and `flow.ask` across the link",
+    failure: /failed: .*(needs the validators of the hub|votes, auctions and barriers do not cross)/,
+    patienceMs: 20_000,
+  },
+  {
+    clause: 'A subscriber gets each item once and in order, until it unsubscribes',
+    kind: 'at a linked site',
+    instead: 'A topic across the link is refused. Use `send`',
+    failure: /subscriptions do not cross/,
+  },
 ];
 
+export const clausesOf = ({ clause, covers = [clause] }: Difference): readonly string[] => covers;
+
 export const differenceOf = (clause: string, setting: Setting): Difference | undefined =>
-  differences.find((row) => row.clause === clause && kinds[row.kind](setting));
+  differences.find((row) => clausesOf(row).includes(clause) && kinds[row.kind](setting));

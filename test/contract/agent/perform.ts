@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { clauses } from './clauses.ts';
 import { type Difference, differenceOf } from './differences.ts';
 import type { Placement, Venue } from './placements.ts';
-import { eventually, Scene, type Stage } from './scene.ts';
+import { type Clause, eventually, Scene, type Stage } from './scene.ts';
 
 export interface Performance {
   readonly placement: Placement;
@@ -49,7 +49,7 @@ export async function perform({
         if (fault !== undefined) await over;
       },
     };
-    const breach = await breachOf(clause(new Scene(stage, `scene-${index}`)), difference);
+    const breach = await breachOf(clause, new Scene(stage, `scene-${index}`), difference);
     if (breach !== undefined) breaches[title] = breach;
     ready.resolve();
   });
@@ -63,13 +63,15 @@ async function awakeAmong(venue: Venue, ids: readonly string[]): Promise<string[
   return ids.filter((_, index) => agents[index]?.node !== undefined);
 }
 
-async function breachOf(running: Promise<void>, difference: Difference | undefined): Promise<string | undefined> {
+async function breachOf(clause: Clause, scene: Scene, difference: Difference | undefined): Promise<string | undefined> {
   try {
-    await running;
+    await clause(scene);
     return difference && 'It holds, although the table of differences says that it does not.';
   } catch (error) {
     const { message, stack = '' } = error as Error;
     const line = /clauses\/\w+\.ts:\d+/.exec(stack)?.[0];
-    return difference?.failure.test(message) ? undefined : `${message} ${line ?? ''}`;
+    // A clause that waits for what a call was to cause does not see that call's error.
+    const text = [message, ...(await scene.ada.errors())].join('\n');
+    return difference?.failure.test(text) ? undefined : `${text} ${line ?? ''}`;
   }
 }

@@ -1,6 +1,6 @@
 /** The meshes on which the contract runs. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { createMesh, type Logger, type Mesh } from '../../../src/index.ts';
+import { createMesh, isQuorateError, type Logger, type Mesh } from '../../../src/index.ts';
 import { type SimulatedNodeOptions, simulateMesh } from '../../../src/testing.ts';
 import type { KindOptions, Setting } from './differences.ts';
 import { defineVariable, defineWorkflow, type Member, member } from './member.ts';
@@ -73,14 +73,27 @@ const simulated =
     const waiting = { pause: (ms: number) => sim.advance(ms), patienceMs: 60_000 };
     const absentHomes = async (): Promise<string[]> =>
       sim.nodes.flatMap(({ homes }) => homes.list().flatMap(({ name, state }) => (state === 'up' ? [] : [name])));
+    const site = nodes.findIndex(({ link }) => link !== undefined);
+    /** The operator of a site does what its hub cannot. */
+    const askAt =
+      (index: number): Stage['ask'] =>
+      async (operation) => {
+        try {
+          return await operation(sim.nodes[index] as Mesh);
+        } catch (error) {
+          if (!isQuorateError(error) || error.data['reason'] !== 'across-link') throw error;
+          return operation(sim.nodes[site] as Mesh);
+        }
+      };
     sim.nodes.forEach(deploy);
     await sim.advance(8_000);
     return {
       kind,
-      setting: options,
+      setting: { ...options, isLinked: site >= 0 },
       keyOf: keysOf(options),
-      ask: (operation) => operation(sim.nodes[0] as Mesh),
-      askStranger: (operation) => operation(sim.nodes[1] as Mesh),
+      ask: askAt(0),
+      askStranger: askAt(1),
+      askKeeper: (id, operation) => askAt(site >= 0 && id.startsWith('member/east/') ? site : 0)(operation),
       ...waiting,
       recovered: () => eventually(waiting, absentHomes, []),
       faults: {
@@ -109,12 +122,18 @@ const simulated =
     };
   };
 
+const grant = {
+  agents: [{ prefix: 'member/', methods: ['act', 'read', 'answers.play'] }],
+  variables: ['model'],
+};
+
 export const placements = {
   process: oneProcess({}),
   'process-zone': oneProcess({ home: 'zone' }),
   'process-spread': oneProcess({ home: 'spread', eager: true }),
   cluster: simulated([{}, {}], () => ({})),
   zone: simulated([{ mode: 'hybrid', zone: 'east' }, { home: 'west' }], () => ({ home: 'zone' })),
+  link: simulated([{ zone: 'east', link: { grant } }, { home: 'west' }], () => ({ home: 'zone' })),
   spread: simulated([{ home: 'east' }, { home: 'west' }], () => ({ home: 'spread', eager: true })),
   'shard-of-three': simulated([{ home: 'east' }, { home: 'east' }, { home: 'east' }], () => ({ home: 'spread' })),
   hosts: simulated([{}, {}], (hosts) => ({ hosts })),

@@ -12,6 +12,8 @@ export interface Stage {
   ask<T>(operation: (mesh: Mesh) => Promise<T>): Promise<T>;
   /** Like `ask`, on a member that the kind's `hosts` do not name. Default: `ask`. */
   askStranger?<T>(operation: (mesh: Mesh) => Promise<T>): Promise<T>;
+  /** Like `ask`, in the mesh that keeps an agent or a run. A link shows only a part of a run. Default: `ask`. */
+  askKeeper?<T>(id: string, operation: (mesh: Mesh) => Promise<T>): Promise<T>;
   pause(ms: number): Promise<void>;
   /** The pauses of one wait add up to this many milliseconds before its clause fails. */
   readonly patienceMs: number;
@@ -95,6 +97,12 @@ class Agent {
     await this.#stage.ask((mesh) => mesh.agents.delete(this.id));
   }
 
+  /** Resolves with the errors of the agent's failed runs. */
+  async errors(): Promise<string[]> {
+    const runs = await this.#stage.ask((mesh) => mesh.workflows.list({ agent: this.id, state: 'failed' }));
+    return Promise.all(runs.map(({ id }) => new Run(this.#stage, id).ask((run) => run.result().then(String, String))));
+  }
+
   /** Resolves with the run of the agent's only vote or bid, once that has begun. */
   invitation(): Promise<Run> {
     return this.#onlyRun('.$');
@@ -132,7 +140,8 @@ export class Run {
   }
 
   ask<T>(operation: (run: WorkflowRun<unknown[]>) => Promise<T>): Promise<T> {
-    return this.#stage.ask((mesh) => operation(mesh.workflows.get(this.id)));
+    const onRun = (mesh: Mesh): Promise<T> => operation(mesh.workflows.get(this.id));
+    return this.#stage.askKeeper?.(this.id, onRun) ?? this.#stage.ask(onRun);
   }
 
   waitsFor(kind: RunDelay['kind']): Promise<void> {

@@ -1,6 +1,6 @@
 /** Messages across a link: what arrives, what is refused, and what becomes of them when a side is lost. */
 import { describe, expect, it, vi } from 'vitest';
-import type { Mesh } from '../../../src/index.ts';
+import { defineAgent, type Mesh } from '../../../src/index.ts';
 import { CommandClient } from '../../../src/protocols/store/client/client.ts';
 import { agent, diary, fleet, grant, ledger, noise, shopNamed, upTo } from './mail.ts';
 
@@ -96,6 +96,48 @@ describe('a message that may not cross', () => {
     expect(await sender.ask({ to: all, input: noise(49_000) })).toBe(1);
   });
 
+  it('is refused at once if it would invite to a vote, an auction or a barrier', async () => {
+    await using world = await fleet();
+    const { coordination, workflows } = world.office;
+    const participants = [till, all];
+    const meeting = workflows.define('meet', (flow) => flow.arrive('gate', { participants: [till, 'me'], as: 'me' }));
+    for (const attempt of [
+      () => coordination.propose({ participants, proposal: 1 }),
+      () =>
+        coordination.auction({ bidders: participants, resource: 1, mechanism: 'sealedBidFirstPrice', bidMs: 1_000 }),
+      async () => coordination.barrier({ id: 'gate', participants }),
+      async () => (await meeting.start(undefined)).result(),
+    ])
+      await expect(attempt()).rejects.toThrow(/Ask it in a round/);
+  });
+
+  it('waits for a restarted hub to host its kind, whose definition does not open it to clients', async () => {
+    await using world = await fleet([shopNamed('shop', { agents: [{ prefix: 'ledger/' }] })]);
+    const { sim, office, shop, deploy } = world;
+    const restarted = await sim.restart(office);
+    const call = await agent(shop, till).ask.start({ to: all, method: 'secret', input: 1 });
+    await sim.advance(40_000);
+    expect(shop.health().channels).toMatchObject([{ backlog: 1, why: expect.stringContaining('no host') }]);
+    deploy(restarted);
+    expect(await call.result()).toBe('NOT_PERMITTED');
+  });
+
+  it('holds up no other if its kind gets no host, and arrives after a deploy', async () => {
+    await using world = await fleet([
+      shopNamed('shop', { agents: [{ prefix: 'late/' }, { name: all, methods: ['note'] }] }),
+    ]);
+    const { sim, office, shop } = world;
+    await agent(shop, till).tell({ to: 'late/1', items: [1, 2] });
+    expect(await (await agent(shop, till).ask.start({ to: all, input: 1 })).result()).toBe(1);
+    await sim.advance(5_000);
+    const notes: number[] = [];
+    const actions = { note: (_: unknown, item: number) => notes.push(item) };
+    office.agents.host(defineAgent({ name: 'late', state: {}, actions, clients: ['note'] }));
+    await agent(shop, till).tell({ to: 'late/1', items: [3] });
+    await sim.advance(70_000);
+    expect(notes).toEqual([1, 2, 3]);
+  });
+
   it('is set aside, shows in health, and arrives once the grant is corrected', async () => {
     await using world = await fleet();
     const { sim, office, shop } = world;
@@ -105,9 +147,12 @@ describe('a message that may not cross', () => {
     await sim.advance(5_000);
     expect(findingsOf(shop)).toEqual([expect.stringContaining('the hub has refused 122 messages')]);
     expect(await shop.homes.at('shop').channels.discard('ledger/wrong')).toBe(2);
+    sim.partition([shop]);
+    await agent(shop, till).tell({ to: all, method: 'secret', items: [120] });
     await office.links.setGrant('shop', { agents: [{ prefix: 'ledger/', methods: ['secret'] }] });
-    await sim.advance(10_000);
-    expect(await agent(office, all).notes()).toEqual(['passes', ...upTo(120)]);
+    sim.heal();
+    await sim.advance(30_000);
+    expect(await agent(office, all).notes()).toEqual(['passes', ...upTo(121)]);
     expect(await agent(office, 'ledger/wrong').notes()).toEqual([]);
     expect(findingsOf(shop)).toEqual([]);
   });
@@ -184,6 +229,19 @@ describe('when a side is lost', () => {
     await sim.advance(90_000);
     expect(await agent(restored, all).notes()).toEqual([1, 2]);
     expect(await agent(shop, till).notes()).toEqual(['confirmed']);
+  });
+
+  it('another hub gets what has waited, and nothing that the former one has taken', async () => {
+    await using world = await fleet();
+    const { sim, office, shop, deploy } = world;
+    await agent(shop, till).ask({ to: all, input: 'taken' });
+    await sim.advance(1_000);
+    sim.crash(office);
+    await agent(shop, till).tell({ to: all, items: ['waited'] });
+    const other = deploy(await sim.replace(office));
+    deploy(await sim.restart(shop, { link: await other.links.invite('shop', { grant }) }));
+    await sim.advance(60_000);
+    expect(await agent(other, all).notes()).toEqual(['waited']);
   });
 
   it('a restored site gets its messages again, and none of its new ones is skipped', async () => {

@@ -49,7 +49,7 @@ it('delivers each refused message once in the end, whatever is lost or repeated 
       const { yes = [], no } = Object.groupBy(batch.envelopes, (one) =>
         Number(one.message) % 2 === refusedRest ? 'no' : 'yes',
       );
-      const refused = no?.map(({ number = 0 }): [number, 'not-granted'] => [number, 'not-granted']);
+      const refused = no?.map(({ number = 0 }): [number, 'too-large'] => [number, 'too-large']);
       return receiver.deliver({ ...batch, envelopes: yes, end: { ...batch.end, refused } });
     };
     const send = (state: ChannelState, size: number): void => {
@@ -79,4 +79,22 @@ it('delivers each refused message once in the end, whatever is lost or repeated 
     expect(sender.losses).toEqual([]);
   });
   fc.assert(property, { numRuns: runs(60) });
+});
+
+it('withholds the messages for a closed action that were already in the channel, and sets later ones aside', () => {
+  const sender = new Group();
+  const sale = (item: number) => ({ method: 'count', item });
+  for (const message of [sale(1), sale(2), { method: 'other' }]) sender.post(message);
+  const refuseFirst = (): void => {
+    const state = sender.state as ChannelState;
+    const [{ end }] = sender.batches(state, 1) as [Batch];
+    sender.acknowledge(state.version, { ...end, refused: [[end.number, 'not-granted']] });
+  };
+  refuseFirst();
+  sender.post(sale(3));
+  const waiting = () => sender.batches(sender.state as ChannelState).flatMap(({ envelopes }) => envelopes);
+  expect(waiting().map(({ withheld }) => withheld)).toEqual(['not-granted', undefined]);
+  refuseFirst();
+  sender.send({ kind: 'channels.retry', channel });
+  expect(waiting().map(({ message }) => message)).toEqual([{ method: 'other' }, ...[1, 2, 3].map(sale)]);
 });

@@ -5,12 +5,15 @@ import { expect, it } from 'vitest';
 import { allows, defaultLimits, namesAgent } from '../../../src/base/access/grant.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { encodeReference, storedApart } from '../../../src/base/encoding/value-reference.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
 import { peerIn } from '../../../src/base/links/users.ts';
+import { isNonRetryable, NonRetryableError, reviveThrown } from '../../../src/base/thrown.ts';
 import { referencesIn } from '../../../src/protocols/store/declare.ts';
 import type { Batch } from '../../../src/work/channels/commands.ts';
 import { beginning } from '../../../src/work/channels/history.ts';
 import { type Arrival, exportBatch, importBatch } from '../../../src/work/link-mail/border.ts';
 import { farGroupOf, farName } from '../../../src/work/link-mail/far-groups.ts';
+import { encodeFailure, failureIn } from '../../../src/work/workflows/failures.ts';
 import { type Message, type MessageOf, message } from '../../../src/work/workflows/journal/rows/message.ts';
 import { runs } from '../../simulation/seeds.ts';
 
@@ -18,7 +21,8 @@ const grant = { subject: 'link:shop', agents: ['ledger/', 'till/'].map((prefix) 
 const limits = { ...defaultLimits, maxBytes: 1_024 };
 const arrival = (more: Partial<Arrival> = {}): Arrival => ({
   peer: 'shop',
-  principal: { may: (need) => allows(grant, need), limits },
+  limits,
+  refusalOf: (need) => (allows(grant, need) ? undefined : 'not-granted'),
   from: { name: 'shop', origin: 'device' },
   to: { name: '', origin: 'office' },
   lane: 'calls',
@@ -123,6 +127,19 @@ it('gives each sender ids of its own, and returns a result only to the device th
     expect(exported([call], '').rows).toEqual([[0, { kind: 'withheld', reason: 'other-link' }]]);
   });
   fc.assert(property, { numRuns: runs(50) });
+});
+
+it("shows a peer the application's error, and nothing that the mesh has said about others", () => {
+  const shown = (error: Error) => {
+    const result = { kind: 'result', id: 'a', caller: 'x', call: [1, 0], state: 'failed' } as const;
+    const batch = importBatch(exported([{ ...result, value: encodeFailure(error) }]), arrival({ lane: 'results' }));
+    return failureIn((messagesOf(batch)[0] as MessageOf<'result'>).value);
+  };
+  const cause = new QuorateError('CONFLICT', 'The rival holds it.', { holder: 'rival' });
+  const own = shown(Object.assign(new NonRetryableError('Sold out', { cause }), { code: 'EMPTY', buyer: 'rival' }));
+  expect(own).toMatchObject({ message: 'Sold out', code: 'EMPTY' });
+  expect(isNonRetryable(reviveThrown(own))).toBe(true);
+  expect(JSON.stringify([own, shown(cause)])).not.toContain('rival');
 });
 
 it('sends a value that several messages share once', () => {

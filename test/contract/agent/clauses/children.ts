@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Clauses, eventually } from '../scene.ts';
+import { type Clauses, eventually, Run } from '../scene.ts';
 
 export const children: Clauses = {
   async 'A child returns its result to its parent, whose steps list it'({ stage, ada, interlude }) {
@@ -26,7 +26,7 @@ export const children: Clauses = {
     const id = `${ada.id}/report`;
     await ada.act(['child', 'chore', [['say', 7]], { id }]);
     await interlude(ada);
-    assert.deepEqual(await stage.ask((mesh) => mesh.workflows.get(id).result()), [7]);
+    assert.deepEqual(await new Run(stage, id).ask((run) => run.result()), [7]);
   },
 
   async 'A child can have any id'({ stage, name, ada, interlude }) {
