@@ -20,7 +20,7 @@ const slowestBytesPerMs = 8;
 
 export interface LinkCarrierParts {
   readonly links: Links;
-  readonly homes: Pick<Homes, 'at'>;
+  readonly homes: Pick<Homes, 'isLinked'>;
   readonly side: Side;
   readonly clock: Clock;
   readonly inner: Carrier;
@@ -62,7 +62,6 @@ export class LinkCarrier implements Carrier {
 
   async reach(home: string, former: string | undefined, signal: AbortSignal): Promise<Receiver | undefined> {
     const { links, inner } = this.#parts;
-    await links.ready({ signal });
     const group = this.#groupOf(home);
     if (group === undefined) return inner.reach(home, former, signal);
     // The name may have been invited again since this node has read the links.
@@ -119,7 +118,6 @@ export class LinkCarrier implements Carrier {
 
   #groupOf(home: string): FarGroup | undefined {
     const { links, homes, side } = this.#parts;
-    // A member that was invited stays a member until it redeems the invitation.
-    return farGroupOf(side, home, (name) => homes.at(name).link !== undefined || links.isForgotten(name));
+    return farGroupOf(side, home, (name) => homes.isLinked(name) || links.isForgotten(name));
   }
 }

@@ -232,13 +232,16 @@ describe('when a side is lost', () => {
   });
 
   it('another hub gets what has waited, and nothing that the former one has taken', async () => {
-    await using world = await fleet();
-    const { sim, office, shop, deploy } = world;
+    await using world = await fleet([]);
+    const { sim, office, deploy } = world;
+    // A hub gets its identity with its first invitation.
+    const blank = sim.backUp(office);
+    const shop = deploy(await sim.add(shopNamed('shop')));
     await agent(shop, till).ask({ to: all, input: 'taken' });
     await sim.advance(1_000);
     sim.crash(office);
     await agent(shop, till).tell({ to: all, items: ['waited'] });
-    const other = deploy(await sim.replace(office));
+    const other = deploy((await sim.restore(blank))[0]);
     deploy(await sim.restart(shop, { link: await other.links.invite('shop', { grant }) }));
     await sim.advance(60_000);
     expect(await agent(other, all).notes()).toEqual(['waited']);

@@ -52,6 +52,8 @@ export class MeshCarrier implements Carrier {
     const homes = this.#homes;
     const obstacle = this.#from.name === homes.own?.name ? homes.enrolment?.obstacle : undefined;
     if (obstacle !== undefined) throw new QuorateError('NO_VALIDATORS', `This home sends nothing: ${obstacle}.`);
+    // A hub that has not read its links yet would follow a group for each of its sites.
+    if (name !== rootName && !homes.policies.facts.of('home').has(name)) await homes.whenRouted({ signal });
     // A new group may have taken the name since this node read the list.
     if (homes.isForgotten(name)) await homes.directory.loadHomes({ signal });
     if (homes.isForgotten(name)) return undefined;
