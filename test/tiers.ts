@@ -37,7 +37,7 @@ export const pinned = {
   ],
   slow: [
     'test/**/stored-{log,rows,files,releases.slow}.test.ts',
-    'test/releases/{rolling-upgrade,rolling-homes,calls}.test.ts',
+    'test/releases/{rolling-upgrade,rolling-homes,calls,member-to-site}.test.ts',
     'test/{react/hooks,storage/objects/s3-store}.slow.test.ts',
     'test/releases/{conformance,guides,templates}.test.ts',
     'test/mesh/restore-archive.test.ts',
@@ -53,6 +53,7 @@ export const pinned = {
     'test/simulation/{agents/{brief,first}-calls,round-trips/actions}.test.ts',
     'test/simulation/{messages/*,round-trips/messages,operations/payments}.test.ts',
     'test/simulation/{rounds/*,round-trips/rounds,operations/allocations,agents/{allocation,gone}}.test.ts',
+    'test/{access/links,simulation/links/{exactly-once,messages,mirrored-maps},simulation/hybrid/idle}.test.ts',
     'test/simulation/{seats,operations/year,agents/hand-over}.test.ts',
   ],
 };

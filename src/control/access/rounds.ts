@@ -1,6 +1,5 @@
 /** The rules for rounds. A client answers as its subject, and sees only the rounds that ask it or that it manages. */
 import type { Need, Principal } from '../../base/access/access.ts';
-import { peerIn } from '../../base/links/users.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { allNames, needs } from '../operation.ts';
 import type { RoundStatus } from '../overview/rounds.ts';
@@ -25,7 +24,7 @@ export const listingRounds = {
 /** A linked site takes part through its agents. */
 export async function maySee(client: Principal, { id, participants }: RoundStatus, { homes }: Mesh): Promise<boolean> {
   if (manages(client, id)) return true;
-  const site = peerIn(client.subject);
+  const site = client.peer;
   if (site === undefined) return participants.some(({ subject }) => subject === client.subject);
   for (const { agent = '' } of participants) {
     // An agent of the hub may have a site's name as its key.
