@@ -3,7 +3,6 @@ import { hubName, subjectOfLink } from '../../base/links/links.ts';
 import { fieldOf } from '../../base/thrown-fields.ts';
 import { type Answer, type RowCommandContext, type RowReader, refused } from '../../protocols/store/declare.ts';
 import { bans } from '../ended-work.ts';
-import type { Message } from '../workflows/journal/rows/message.ts';
 import { accepted, type CommandOf, type Envelope, type FromLink, tooMany } from './commands.ts';
 import { awaited, cursorCounts, cursors, ofGroup, parcels } from './rows.ts';
 
@@ -39,6 +38,11 @@ export function admit(context: RowCommandContext, command: CommandOf<'deliver'>,
   }
   return undefined;
 }
+
+/** What pairs a result with its call. Channels know nothing else of the journal's messages. */
+type Message =
+  | { readonly kind: 'result'; readonly id: string }
+  | { readonly kind: 'call'; readonly sender: { readonly run: string; readonly call?: number } };
 
 /** Drops each result whose call is not awaited from one of these homes, and gives the others their caller. */
 export function withCallers(rows: RowReader, envelopes: readonly Envelope[], homes: readonly string[]): Envelope[] {
