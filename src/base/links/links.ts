@@ -5,8 +5,7 @@
 import type { GenericSchema } from 'valibot';
 import type { AccessGrant, Principal } from '../access/access.ts';
 
-/** The peer of a site. No link can have this name. */
-export const hubName = 'hub';
+export { hubName } from '../identity/hub-name.ts';
 
 /** Returns the subject of all that a peer causes. No token may state it. */
 export const subjectOfLink = (peer: string): string => `link:${peer}`;

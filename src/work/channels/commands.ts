@@ -1,6 +1,6 @@
 /** The commands, queries and answers of channels. docs/protocol/channels.md describes them. */
 import * as v from 'valibot';
-import { refusalReasons } from '../../base/links/refusals.ts';
+import { refusalReasons } from '../../base/reporting/link-refusals.ts';
 import type { Value } from '../../base/value.ts';
 import { name, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';

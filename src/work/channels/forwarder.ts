@@ -11,7 +11,7 @@ import { isOneOf } from '../../base/catching.ts';
 import { getOrInsert } from '../../base/collections/maps.ts';
 import { storedApart } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
-import { refusals } from '../../base/links/refusals.ts';
+import { refusals } from '../../base/reporting/link-refusals.ts';
 import { Backoff, backoffDelay } from '../../base/runtime/backoff.ts';
 import type { Semaphore } from '../../base/runtime/semaphore.ts';
 import { referencesIn } from '../../protocols/store/declare.ts';

@@ -6,7 +6,7 @@
  * order whenever the grant is corrected, and cost no traffic until then.
  */
 import { hash } from 'node:crypto';
-import type { RefusalReason } from '../../base/links/refusals.ts';
+import type { RefusalReason } from '../../base/reporting/link-refusals.ts';
 import { fieldOf } from '../../base/thrown-fields.ts';
 import type { RowContext, RowReader, Rows } from '../../protocols/store/declare.ts';
 import { batchSize, type ChannelState, type CommandOf } from './commands.ts';

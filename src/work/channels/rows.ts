@@ -1,6 +1,6 @@
 /** The tables of channels, and what other reducers may do with them. */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { RefusalReason } from '../../base/links/refusals.ts';
+import type { RefusalReason } from '../../base/reporting/link-refusals.ts';
 import {
   type Payer,
   type RowContext,

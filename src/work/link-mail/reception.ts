@@ -3,7 +3,7 @@ import type { Need } from '../../base/access/access.ts';
 import { namesAgent } from '../../base/access/grant.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { LinkContext, LinkPeer, Links } from '../../base/links/links.ts';
-import type { RefusalReason } from '../../base/links/refusals.ts';
+import type { RefusalReason } from '../../base/reporting/link-refusals.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Carrier, SendingGroup } from '../channels/carrier.ts';
 import { accepted, type Batch } from '../channels/commands.ts';

@@ -1,7 +1,7 @@
 /** Messages as they cross a link. docs/protocol/link-messages.md describes them. */
 import * as v from 'valibot';
 import type { LinkRequest } from '../../base/links/links.ts';
-import { refusalReasons } from '../../base/links/refusals.ts';
+import { refusalReasons } from '../../base/reporting/link-refusals.ts';
 import { maxNameLength, trace, whole } from '../../protocols/store/declare.ts';
 import { batchSize, bounceReasons } from '../channels/commands.ts';
 import { askingRound, attestation } from '../workflows/journal/rows/attestation.ts';

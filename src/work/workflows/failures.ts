@@ -4,8 +4,8 @@ import * as v from 'valibot';
 import { isMessageId } from '../../base/access/owned-ids.ts';
 import { decodeLarge, encodePayload } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
-import { isRefusalReason, refusals } from '../../base/links/refusals.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { isRefusalReason, refusals } from '../../base/reporting/link-refusals.ts';
 import { nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import {
   describeThrown,

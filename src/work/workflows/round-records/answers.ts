@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { ignorePromise, isThenable } from '../../../base/catching.ts';
 import { custom, invalid } from '../../../base/checks/arguments.ts';
 import { decodeLarge } from '../../../base/encoding/codec.ts';
-import { isRefusalReason, refusals } from '../../../base/links/refusals.ts';
+import { isRefusalReason, refusals } from '../../../base/reporting/link-refusals.ts';
 import { bytes } from '../../../protocols/store/declare.ts';
 import { parseReply } from '../../../protocols/store/store.ts';
 import { decoded, failureOf } from '../failures.ts';

@@ -1,6 +1,6 @@
 /** Takes back a message that the channels have given up, so that nobody waits for it in vain. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import { isRefusalReason } from '../../../../base/links/refusals.ts';
+import { isRefusalReason } from '../../../../base/reporting/link-refusals.ts';
 import type { Bounce } from '../../../channels/commands.ts';
 import type { Change } from '../rows/change.ts';
 import type { Message, MessageOf } from '../rows/message.ts';
