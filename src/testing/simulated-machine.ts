@@ -2,6 +2,7 @@
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import { type Clock, pause } from '../base/runtime/clock.ts';
 import type { Mesh } from '../node/mesh.ts';
+import type { LinkTransport } from '../p2p/link/transport.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
 import type { SimulatedWorld } from '../p2p/simulated/world.ts';
 import type { ResolvedNode } from './options.ts';
@@ -26,6 +27,7 @@ export class SimulatedMachine {
   clockAheadMs = 0;
   /** The network and the mesh of the latest start. */
   network: SimulatedNetwork | undefined;
+  linkTransport: LinkTransport | undefined;
   mesh: Mesh | undefined;
   readonly #world: SimulatedWorld;
 
@@ -69,6 +71,8 @@ export class SimulatedMachine {
     this.disks = copyOf(this.disks);
     for (const peer of network.peers()) network.hangUp(peer);
     void network.stop();
+    // A site that dialled again would make its own successor look like an old disk image.
+    void this.linkTransport?.stop();
     void this.mesh?.stop();
   }
 }

@@ -515,6 +515,7 @@ class Simulation implements SimulatedMesh {
       operations: async (node) => operationsOf(node),
       assemble: async (assembly) => {
         const linkTransport = new SimulatedLinkTransport(this.#world, network);
+        machine.linkTransport = linkTransport;
         const parts = await assemble(
           { ...assembly, linkTransport },
           new ClusterPlatform(assembly, { ...host, ...this.#extend?.(host) }),
