@@ -46,8 +46,8 @@ const kindOf = (name: string, options: { readonly home?: 'byKey' } = {}) =>
   });
 
 export const ledger = kindOf('ledger');
-export const till = kindOf('till', { home: 'byKey' });
-export const vault = kindOf('vault', { home: 'byKey' });
+const till = kindOf('till', { home: 'byKey' });
+const vault = kindOf('vault', { home: 'byKey' });
 export const diary = kindOf('diary');
 
 const kinds = { ledger, till, vault, diary };
