@@ -49,6 +49,7 @@ export const pinned = {
     'test/simulation/{agents/{bans,retention,rollbacks},clocks/recovery,homes/forgotten,operations/restores}.test.ts',
     'test/integrations/ai-sdk/sub-agent.test.ts',
     'test/storage/ownership.test.ts',
+    'test/node/links/{handshake,releases}.test.ts',
     'test/contract/agent/contract.test.ts',
     'test/simulation/{agents/{brief,first}-calls,round-trips/actions}.test.ts',
     'test/simulation/{messages/*,round-trips/messages,operations/payments}.test.ts',
