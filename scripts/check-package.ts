@@ -221,7 +221,7 @@ step('every entry point can be imported and required', () => {
 function runReadme(home: string): void {
   const [, program = ''] = /```js agent\.mjs\n(.*?)```/s.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
   writeFileSync(join(home, 'agent.mjs'), program);
-  for (const steps of ['planning tides\nwriting on tides for writer/ada, who pays 60\n', ''])
+  for (const steps of ['planning tides\nwriting on tides\n', ''])
     expectOutput(`${steps}accepted\n`, ['agent.mjs'], home);
 }
 step('the program of README.md runs in that application', () => runReadme(folder));

@@ -84,9 +84,7 @@ function machine() {
 describe.each(['bun', 'deno'] as const)('%s', (runtime) => {
   it("runs the README's program in one process", async () => {
     expect(programs['local.mjs']).toContain('createMesh()');
-    expect(await machine()(runtime, 'local.mjs').ended).toBe(
-      'planning tides\nwriting on tides for writer/ada, who pays 60\naccepted\n',
-    );
+    expect(await machine()(runtime, 'local.mjs').ended).toBe('planning tides\nwriting on tides\naccepted\n');
   });
 
   it('runs two nodes at once, and Node.js goes on with what they stored', async () => {
