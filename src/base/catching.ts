@@ -21,8 +21,12 @@ export function codeOf(error: unknown): string | undefined {
   return typeof code === 'string' ? code : undefined;
 }
 
-/** Reports whether the operating system refused a call on a file, a socket or a process, for whatever reason. */
-export const isSystemError = (error: unknown): boolean => error instanceof Error && 'syscall' in error;
+/**
+ * Reports whether the operating system refused a call on a file, a socket or a process, for whatever reason.
+ * `instanceof` would fail in Jest, where the errors of Node.js come from another realm.
+ */
+export const isSystemError = (error: unknown): boolean =>
+  typeof error === 'object' && error !== null && 'syscall' in error;
 
 /** Reports whether the error is one of those expected. */
 export function isOneOf(error: unknown, ...expected: readonly Expected[]): boolean {

@@ -6,7 +6,7 @@
  * - The files (`format-1/files.ts`), which are converted at the first start.
  * - The agreed state and its rules (`format-1/machine.ts`), which all validators convert at one place in the log.
  */
-import { open, readdir } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   type CoordinationMachine,
@@ -14,6 +14,7 @@ import {
   type Reducers,
   RulesNotLoadedError,
 } from '../protocols/store/machine/machine.ts';
+import { openFile } from '../storage/file-system.ts';
 import { ifThere, unusable } from '../storage/whole-file.ts';
 import type { MachineParts } from './format-1/machine.ts';
 import { UpgradingMachine } from './machine.ts';
@@ -37,7 +38,7 @@ export async function migrateFiles(dataDir: string, mesh?: string): Promise<void
 }
 
 async function isVersion1(log: string): Promise<boolean> {
-  await using file = await ifThere(open(log, 'r'));
+  await using file = await ifThere(openFile(log, 'r'));
   const start = await file?.read(Buffer.alloc(20), 0, 20, 0);
   return start?.buffer.readUInt32LE(16) === 1;
 }

@@ -3,7 +3,7 @@
  * writer. The application drops SQLite's locks if it reads the files (POSIX), so a `Snapshot` does not rely on them.
  */
 import { type BigIntStats, statSync } from 'node:fs';
-import { open, rm, stat, writeFile } from 'node:fs/promises';
+import { rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { attempt } from '../base/catching.ts';
 import { sqliteResultOf, sqliteResults } from '../base/runtimes.ts';
@@ -12,6 +12,7 @@ import { explain, placeOf, Reader, Snapshot } from './chunk-reader.ts';
 import type { ChunkStore, ChunkView } from './chunk-store.ts';
 import { ChunkWriter } from './chunk-writer.ts';
 import type { Cipher } from './encryption/cipher.ts';
+import { openFile } from './file-system.ts';
 import { makeDirectory } from './log-files.ts';
 import { type Fence, fenceOf, isAt } from './ownership.ts';
 import { sqlite } from './sqlite.ts';
@@ -170,7 +171,7 @@ export async function createChunkFile(path: string): Promise<void> {
 
 /** Returns the file's size. */
 async function sync(file: string): Promise<number> {
-  const handle = await open(file, 'r+');
+  const handle = await openFile(file, 'r+');
   try {
     await handle.sync();
     return (await handle.stat()).size;

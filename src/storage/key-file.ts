@@ -6,7 +6,7 @@
  * clock time in milliseconds, so it still increases if a node loses the epoch file but keeps its key.
  */
 import { createHash, createPrivateKey } from 'node:crypto';
-import { open, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { decodeText } from '../base/encoding/text.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -15,6 +15,7 @@ import type { NodeId } from '../base/identity/node-id.ts';
 import { type Clock, realClock } from '../base/runtime/clock.ts';
 import { isKeyExposed } from '../base/system.ts';
 import type { Cipher } from './encryption/cipher.ts';
+import { openFile } from './file-system.ts';
 import { createWhole, ifThere, overwrite, replaceWhole, unusable, whyOfDisk } from './whole-file.ts';
 
 export const keyName = 'node.key';
@@ -71,7 +72,7 @@ const sealedKey = /^encrypted key of node (\w+)\n(\S+)\n$/;
 export const sealedIdIn = (text = ''): NodeId | undefined => sealedKey.exec(text)?.[1] as NodeId | undefined;
 
 async function readKey(file: string): Promise<Buffer | undefined> {
-  const handle = await ifThere(open(file, 'r'));
+  const handle = await ifThere(openFile(file, 'r'));
   if (handle === undefined) return undefined;
   try {
     const { mode, uid, size } = await handle.stat();

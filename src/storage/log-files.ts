@@ -9,11 +9,12 @@ import {
   readSync,
   writeSync,
 } from 'node:fs';
-import { mkdir, open, rm } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { Sealing } from '../base/encoding/sealing.ts';
 import { systemOf } from '../base/system.ts';
+import { openFile } from './file-system.ts';
 import { type Fence, fenceOf, isAt } from './ownership.ts';
 import { ifThere, renameOver, replacedFile, syncDirectory } from './whole-file.ts';
 
@@ -97,7 +98,7 @@ export async function makeDirectory(path: string): Promise<void> {
 
 /** Reads a whole file. `readFile` is not used because it rejects files of 2 GiB or more. */
 async function readWhole(file: string): Promise<Uint8Array | undefined> {
-  const handle = await ifThere(open(file, 'r'));
+  const handle = await ifThere(openFile(file, 'r'));
   if (handle === undefined) return undefined;
   try {
     const { size } = await handle.stat();

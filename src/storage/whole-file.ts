@@ -1,11 +1,12 @@
 /** Writes files atomically, even across a crash, and explains file system errors. */
 import { randomBytes } from 'node:crypto';
-import { link, open, rename, rm } from 'node:fs/promises';
+import { link, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { codeOf, ignoring } from '../base/catching.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { type System, systemOf } from '../base/system.ts';
+import { openFile } from './file-system.ts';
 import { fenceOf } from './ownership.ts';
 
 type Content = string | Uint8Array | AsyncIterable<Uint8Array>;
@@ -58,7 +59,7 @@ export async function renameOver(from: string, to: string, system: System = syst
 
 /** Overwrites the start of a file, which needs no free space. A write of less than one disk sector is atomic. */
 export async function overwrite(file: string, content: string): Promise<void> {
-  const handle = await open(file, 'r+');
+  const handle = await openFile(file, 'r+');
   try {
     await handle.write(content, 0);
     await handle.sync();
@@ -76,7 +77,7 @@ export const isTemporary = (name: string): boolean => /\.\d+\.[0-9a-f]{8}\.tmp$/
 async function writeTemporary(file: string, content: Content): Promise<string> {
   fenceOf(file)();
   const temporary = `${file}.${process.pid}.${randomBytes(4).toString('hex')}.tmp`;
-  const handle = await open(temporary, 'wx', 0o600);
+  const handle = await openFile(temporary, 'wx', 0o600);
   try {
     const pieces = typeof content === 'string' || content instanceof Uint8Array ? [content] : content;
     // Each call continues where the last one ended.
@@ -93,7 +94,7 @@ async function writeTemporary(file: string, content: Content): Promise<string> {
 
 export async function syncDirectory(path: string): Promise<void> {
   if (!systemOf().syncsDirectories) return;
-  const handle = await open(path, 'r');
+  const handle = await openFile(path, 'r');
   try {
     await handle.sync();
   } finally {

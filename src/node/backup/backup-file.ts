@@ -6,7 +6,6 @@
  * Version 3 is encrypted. It begins with a block for its own data key, and each further one is sealed with its number.
  * Version 1 was that first value alone, without the line and the length.
  */
-import { type FileHandle, open } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
 import * as v from 'valibot';
@@ -16,6 +15,7 @@ import { layout, otherLayout } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { withChecksum, wrappedIn } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionKeys, keyRefused } from '../../storage/encryption/keys.ts';
+import { type OpenFile, openFile } from '../../storage/file-system.ts';
 import { isKept, isStore, keyName, matchesName, type NodeData, type NodeFiles, type RecordBatch } from './node-data.ts';
 
 const version = 2;
@@ -66,9 +66,9 @@ function withLength(packed: Uint8Array): Uint8Array {
 
 /** Throws `INVALID_ARGUMENT`, and so do its batches when they come to damage. Throws `KEY_INVALID`. */
 export async function openBackup(file: string, keys?: EncryptionKeys): Promise<NodeData> {
-  let handle: FileHandle | undefined;
+  let handle: OpenFile | undefined;
   try {
-    handle = await open(file, 'r');
+    handle = await openFile(file, 'r');
     const reader = new BlockReader(file, handle);
     return { ...(await reader.begin(keys)), [Symbol.asyncDispose]: () => reader.close() };
   } catch (error) {
@@ -80,12 +80,12 @@ export async function openBackup(file: string, keys?: EncryptionKeys): Promise<N
 /** Reads only forwards, so the file may be a pipe. */
 class BlockReader {
   readonly #file: string;
-  readonly #handle: FileHandle;
+  readonly #handle: OpenFile;
   #cipher: Cipher | undefined;
   /** Read, but not yet taken. */
   #ahead: Buffer = Buffer.alloc(0);
 
-  constructor(file: string, handle: FileHandle) {
+  constructor(file: string, handle: OpenFile) {
     this.#file = file;
     this.#handle = handle;
   }

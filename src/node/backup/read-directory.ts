@@ -4,7 +4,7 @@
  * A log is read first, and right afterwards a snapshot of each of its stores is opened. A node writes to a store before
  * its log refers to that, and deletes only some time after the log has ceased to. So the snapshots have what the log needs.
  */
-import { open, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { attempt } from '../../base/catching.ts';
 import { realClock } from '../../base/runtime/clock.ts';
@@ -15,6 +15,7 @@ import { viewChunkFile } from '../../storage/chunk-file.ts';
 import { type ChunkView, isDamage } from '../../storage/chunk-store.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
+import { openFile } from '../../storage/file-system.ts';
 import { pagesOf } from '../../storage/tree/stored-pages.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { recode } from '../files/recode.ts';
@@ -203,7 +204,7 @@ const chunkBytes = 1 << 16;
 
 /** Reads a file from the end. The log is append-only, so the copy contains everything before any record in it. */
 async function readBackwards(path: string): Promise<Uint8Array> {
-  const handle = await open(path, 'r');
+  const handle = await openFile(path, 'r');
   try {
     const { size } = await handle.stat();
     const content = Buffer.alloc(size);

@@ -6,7 +6,7 @@
  * 3. The copies replace the files. After a crash, the next start goes on with those that are left.
  */
 
-import { open, readFile, rm, stat, utimes } from 'node:fs/promises';
+import { readFile, rm, stat, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Logger } from '../../base/reporting/log.ts';
 import { brokenMark } from '../../protocols/store/values/counted-chunks.ts';
@@ -21,6 +21,7 @@ import {
   stagedIn,
 } from '../../storage/encryption/directory-key.ts';
 import type { DataKey, EncryptionKeys } from '../../storage/encryption/keys.ts';
+import { openFile } from '../../storage/file-system.ts';
 import { keyName, loadOrCreateIdentity } from '../../storage/key-file.ts';
 import { createWhole, isTemporary, renameOver, syncDirectory } from '../../storage/whole-file.ts';
 import { gatekeeperName } from './gatekeeper-file.ts';
@@ -101,7 +102,7 @@ async function stage(name: string, path: string, cipher: Cipher): Promise<boolea
 }
 
 async function* sealedPieces(path: string, cipher: Cipher): AsyncGenerator<Uint8Array> {
-  await using file = await open(path, 'r');
+  await using file = await openFile(path, 'r');
   const piece = Buffer.alloc(pieceBytes);
   for (let number = 0; ; number++) {
     const { bytesRead } = await file.read(piece, 0, pieceBytes, null);

@@ -1,5 +1,5 @@
 /** A validator's files in the data directory: its log, its stores, and markers that a log existed for a group. */
-import { mkdir, open, readFile, rm, stat } from 'node:fs/promises';
+import { mkdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -17,6 +17,7 @@ import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
 import { salvageHashedChunks } from '../../storage/chunk-salvage.ts';
 import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
+import { openFile } from '../../storage/file-system.ts';
 import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 
 /** The validator state that a node persists across restarts. */
@@ -93,7 +94,7 @@ async function groupIn(file: string): Promise<string | undefined> {
 }
 
 async function headerOf(file: string): Promise<Uint8Array> {
-  const handle = await open(file, 'r');
+  const handle = await openFile(file, 'r');
   try {
     return (await handle.read(Buffer.alloc(headerBytes), 0, headerBytes, 0)).buffer;
   } finally {

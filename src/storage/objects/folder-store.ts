@@ -1,10 +1,11 @@
 /** Objects as files, laid out as in a bucket. Several processes may share the folder. */
 import { randomInt, randomUUID } from 'node:crypto';
-import { link, mkdir, open, readdir, readFile, rename, stat, unlink } from 'node:fs/promises';
+import { link, mkdir, readdir, readFile, rename, stat, unlink, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { codeOf, ignoring } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
 import { Semaphore } from '../../base/runtime/semaphore.ts';
+import { openFile } from '../file-system.ts';
 import { ifThere, renameOver, syncDirectory, whyOfDisk } from '../whole-file.ts';
 import { bounded } from './bounded.ts';
 import { removeAll, withClaim } from './folder-claim.ts';
@@ -123,15 +124,16 @@ export class FolderStore implements ObjectStore {
   }
 
   async #fill(temporary: string, bytes: Uint8Array): Promise<void> {
-    const handle = await withParents(temporary, () => open(temporary, 'wx', 0o600));
+    const handle = await withParents(temporary, () => openFile(temporary, 'wx', 0o600));
     try {
       const now = Math.floor((await handle.stat()).mtimeMs);
       await this.#sweep(now);
       await handle.writeFile(bytes);
+      // Windows may set the file's time again when it flushes, so that comes first.
+      await handle.sync();
       // Inodes are reused, and file times advance in ticks. Random microseconds tell the versions of one tick apart.
       const seconds = (now + randomInt(1, 1_000) / 1_000) / 1_000;
-      await handle.utimes(seconds, seconds).catch(ignoring('EPERM', 'ENOTSUP'));
-      await handle.sync();
+      await utimes(temporary, seconds, seconds).catch(ignoring('EPERM', 'ENOTSUP'));
     } finally {
       await handle.close();
     }

@@ -367,7 +367,7 @@ function validatorsIn({ recovered }: WriteAheadLog, { founders }: GroupDefinitio
 }
 
 const hasCode = (error: unknown, codes: ReadonlySet<string | undefined>): boolean =>
-  error instanceof Error && (codes.has(codeOf(error)) || hasCode(error.cause, codes));
+  codes.has(codeOf(error)) || (error instanceof Error && hasCode(error.cause, codes));
 
 export const isFullDisk = (error: unknown): boolean => hasCode(error, fullDisk);
 
