@@ -1,7 +1,4 @@
-/**
- * The thread that writes a chunk file. Each file has its own, so a large write to one delays no other. A thread takes
- * about 10 MB, so it ends while its file is idle.
- */
+/** The thread that writes a chunk file. Each file has its own, so a large write to one delays no other. */
 import { EventEmitter } from 'node:events';
 import { closeSync, fstatSync, openSync, statSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
@@ -35,9 +32,6 @@ const tuning = {
   /** A busy file's log is cut off this often, because it has earlier versions of pages. */
   truncateMs: 10_000,
 };
-
-/** A thread ends this long after it has settled. The next write then starts another. */
-export const lingerMs = 20_000;
 
 type Settings = typeof tuning & { readonly file: string; readonly shared: number | undefined };
 
@@ -83,12 +77,12 @@ class OnThisThread extends EventEmitter {
 }
 
 export class ChunkWriter {
+  static readonly #idle = new Set<ChunkWriter>();
   readonly #settings: Settings;
   readonly #onSize: (bytes: number) => void;
   #thread: Thread | undefined;
   /** Resolves when the former thread has ended. */
   #retired: Promise<void> | undefined;
-  #lingering: NodeJS.Timeout | undefined;
   #closed: Promise<void> | undefined;
 
   /** The file must exist. `onSize` gets the bytes of the file and its log whenever they may have changed. */
@@ -99,11 +93,16 @@ export class ChunkWriter {
     this.#thread = this.#start();
   }
 
+  /** Frees about 10 MB for each idle file. Its next write must start a thread, so this is only for small devices. */
+  static async endIdleThreads(): Promise<void> {
+    await Promise.all(Array.from(ChunkWriter.#idle, (writer) => writer.#retire()));
+  }
+
   /** Writes must not overlap. */
   async write(changes: Changes): Promise<void> {
     if (this.#thread === undefined) await this.#retired;
     if (this.#closed !== undefined) throw new Error('it is closed');
-    clearTimeout(this.#lingering);
+    ChunkWriter.#idle.delete(this);
     this.#thread ??= this.#start();
     await this.#thread.write(changes);
   }
@@ -130,14 +129,13 @@ export class ChunkWriter {
   #start(): Thread {
     return new Thread(this.#settings, ({ kind, bytes }) => {
       this.#onSize(bytes);
-      clearTimeout(this.#lingering);
-      if (kind === 'settled' && this.#settings.shared !== undefined)
-        this.#lingering = setTimeout(() => void this.#retire(), lingerMs).unref();
+      ChunkWriter.#idle.delete(this);
+      if (kind === 'settled' && this.#settings.shared !== undefined) ChunkWriter.#idle.add(this);
     });
   }
 
   async #retire(): Promise<void> {
-    clearTimeout(this.#lingering);
+    ChunkWriter.#idle.delete(this);
     this.#retired = this.#thread?.close() ?? this.#retired;
     this.#thread = undefined;
     await this.#retired;

@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
 import { openChunkFile, removeChunkFile, viewChunkFile } from '../../src/storage/chunk-file.ts';
 import { type ChunkStore, hashOf, isDamage, MemoryChunkStore } from '../../src/storage/chunk-store.ts';
-import { lingerMs } from '../../src/storage/chunk-writer.ts';
+import { ChunkWriter } from '../../src/storage/chunk-writer.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { followsContract } from './chunk-contract.ts';
 
@@ -41,13 +41,10 @@ async function fill(store: ChunkStore, count: number, value = 1): Promise<void> 
 }
 
 it('ends the thread of an idle file, and writes and closes as usual afterwards', async () => {
-  const { setTimeout } = globalThis;
-  const hastened = (fire: () => void, ms?: number) => setTimeout(fire, ms === lingerMs ? 0 : ms);
-  using _timers = vi.spyOn(globalThis, 'setTimeout').mockImplementation(hastened as typeof setTimeout);
   const store = await openChunkFile(file);
   for (const value of [1, 2]) {
     const [[thread]] = await Promise.all([once(process, 'worker'), fill(store, 3, value)]);
-    await once(thread, 'exit');
+    await vi.waitUntil(() => ChunkWriter.endIdleThreads().then(() => thread.threadId === -1), { timeout: 60_000 });
     expect(store.get('c2')).toEqual(chunk(value));
   }
   await store.close();

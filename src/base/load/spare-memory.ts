@@ -13,7 +13,7 @@ const maxHeapBytes = 96 * 2 ** 20;
 const idleUtilization = 0.05;
 
 /** Returns the function that stops it. */
-export function releaseMemoryWhenIdle(clock: Clock): () => void {
+export function releaseMemoryWhenIdle(clock: Clock, endIdleThreads: () => Promise<void>): () => void {
   if (!canReleaseFreeHeap()) return () => undefined;
   const { performance } = process.getBuiltinModule('node:perf_hooks');
   let leanBytes = 0;
@@ -21,10 +21,12 @@ export function releaseMemoryWhenIdle(clock: Clock): () => void {
   return every(clock, lookMs, async () => {
     const isIdle = performance.eventLoopUtilization(before).utilization < idleUtilization;
     before = performance.eventLoopUtilization();
+    if (!isIdle) return;
+    await endIdleThreads();
     const bytes = process.memoryUsage.rss();
     leanBytes = Math.min(leanBytes, bytes);
     const hasGrown = bytes >= leanBytes + leastGrowthBytes;
-    if (!isIdle || !hasGrown || heapUsedBytes() > maxHeapBytes) return;
+    if (!hasGrown || heapUsedBytes() > maxHeapBytes) return;
     await releaseFreeHeap();
     leanBytes = process.memoryUsage.rss();
   });

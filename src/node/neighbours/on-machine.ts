@@ -12,6 +12,7 @@ import { isOfThisMachine } from '../../p2p/own-address.ts';
 import { defineGroup, encodeDefinition } from '../../protocols/store/group/definition.ts';
 import { validatorRole } from '../../protocols/store/group/reconfiguration.ts';
 import type { OrderingStatus } from '../../protocols/store/status.ts';
+import { ChunkWriter } from '../../storage/chunk-writer.ts';
 import { lockDataDir } from '../../storage/data-dir.ts';
 import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
@@ -71,7 +72,8 @@ export async function assembleOnMachine<Custom>(
 ): Promise<MeshParts<Custom>> {
   const { options, lifecycle } = assembly;
   checkAddresses(options);
-  if (isRootless(options)) lifecycle.add('spare memory', releaseMemoryWhenIdle(assembly.clock));
+  if (isRootless(options))
+    lifecycle.add('spare memory', releaseMemoryWhenIdle(assembly.clock, ChunkWriter.endIdleThreads));
   const keys = readEncryptionKeys(options.encryptionKey);
   // A wrong key is refused before the neighbourhood or a lock is written.
   if (options.dataDir !== undefined) await readDirectoryKey(options.dataDir, keys);
