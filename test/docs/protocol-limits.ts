@@ -369,7 +369,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['how far in the future `notBefore` of a task may be', 'maxDelayMs', 'deletedPart'],
     ['a failed task is kept for, by default', 'defaultKeepFailedMs', 'deletedPart'],
     ['an ended task is kept for, when space is short', 'graceMs', 'endedLists'],
-    ['lease of the runs of a node', 'leaseMs', 'WorkerRegistration'],
+    ['lease of the runs of a node', 'workerLeaseMs'],
     ['calls of one run', 'maxCalls', 'forEver'],
     ['signals of one node that wait for a run', 'maxSignals'],
     ['default retention of a run that has ended', 'keptMs', 'isAwaited'],

@@ -14,7 +14,7 @@ const minSilenceMs = 2_000;
  * The time for the other side of a link to answer a ping. After that, the connection is closed.
  * @limit Links
  */
-export const pingTimeoutMs = 10_000;
+export const pongTimeoutMs = 10_000;
 /** A check that is this late shows that this process was stalled, and has not read its input. It pings once more. */
 const stallMs = 1_000;
 
@@ -32,7 +32,7 @@ export class Keepalive {
 
   /** When to call `check`. */
   get dueAt(): number {
-    if (this.#pingedAt !== undefined) return this.#pingedAt + pingTimeoutMs;
+    if (this.#pingedAt !== undefined) return this.#pingedAt + pongTimeoutMs;
     const idleAt = this.#heardAt + this.#idleMs;
     if (this.#requests === undefined) return idleAt;
     const { firstAt, lastAt } = this.#requests;

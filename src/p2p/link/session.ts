@@ -8,7 +8,7 @@ import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
 import type { Runtime } from '../../base/runtime/runtime.ts';
 import { decodeFrame, type Frame } from './frames.ts';
-import { Keepalive, pingTimeoutMs } from './keepalive.ts';
+import { Keepalive, pongTimeoutMs } from './keepalive.ts';
 import { Reassembly } from './reassembly.ts';
 import { RequestLimiter, type RequestLimits } from './request-limiter.ts';
 import { Requester, type RequestOptions } from './requester.ts';
@@ -26,13 +26,13 @@ const admissionTimeoutMs = 30_000;
  * All that one side of a link may send before it has proved who it is. More closes the connection.
  * @limit Links
  */
-const maxStrangerBytes = 131_072;
+const maxUnprovenBytes = 131_072;
 /**
  * Frames that one side of a link may send before it has proved who it is. More close the connection.
  * @limit Links
  */
-const maxStrangerFrames = 512;
-const strangerLimits: RequestLimits = { requestsPerSecond: 0.5, openRequests: 4, maxBytes: maxStrangerBytes };
+const maxUnprovenFrames = 512;
+const strangerLimits: RequestLimits = { requestsPerSecond: 0.5, openRequests: 4, maxBytes: maxUnprovenBytes };
 
 export interface SessionLimits extends RequestLimits {
   /** The size of one reply or item from the peer. Default: `maxBytes`. */
@@ -133,7 +133,7 @@ export class LinkSession {
   #checkSilence(): void {
     const verdict = this.#keepalive.check(this.#runtime.clock.now());
     if (verdict === 'ping') this.#sender.ping();
-    if (verdict === 'dead') this.close(ended(`a ping got no answer within ${pingTimeoutMs} ms`));
+    if (verdict === 'dead') this.close(ended(`a ping got no answer within ${pongTimeoutMs} ms`));
     else this.#alarm.set(this.#keepalive.dueAt);
   }
 
@@ -158,7 +158,7 @@ export class LinkSession {
     if (sent === undefined) return;
     sent.bytes += bytes;
     sent.frames += 1;
-    if (sent.bytes > maxStrangerBytes || sent.frames > maxStrangerFrames) {
+    if (sent.bytes > maxUnprovenBytes || sent.frames > maxUnprovenFrames) {
       throw new MalformedFrame('too much data before its handshake was complete');
     }
   }

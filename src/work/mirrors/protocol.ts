@@ -12,7 +12,7 @@ import { type Rule, type Sort, sorts } from './rules.ts';
  * Maps and variables that one site mirrors. With more, its mirror stops, and its health says so.
  * @limit Links
  */
-export const maxItems = 1_000;
+export const maxMirroredItems = 1_000;
 /**
  * One mirrored variable, with the contributions of all of the hub's nodes. A larger one is not mirrored.
  * @limit Links
@@ -54,8 +54,8 @@ export const headsRequest = request<{ digest: number }, Listing>(
   v.object({ digest: whole() }),
   v.object({
     date: whole(0, maxDate),
-    rules: v.optional(list(maxItems, v.tuple([sort, v.pipe(v.string(), v.maxLength(1_024)), v.boolean()]))),
-    heads: list(2 * maxItems, v.tuple([sort, name, whole()])),
+    rules: v.optional(list(maxMirroredItems, v.tuple([sort, v.pipe(v.string(), v.maxLength(1_024)), v.boolean()]))),
+    heads: list(2 * maxMirroredItems, v.tuple([sort, name, whole()])),
   }),
 );
 
@@ -101,8 +101,8 @@ export const byId = (heads: readonly Head[]): Map<string, Head> =>
 export const digestOfListing = (rules: readonly Rule[] | undefined, heads: ReadonlyMap<string, Head>): number =>
   digestOf([rules, [...heads.keys()].sort().map((id) => heads.get(id))]);
 
-export const tooManyText = `A site mirrors at most ${maxItems} maps and variables, and its grant covers more. Narrow the grant.`;
+export const tooManyText = `A site mirrors at most ${maxMirroredItems} maps and variables, and its grant covers more. Narrow the grant.`;
 
 export function checkCount(count: number): void {
-  if (count > maxItems) throw new QuorateError('LIMIT_EXCEEDED', tooManyText, { limit: maxItems });
+  if (count > maxMirroredItems) throw new QuorateError('LIMIT_EXCEEDED', tooManyText, { limit: maxMirroredItems });
 }

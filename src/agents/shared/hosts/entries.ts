@@ -11,6 +11,7 @@ export const kindKey = (kind: string): EntryKey => entryKeys.kind(kind);
 export const isKindKey = (key: string): boolean => key.startsWith(kindPrefix);
 export const kindOfKey = (key: string): string => key.slice(kindPrefix.length);
 export const specKey = (id: AgentId): EntryKey => entryKeys.spec(id);
+export const isSpecKey = (key: string): boolean => key.startsWith(agentPrefix);
 
 /** Release 40d65591 wrote kinds and specs that stand for no agent, to steer the nodes before it. */
 export const isPlaceholder = (key: string): boolean => key.startsWith('quorate.fence\t', key.indexOf(' ') + 1);

@@ -12,7 +12,7 @@ import { contributionKey, definitionKey } from '../../../protocols/variables/ent
 import { baseKeyOf } from '../../../protocols/variables/learning/trial-log.ts';
 import { sumsMap } from '../../../protocols/variables/learning/trial-logs.ts';
 import { editionOf } from '../../../protocols/variables/mirror/edition.ts';
-import { checkCount, digestOf, type Head, maxItems } from '../protocol.ts';
+import { checkCount, digestOf, type Head, maxMirroredItems } from '../protocol.ts';
 import type { Rule } from '../rules.ts';
 
 /** What a variable that learns all day costs each site: about 1 MB a day. */
@@ -121,7 +121,7 @@ export class VariableSource {
 
   async #namesWith(prefix: string): Promise<Set<string>> {
     const { entries, coordination } = this.#parts;
-    const agreed = coordination.map(agreementsMap).entries({ prefix, limit: maxItems + 1, largeValues: false });
+    const agreed = coordination.map(agreementsMap).entries({ prefix, limit: maxMirroredItems + 1, largeValues: false });
     const names = new Set(await Array.fromAsync(agreed, ({ key }) => key));
     for (const key of entries.keys()) {
       if (key.startsWith(definitionKey(prefix))) names.add(key.slice(definitionKey('').length));

@@ -18,7 +18,7 @@ import {
   headsRequest,
   idOf,
   type Listing,
-  maxItems,
+  maxMirroredItems,
   tooManyText,
   variableRequest,
 } from '../protocol.ts';
@@ -75,7 +75,8 @@ export class Copier {
       const halves = this.#session(firstOf(signal, failed.signal));
       await Promise.race(halves).catch((error: unknown) => {
         // The hub's errors arrive without their texts.
-        const isTooMany = isQuorateError(error, 'LIMIT_EXCEEDED') && (error.data['limit'] ?? maxItems) === maxItems;
+        const isTooMany =
+          isQuorateError(error, 'LIMIT_EXCEEDED') && (error.data['limit'] ?? maxMirroredItems) === maxMirroredItems;
         // Every change of the grant ends one session.
         if (this.#hasFailed) this.#problem = isTooMany ? tooManyText : messageOf(error);
         this.#hasFailed = true;
@@ -132,7 +133,7 @@ export class Copier {
     const former = catalog.get('rules');
     if (!isDeepStrictEqual(former, rules)) await this.#setRules(former && intersection(former, rules));
     for (const [index, item] of unlisted.entries()) {
-      const isKept = isGranted(item) && heads.size + index < maxItems;
+      const isKept = isGranted(item) && heads.size + index < maxMirroredItems;
       await this.#retire({ ...item, isReadable: item.isReadable && isKept }, signal);
     }
     for (const [sort, name] of heads.values()) {

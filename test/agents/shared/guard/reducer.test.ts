@@ -56,6 +56,8 @@ function kindsIn(schema: Schema | string): string[] {
 
 /** These keep nothing of an agent, or ask the machine for an agent's voice themselves. */
 const openReducers = [
+  // On a kind with hosts, a link can only call and read.
+  'links',
   ...['counter', 'grant', 'machines', 'map', 'quotas', 'sequence', 'sessions', 'storage', 'totals', 'values'],
   ...['auction', 'barrier', 'proposals', 'standIns', 'subjects'],
   // It refuses the kinds with hosts itself.
