@@ -11,7 +11,8 @@ import { type HomeRule, homeOption, unitOf } from '../../../work/homes/names.ts'
  */
 export const maxHomeRules = 1_000;
 /**
- * Homes in a mesh. A further one takes no spread agents, and health says so.
+ * Homes in a mesh. A further one takes no spread agents, and health says so. Far fewer can run at once: each needs a
+ * node, and a mesh should have at most a few hundred nodes. For a larger fleet, use linked sites.
  * @limit Agents
  */
 export const maxHomes = 4_000;
