@@ -49,9 +49,8 @@ async def test_the_node_stops_only_after_its_last_client(quorate_mesh, monkeypat
         await asyncio.sleep(4)
         assert (quorate_mesh.status, starts()) == ("connected", 1)
     place = Path(os.environ["QUORATE_RUNTIME_DIR"])
-    with (place / "default.pid").open() as lock:
-        while not _starting.try_lock(lock):
-            await asyncio.sleep(0.05)
+    while _starting.is_locked(place / "default.pid"):
+        await asyncio.sleep(0.05)
     assert "stopped, and notified" in (place / "default.log").read_text()
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import sys
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
@@ -21,7 +22,10 @@ def spawn(work: Coroutine[Any, Any, R]) -> Future[R]:
     global _loop
     with _lock:
         if _loop is None:
-            _loop = asyncio.new_event_loop()
+            if sys.platform == "win32":
+                _loop = asyncio.ProactorEventLoop()  # An application's policy may choose a loop that has no pipes.
+            else:
+                _loop = asyncio.new_event_loop()
             threading.Thread(target=_loop.run_forever, name="quorate", daemon=True).start()
     return asyncio.run_coroutine_threadsafe(work, _loop)
 

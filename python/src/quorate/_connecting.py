@@ -28,9 +28,8 @@ def connect(
 ) -> "Mesh":
     """Connect to a mesh, with `async with` or `await`.
 
-    Without an address, it uses the control socket of `quorate up`, which is not possible on Windows. `QUORATE_URL` can
-    hold several addresses with commas. The token is a granted one, or the HTTP API's own. An `async` token function
-    runs on your event loop.
+    Without an address, it uses the control socket of `quorate up`. `QUORATE_URL` can hold several addresses with
+    commas. The token is a granted one, or the HTTP API's own. An `async` token function runs on your event loop.
 
     Args:
         url: One or more nodes, tried in turn. Default: `QUORATE_URL`, else this user's node on this machine.

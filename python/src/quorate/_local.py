@@ -7,9 +7,10 @@ import socket
 import stat
 import sys
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import contextmanager
 from pathlib import Path
 from time import monotonic
+from typing import NamedTuple
 
 from websockets.asyncio.client import ClientConnection
 from websockets.exceptions import InvalidHandshake
@@ -18,9 +19,17 @@ from ._dialing import open_socket
 from ._starting import Starter
 from .errors import InvalidArgumentError, NotDeliveredError
 
+if sys.platform == "win32":
+    from ._windows import connect_pipe
+
 _GREETING_SECONDS = 5
 _STRAGGLER_SECONDS = 0.25  # Once a node of the wanted mesh has greeted, one that hangs gets only this long.
 _START_SECONDS = 8  # Within the time of one attempt to connect. The next attempt waits for the same node.
+
+
+class _Node(NamedTuple):
+    mesh: str
+    line: socket.socket
 
 
 class LocalNodes:
@@ -28,8 +37,6 @@ class LocalNodes:
     size = 1
 
     def __init__(self, mesh: str | None, *, start: bool = False) -> None:
-        if sys.platform == "win32":
-            raise InvalidArgumentError("On Windows, run 'quorate up --http 8080', and pass its address and token.")
         if start and mesh is not None and not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", mesh):
             raise InvalidArgumentError(f"{mesh!r} cannot name a mesh. Use 1 to 64 characters of a-z A-Z 0-9 . _ -")
         # Where a program keeps its data must not depend on which other mesh happens to run.
@@ -57,19 +64,19 @@ class LocalNodes:
         """Each attempt tries all nodes."""
 
     async def _join(self, token: str | None) -> ClientConnection:
-        with ExitStack() as stack:
-            sockets = {path: stack.enter_context(socket.socket(socket.AF_UNIX)) for path in _socket_paths()}
-            meshes = await _meshes_at(sockets, self._mesh or "default")
-            names = sorted({name for name in meshes if name})
+        with _closing_all() as sockets:
+            nodes = await _greeted_nodes(self._mesh or "default", sockets)
+            names = sorted({node.mesh for node in nodes})
             if self._mesh is None and len(names) > 1 and "default" not in names:
                 raise InvalidArgumentError(f"This machine runs the meshes {names}. Choose one with connect(mesh=...).")
             wanted = self._mesh or (names[0] if len(names) == 1 else "default")
             refusal = None
-            for one, mesh in zip(sockets.values(), meshes, strict=True):
+            for mesh, line in nodes:
                 if mesh != wanted:
                     continue
+                sockets.remove(line)  # The WebSocket owns it now. On Windows, the event loop would refuse a copy.
                 try:
-                    opened = await open_socket("ws://localhost/v1/ws", token, sock=one.dup())
+                    opened = await open_socket("ws://localhost/v1/ws", token, sock=line)
                 except (InvalidHandshake, OSError) as error:
                     refusal = error
                 else:
@@ -81,14 +88,27 @@ class LocalNodes:
         raise NotDeliveredError(text, {"reason": "offline"}) from refusal
 
 
+@contextmanager
+def _closing_all() -> Iterator[set[socket.socket]]:
+    sockets: set[socket.socket] = set()
+    try:
+        yield sockets
+    finally:
+        for line in sockets:
+            line.close()
+
+
 def _places() -> list[Path]:
     """Return where src/control/directory.ts puts sockets, in its order."""
-    env, user = os.environ, os.getuid()
+    env = os.environ
+    if chosen := env.get("QUORATE_RUNTIME_DIR"):
+        return [Path(chosen)]
+    if sys.platform == "win32":
+        return [Path(env.get("LOCALAPPDATA") or Path.home() / "AppData/Local", "quorate-run")]
+    user = os.getuid()
     runtime = [
         Path(at) for at in (env.get("XDG_RUNTIME_DIR"), f"/run/user/{user}") if at and _is_own(Path(at).resolve())
     ]
-    if chosen := env.get("QUORATE_RUNTIME_DIR"):
-        return [Path(chosen)]
     if runtime:
         return [runtime[0] / "quorate"]
     temporary = dict.fromkeys(["/tmp", env.get("TMPDIR") or env.get("TMP") or env.get("TEMP")])
@@ -120,38 +140,43 @@ def _is_own(path: Path) -> bool:
         found = path.lstat()
     except OSError:
         return False
-    return found.st_uid == os.getuid() and not stat.S_ISLNK(found.st_mode)
+    # Windows reports no owner. There, the user's profile is private.
+    return (sys.platform == "win32" or found.st_uid == os.getuid()) and not stat.S_ISLNK(found.st_mode)
 
 
-async def _meshes_at(sockets: dict[Path, socket.socket], wanted: str) -> list[str | None]:
+async def _greeted_nodes(wanted: str, sockets: set[socket.socket]) -> list[_Node]:
     async with asyncio.TaskGroup() as group:
-        tasks = [group.create_task(_mesh_at(path, one)) for path, one in sockets.items()]
+        tasks = [group.create_task(_node_at(path, sockets)) for path in _socket_paths()]
         pending = set(tasks)
-        while pending and not any(task.done() and task.result() == wanted for task in tasks):
+        while pending and not any(task.done() and (node := task.result()) and node.mesh == wanted for task in tasks):
             _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
         if pending:
             await asyncio.wait(pending, timeout=_STRAGGLER_SECONDS)
         for task in pending:
             task.cancel()
-    return [None if task.cancelled() else task.result() for task in tasks]
+    return [node for task in tasks if not task.cancelled() and (node := task.result())]
 
 
-async def _mesh_at(path: Path, through: socket.socket) -> str | None:
+async def _node_at(path: Path, sockets: set[socket.socket]) -> _Node | None:
     """Connect, and read the greeting. Return None if the node is dead or suspended."""
     loop = asyncio.get_running_loop()
-    through.setblocking(False)
     frame = b""
     try:
         async with asyncio.timeout(_GREETING_SECONDS):
-            await loop.sock_connect(through, str(path))
+            if sys.platform == "win32":
+                sockets.add(line := await connect_pipe(path))
+            else:
+                sockets.add(line := socket.socket(socket.AF_UNIX))
+                line.setblocking(False)
+                await loop.sock_connect(line, str(path))
             while len(frame) < 4 + int.from_bytes(frame[:4]):
-                if not (more := await loop.sock_recv(through, 4096)):
+                if not (more := await loop.sock_recv(line, 4096)):
                     return None
                 frame += more
-    except OSError:
+    except (OSError, EOFError):
         return None
     items = _texts_in(frame[4:])
-    return next((value for name, value in zip(items, items, strict=False) if name == "mesh"), None)
+    return next((_Node(value, line) for name, value in zip(items, items, strict=False) if name == "mesh"), None)
 
 
 def _texts_in(cbor: bytes) -> Iterator[str]:

@@ -7,9 +7,11 @@ node starts, runs or stops, whichever process is killed. The node belongs to no 
 import logging
 import os
 import subprocess
+import sys
 import threading
+from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import IO
+from typing import IO, Any
 
 from ._command import command
 from .errors import InvalidArgumentError, NotDeliveredError
@@ -17,14 +19,35 @@ from .errors import InvalidArgumentError, NotDeliveredError
 _IDLE = "30s"  # Longer than the reload of an application.
 
 
-def try_lock(file: IO[str]) -> bool:
-    import fcntl  # Windows has none, and must be able to import this module.
+if sys.platform == "win32":
+    from ._windows import open_locked
 
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
+    def _detached_with(lock: IO[str]) -> dict[str, Any]:
+        # Windows has no `pass_fds`. The node never reads its standard input.
+        return {"stdin": lock, "creationflags": subprocess.CREATE_NO_WINDOW | subprocess.CREATE_NEW_PROCESS_GROUP}
+
+else:
+    import fcntl
+
+    def open_locked(path: Path) -> IO[str] | None:
+        """Return None if another process has the lock."""
+        with ExitStack() as on_failure:
+            file = on_failure.enter_context(path.open("a"))
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                return None
+            on_failure.pop_all()
+            return file
+
+    def _detached_with(lock: IO[str]) -> dict[str, Any]:
+        return {"stdin": subprocess.DEVNULL, "pass_fds": [lock.fileno()], "start_new_session": True}
+
+
+def is_locked(path: Path) -> bool:
+    if lock := open_locked(path):
+        lock.close()
+    return lock is None
 
 
 class Starter:
@@ -46,27 +69,20 @@ class Starter:
     def _start(self) -> None:
         if os.environ.get("QUORATE_STATE_DIR") == "":
             raise InvalidArgumentError("QUORATE_STATE_DIR is empty, so the node would store nothing. Unset it.")
-        with self._pid_file.open("a") as probe:
-            if not try_lock(probe):
-                return
+        if is_locked(self._pid_file):
+            return
         # Without the lock, since this takes a while, and a process that forks meanwhile would keep it.
         words = [*command(), "up", f"--mesh={self._mesh}", "--until-idle", _IDLE, "--no-agent-events"]
-        with self._pid_file.open("a") as lock:
-            if not try_lock(lock):
-                return
+        if not (lock := open_locked(self._pid_file)):
+            return
+        with lock:
             lock.truncate(0)
-            if self.log.exists():
+            # The first node finds no log, and Windows does not rename one that is being read.
+            with suppress(FileNotFoundError, PermissionError):
                 self.log.replace(f"{self.log}.1")  # It may say why the last node ended.
             with self.log.open("wb") as log:
-                # In its own session, Ctrl-C does not reach it, so its clients can finish their work.
-                self._process = subprocess.Popen(
-                    words,
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                    pass_fds=[lock.fileno()],
-                    start_new_session=True,
-                )
+                # Ctrl-C does not reach a detached node, so its clients can finish their work.
+                self._process = subprocess.Popen(words, stdout=log, stderr=log, **_detached_with(lock))
             lock.write(f"{self._process.pid}\n")
         threading.Thread(target=self._process.wait, name="quorate-node", daemon=True).start()
         logging.getLogger("quorate").info("Started a node as process %d. Its log is %s.", self._process.pid, self.log)

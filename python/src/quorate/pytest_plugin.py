@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -10,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from ._starting import try_lock
+from ._starting import is_locked
 from .mesh import Mesh, connect
 
 
@@ -23,15 +24,22 @@ class Machine:
     def kill_nodes(self) -> None:
         """End them as `kill -9` does. An open mesh starts its node again, with the same data."""
         for path in self._sockets.glob("*.pid"):
-            with path.open() as lock:
-                killed = None
-                # Only the lock shows that the id is still a node's. Another id is that of its successor.
-                while not try_lock(lock) and killed in (None, pid := path.read_text()):
-                    if pid and not killed:
-                        killed = pid
-                        with suppress(ProcessLookupError):
-                            os.kill(int(pid), signal.SIGKILL)
-                    time.sleep(0.01)
+            killed = None
+            # Only the lock shows that the id is still a node's. Another id is that of its successor.
+            while is_locked(path) and killed in (None, pid := path.read_text()):
+                if pid and not killed:
+                    killed = pid
+                    _kill(int(pid))
+                time.sleep(0.01)
+
+
+def _kill(pid: int) -> None:
+    if sys.platform == "win32":
+        with suppress(PermissionError):  # The process is ending already.
+            os.kill(pid, signal.SIGTERM)
+    else:
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
 
 
 @pytest.fixture
