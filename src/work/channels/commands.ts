@@ -45,6 +45,8 @@ export const mark = v.strictObject({
   number: whole(),
   date: whole(),
   digest: v.pipe(v.string(), v.maxLength(32)),
+  /** The sender's count of refusals when it sent the row. A restored sender can tell from it that it has forgotten some. */
+  seenRefusals: v.optional(whole()),
   /** In a cursor: the rows of the last batch that the receiver has refused (`refused.ts`). */
   refused: v.optional(v.pipe(v.array(v.strictTuple([whole(), refusal])), v.maxLength(batchSize))),
 });

@@ -5,6 +5,8 @@
  * history that the sender has forgotten, and epochs tell where the two parted, as the leader epochs of Kafka do. A
  * group that runs from an old disk image does not know it, and so begins no epoch. All its unacknowledged rows are
  * therefore sent: the journal recognises a repeat, but nothing would make up for a skipped message.
+ *
+ * A cursor also passes the rows that were refused. So a sender that has forgotten a refusal does the same.
  */
 import type { Mark } from './commands.ts';
 import type { Epoch, Head, Place } from './rows.ts';
@@ -19,10 +21,19 @@ export const isSameRow = (one: Mark, other: Mark): boolean => one.digest === oth
 
 /** No batch follows a cursor with refusals until the sender has seen them, so a lost reply cannot hide them. */
 export const isSameMark = (one: Mark, other: Mark): boolean =>
-  isSameRow(one, other) && String(one.refused) === String(other.refused);
+  isSameRow(one, other) && one.seenRefusals === other.seenRefusals && String(one.refused) === String(other.refused);
 
-export const epochOf = ({ epochs }: Head, number: number): number =>
+const epochOf = ({ epochs }: Head, number: number): number =>
   epochs.findLast(({ after }) => after < number)?.id ?? beginning.epoch;
+
+export function markOf(head: Head, place: Place): Mark {
+  const { seenRefusals = 0 } = head;
+  return { epoch: epochOf(head, place.number), ...place, ...(seenRefusals > 0 && { seenRefusals }) };
+}
+
+/** Returns the sender's count of refusals once it has seen a new cursor. */
+export const countRefusals = (head: Head, cursor: Mark): number =>
+  Math.max(head.seenRefusals ?? 0, cursor.seenRefusals ?? 0) + (cursor.refused?.length ?? 0);
 
 /** Returns the epochs with a new one behind a place. Its id is above all others, and at least `least`. */
 export function withEpoch(epochs: readonly Epoch[], { number, date }: Place, least: number): Epoch[] {
@@ -33,12 +44,18 @@ export function withEpoch(epochs: readonly Epoch[], { number, date }: Place, lea
 export interface Location {
   /** The last of the sender's rows that the receiver is known to have. */
   readonly shared: number;
-  /** The receiver also has rows that the sender has forgotten. */
+  /** The sender has forgotten rows that the receiver has, or refusals that it has made. */
   readonly isForked: boolean;
 }
 
 /** `own` is the sender's place with the cursor's number, if it keeps that. */
 export function locate(head: Head, cursor: Mark, own: Place | undefined): Location {
+  const location = locateRow(head, cursor, own);
+  const hasForgottenRefusals = (cursor.seenRefusals ?? 0) > (head.seenRefusals ?? 0);
+  return hasForgottenRefusals ? { shared: Math.min(location.shared, head.acknowledged), isForked: true } : location;
+}
+
+function locateRow(head: Head, cursor: Mark, own: Place | undefined): Location {
   const { epochs, acknowledged, base, start = 0 } = head;
   const hasOwnEpoch = epochOf(head, cursor.number) === cursor.epoch;
   const hasOwnRows = cursor.number < base.number ? hasOwnEpoch : own?.digest === cursor.digest;
@@ -49,5 +66,6 @@ export function locate(head: Head, cursor: Mark, own: Place | undefined): Locati
   // A row that is younger than the cursor was written on an old disk image, before the restore that ended its epoch.
   const hasWholeEpoch =
     epochs.some(({ id }) => id === cursor.epoch) && cursor.number > next.after && cursor.date >= next.date;
-  return { shared: hasWholeEpoch ? next.after : Math.min(acknowledged, next.after), isForked: true };
+  const hasRefusedSome = cursor.refused?.some(([number]) => number <= next.after);
+  return { shared: hasWholeEpoch && !hasRefusedSome ? next.after : Math.min(acknowledged, next.after), isForked: true };
 }

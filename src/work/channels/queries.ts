@@ -13,7 +13,7 @@ import {
   pageSize,
   type RowsPage,
 } from './commands.ts';
-import { epochOf } from './history.ts';
+import { markOf } from './history.ts';
 import { refusalAhead, summaryOfAside } from './refused.ts';
 import { cursors, heads, held, heldByAge, heldCount, losses, noParcel, type Parcel, parcels, sent } from './rows.ts';
 import { lastPlace } from './sending.ts';
@@ -80,7 +80,7 @@ function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }):
     if (number > until || (page !== undefined && !fits)) break;
     const bytes = large.reduce((sum, value) => sum + value.bytes, inlineBytes);
     if (envelope !== undefined) envelopes.push(envelope);
-    page = { end: { epoch: epochOf(head, number), number, date, digest }, envelopes, gapUntil, bytes };
+    page = { end: markOf(head, { number, date, digest }), envelopes, gapUntil, bytes };
     if (gapUntil !== undefined) break;
   }
   return page;

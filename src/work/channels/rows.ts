@@ -42,6 +42,8 @@ export interface Head {
   readonly cursor: Mark;
   /** The row behind which sending goes on. It is the cursor's, except just after a restore of either side. */
   readonly acknowledged: number;
+  /** How many refusals the receiver's cursors have named. */
+  readonly seenRefusals?: number | undefined;
   /** The last row that is no longer kept. */
   readonly base: Place;
   /** The rows up to this one went to a receiver that has been replaced. */

@@ -4,7 +4,7 @@ import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
 import type { RowContext, RowReader } from '../../protocols/store/declare.ts';
 import { batchSize, type ChannelKey, type CommandOf, channelsTopic, keepSentMs } from './commands.ts';
-import { beginning, isSameMark, locate, withEpoch } from './history.ts';
+import { beginning, countRefusals, isSameMark, locate, withEpoch } from './history.ts';
 import { bounce, bounceAwaited, noteLoss } from './losses.ts';
 import { refusalAhead, setAside, takeAside, takeBackRefused } from './refused.ts';
 import {
@@ -117,8 +117,10 @@ export function acknowledge(context: RowContext, head: Head, command: CommandOf<
     noteLoss(context, { to, kind: 'forgotten', count, since: Math.min(place.date, cursor.date), until: cursor.date });
   }
   const epochs = isForked ? withEpoch(head.epochs, place, Math.max(context.date, cursor.epoch + 1)) : head.epochs;
-  save(context, channel, { ...head, origin, cursor, acknowledged: place.number, epochs });
-  if (own?.digest === cursor.digest) takeBackRefused(context, command);
+  const seenRefusals = countRefusals(head, cursor);
+  save(context, channel, { ...head, origin, cursor, acknowledged: place.number, seenRefusals, epochs });
+  // Rows that are sent again keep their messages, and so their order.
+  if (own?.digest === cursor.digest && shared >= cursor.number) takeBackRefused(context, command);
   const kept: Kept = { channel, number: place.number, digest: place.digest };
   context.schedule({ at: context.time + keepSentMs, key: JSON.stringify(kept), kind: 'spare' }, ofGroup);
 }

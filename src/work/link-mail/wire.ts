@@ -58,12 +58,14 @@ export const wireMessage = v.variant('kind', [
 ]);
 export type WireMessage = v.InferOutput<typeof wireMessage>;
 
-/** These bounds leave the sender room to count on from a peer's cursor. */
+/** This bound leaves the sender room to count on from a peer's cursor. */
+const counter = whole(0, Number.MAX_SAFE_INTEGER - 2 ** 32);
 const place = {
-  epoch: whole(0, Number.MAX_SAFE_INTEGER - 2 ** 32),
+  epoch: counter,
   number: whole(),
   date: whole(),
   digest: v.pipe(v.string(), v.regex(/^[\da-f]{0,32}$/)),
+  seenRefusals: v.optional(counter),
 };
 const cursor = v.object({
   ...place,
