@@ -76,14 +76,16 @@ export class ModelServer {
   readonly url: string;
   readonly #port: number;
   readonly #folder: string;
+  readonly #flags: readonly string[];
   /** One file for each start. */
   readonly #logs: string[] = [];
   process: ChildProcess | undefined;
 
-  constructor(port: number, folder: string) {
+  constructor(port: number, folder: string, flags: readonly string[] = ['--grammar', grammar]) {
     this.url = `http://127.0.0.1:${port}/v1`;
     this.#port = port;
     this.#folder = folder;
+    this.#flags = flags;
   }
 
   get logs(): string[] {
@@ -97,7 +99,7 @@ export class ModelServer {
     const log = openSync(file, 'w');
     const words = [
       ...['--model', weights, '--host', '127.0.0.1', '--port', `${this.#port}`, '--offline', '--no-webui'],
-      ...['--threads', '1', '--parallel', '1', '--ctx-size', '2048', '--grammar', grammar],
+      ...['--threads', '1', '--parallel', '1', '--ctx-size', '2048', ...this.#flags],
       ...['--verbose', '--log-colors', 'off'],
     ];
     const server = spawn(join(llama, 'bin/llama-server'), words, { env: {}, stdio: ['ignore', log, log] });
