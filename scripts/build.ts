@@ -122,12 +122,18 @@ const withoutUnused: Plugin = {
   },
 };
 
+interface Targets {
+  readonly 'quorate-source': string;
+  readonly browser?: string;
+  readonly default: string;
+}
+
 /** The source files of the `exports` in package.json that have this condition, by the name of their output. */
 function entriesFor(condition: 'default' | 'browser'): Record<string, string> {
   const entries: Record<string, string> = {};
-  for (const targets of Object.values<string | Record<string, string>>(manifest.exports)) {
+  for (const targets of Object.values<string | Targets>(manifest.exports)) {
     if (typeof targets === 'string' || targets[condition] === undefined) continue;
-    const file = join(root, targets['quorate-source'] as string);
+    const file = join(root, targets['quorate-source']);
     const inPages = join(forBrowsers, relative(source, file));
     entries[basename(targets[condition], '.js')] = condition === 'browser' && existsSync(inPages) ? inPages : file;
   }
@@ -233,6 +239,18 @@ const meshInOnePiece: Plugin = {
 /** These run as separate processes. Their parent expects them in its own folder. */
 const demoPrograms = { 'demo-host': 'src/cli/demo/story/host.ts', indexer: 'src/cli/demo/indexing/indexer.ts' };
 
+/**
+ * Writes the files that `require` gets. tsx compiles a required `.js` or `.mjs` file to CommonJS, but not what that file
+ * imports on demand, so a mesh would run on two copies of the shared chunks. It leaves a file without an extension to
+ * Node.js, which loads it as an ES module.
+ */
+function writeRequiredEntries(folder: string): void {
+  mkdirSync(join(folder, 'required'), { recursive: true });
+  for (const name of Object.keys(entriesFor('default'))) {
+    writeFileSync(join(folder, 'required', name), `export * from '../${name}.js';\n`);
+  }
+}
+
 /** Writes the code for Node.js to `folder`. */
 export async function buildPrograms(folder: string): Promise<void> {
   const { metafile } = await build({
@@ -261,6 +279,7 @@ export async function buildPrograms(folder: string): Promise<void> {
     const escaped = (letter: string): string => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`;
     writeFileSync(resolve(root, file), source.replace(/[^\0-\x7f]/g, escaped));
   }
+  writeRequiredEntries(folder);
 }
 
 /** Makes `folder` a package that has the code for Node.js in `dist`, and the packages of this repository. */

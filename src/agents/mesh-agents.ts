@@ -57,7 +57,7 @@ import {
 } from './arguments.ts';
 import { type DeletionParts, deleteAgent, deleteAgents } from './deletion.ts';
 import { invitedMethods } from './durable/calls/invited.ts';
-import { factsOf, kindOf } from './durable/definition/hosting.ts';
+import { factsOf, hasMethod, kindOf } from './durable/definition/hosting.ts';
 import type { Deploys } from './durable/deploys/deploys.ts';
 import { DurableAgents, type DurableAgentsParts } from './durable/durable-agents.ts';
 import { keyedRef, keyedTarget, type RefParts, withId } from './durable/keyed-ref.ts';
@@ -178,7 +178,8 @@ export class MeshAgents implements Agents {
   }
 
   host<Api, View>(definition: AgentDefinition<Api, View>, options?: HostOptions): AgentKind<Api, View> {
-    return this.define(...kindOf(definition, this, options)) as AgentKind<unknown> as AgentKind<Api, View>;
+    const hosted = this.define(...kindOf(definition, this, options)) as AgentKind<unknown> as AgentKind<Api, View>;
+    return { ...hosted, get: (key) => this.#get(hosted.name, key, definition) };
   }
 
   define<Api extends AgentHandler, State = Value, Input = Value, View = unknown>(
@@ -314,9 +315,17 @@ export class MeshAgents implements Agents {
   }
 
   get<Api = AnyApi>(of: string | AgentDefinition<Api>, which: string | object): StartedAgent<Api> {
+    return this.#get(of, which, isAgentDefinition(of) ? of : undefined);
+  }
+
+  #get<Api>(
+    of: string | AgentDefinition<Api>,
+    which: string | object,
+    definition?: AgentDefinition,
+  ): StartedAgent<Api> {
     const { kind, id } = agentNamed('agents.get', of, which);
     const defined = isAgentDefinition(of) ? factsOf(of) : undefined;
-    return keyedRef<Api>(this.#refs, kind, id, defined);
+    return keyedRef<Api>(this.#refs, kind, id, defined, definition && ((name) => hasMethod(definition, name)));
   }
 
   messagingFor(id: AgentId): KeyedMessaging | undefined {

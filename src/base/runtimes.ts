@@ -22,8 +22,11 @@ export function allowUnrefOfChannels(): void {
   Reflect.set(prototype, 'unref', process.getBuiltinModule('node:worker_threads').BroadcastChannel.prototype.unref);
 }
 
-/** Whether `node:tls` can do libp2p's handshake. On Deno it fails with "unsupported protocol". */
-export const hasLibp2pTls = (): boolean => process.versions['deno'] === undefined;
+/**
+ * Whether libp2p's TLS works. On Deno its handshake fails with "unsupported protocol". Yarn's Plug'n'Play cannot load
+ * `@peculiar/webcrypto`, whose ES module it takes for CommonJS.
+ */
+export const hasLibp2pTls = (): boolean => (process.versions['deno'] ?? process.versions['pnp']) === undefined;
 
 /**
  * Lets the heap grow by 60 % between full collections. By default it may grow fourfold, and a busy validator then

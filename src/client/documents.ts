@@ -1,6 +1,7 @@
 /** Keeps a `Y.Doc` level with the mesh: one watch at a time, beside which one edit and one state are on their way. */
 import { Awareness, applyAwarenessUpdate, encodeAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import * as Y from 'yjs';
+import { applicationYjs } from '../base/application-yjs.ts';
 import { callUncaught, isOneOf } from '../base/catching.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Client, RequestOptions } from './client.ts';
@@ -73,6 +74,11 @@ export async function openDocument(client: Client, name: string, options?: Reque
 
 class Link {
   readonly doc: ClientDocument;
+  readonly #yjs = applicationYjs({
+    Doc: Y.Doc,
+    applyUpdate: Y.applyUpdate,
+    encodeStateAsUpdate: Y.encodeStateAsUpdate,
+  });
   readonly #client: Client;
   readonly #waiters = new Set<() => void>();
   readonly #isDue = { edits: false, state: false };
@@ -86,7 +92,7 @@ class Link {
   #savedEdits = 0;
 
   constructor(client: Client, name: string) {
-    const doc = new Y.Doc();
+    const doc = new this.#yjs.Doc();
     const awareness = new Awareness(doc);
     const saved = (options?: RequestOptions): Promise<void> => this.#saved(options);
     const close = async (options?: RequestOptions): Promise<void> => {
@@ -163,7 +169,7 @@ class Link {
       const known = this.#start && { generation: this.#start.generation, vector: Y.encodeStateVector(doc) };
       try {
         for await (const news of this.#client.subscribe<News>('documents/watch', { name, ...known }, { signal })) {
-          callUncaught(() => news.update && Y.applyUpdate(doc, news.update, this));
+          callUncaught(() => news.update && this.#yjs.applyUpdate(doc, news.update, this));
           callUncaught(() => news.awareness && applyAwarenessUpdate(awareness, news.awareness, this));
           // Otherwise a state that returns after a partition would count as old.
           if (news.awareness) this.#forgetAbsent();
@@ -210,7 +216,7 @@ class Link {
     });
     void this.#send('edits', signal, async () => {
       const edits = this.#edits;
-      const update = this.#unsent ? Y.mergeUpdates(this.#unsent) : Y.encodeStateAsUpdate(doc, vector);
+      const update = this.#unsent ? Y.mergeUpdates(this.#unsent) : this.#yjs.encodeStateAsUpdate(doc, vector);
       this.#unsent = [];
       await this.#client.request('documents/edit', { name, generation, update }, { signal });
       this.#savedEdits = edits;

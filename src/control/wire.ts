@@ -8,6 +8,7 @@ import * as v from 'valibot';
 import { decodeLarge, encodeLarge } from '../base/encoding/codec.ts';
 import { type ErrorCode, type ErrorData, messageOf, QuorateError } from '../base/errors.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
+import { isError } from '../base/thrown-fields.ts';
 import type { Value } from '../base/value.ts';
 
 export const controlVersion = 2;
@@ -79,7 +80,7 @@ export function asWireError(error: unknown): WireError {
     const data = JSON.parse(JSON.stringify(error.data, jsonSafe)) as Value;
     return { code: error.code, message: error.message, data, ...(cause && { cause }) };
   }
-  if (error instanceof Error && error.name === 'AbortError') {
+  if (isError(error) && error.name === 'AbortError') {
     return { code: 'UNKNOWN_OUTCOME', message: 'Cancelled.', data: {} };
   }
   return { code: 'INTERNAL', message: messageOf(error), data: {}, ...(cause && { cause }) };

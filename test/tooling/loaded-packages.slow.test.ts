@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import manifest from '../../package.json' with { type: 'json' };
 import { buildPackageIn, packagesByName } from '../../scripts/build.ts';
 import { createMesh } from '../../src/index.ts';
 
@@ -19,6 +20,7 @@ process.on('exit', () => require('node:fs').writeFileSync('loaded.json', JSON.st
 
 beforeAll(async () => {
   await buildPackageIn(folder);
+  writeFileSync(join(folder, 'package.json'), JSON.stringify(manifest));
   mkdirSync(env.QUORATE_RUNTIME_DIR, { mode: 0o700 });
   writeFileSync(join(folder, 'recorder.cjs'), recorder);
 });
@@ -37,7 +39,7 @@ const program = (entry: string, body: string): string[] => [
   `import * as quorate from './dist/${entry}.js'; ${body}`,
 ];
 const onlyOnDemand =
-  /libp2p|^@(modelcontextprotocol|opentelemetry|peculiar|a2a-js|langchain|openai)|^(ai|ws|zod|croner|y-protocols)$/;
+  /libp2p|^@(modelcontextprotocol|opentelemetry|peculiar|a2a-js|langchain|openai)|^(ai|ws|zod|croner|it-pipe|y-protocols)$/;
 
 it('a mesh of one process loads no libp2p, and nothing of other features that it does not use', async () => {
   const body = `const mesh = await quorate.createMesh();
@@ -87,6 +89,49 @@ it('TLS is not loaded with the network, but soon after the start, although no pe
   const idle = `await new Promise((resolve) => setTimeout(resolve, 1_500)); await mesh.stop();`;
   expect(await packagesOf(...program('index', `${start} ${idle}`))).toContain('@libp2p/tls');
   expect(await packagesOf('--input-type=module', '--eval', network)).not.toContain('@libp2p/tls');
+});
+
+it("under Yarn's Plug'n'Play, which cannot load TLS, two nodes connect without it", async () => {
+  const body = `process.versions.pnp = '3';
+    const options = { mode: 'cluster', discover: false, listen: ['/ip4/127.0.0.1/tcp/0'] };
+    await using first = await quorate.createMesh(options);
+    await using second = await quorate.createMesh(options);
+    await second.libp2p.dial(first.libp2p.getMultiaddrs());`;
+  const packages = await packagesOf(...program('index', body));
+  expect(packages).toContain('@libp2p/noise');
+  expect(packages).not.toContain('@libp2p/tls');
+});
+
+async function printedByCommonJs(source: string): Promise<string> {
+  const args = ['--input-type=commonjs', '--eval', source];
+  return (await promisify(execFile)(process.execPath, args, { cwd: folder, env })).stdout;
+}
+
+it('`require` gets the same copy as `import`, through a file that tsx does not compile', async () => {
+  const entries = Object.keys(manifest.exports)
+    .filter((entry) => !entry.endsWith('.json'))
+    .map((entry) => entry.replace('.', 'quorate'));
+  const source = `const { extname } = require('node:path');
+    const compiled = ${JSON.stringify(entries)}.filter((entry) => extname(require.resolve(entry)) !== '');
+    const { createMesh } = require('quorate');
+    import('quorate').then((imported) => console.log(compiled, imported.createMesh === createMesh));`;
+  expect(await printedByCommonJs(source)).toBe('[] true\n');
+});
+
+it('a document takes the updates and the types of a Yjs that the application has required', async () => {
+  const source = `const Y = require('yjs');
+    require('quorate').createMesh().then(async (mesh) => {
+      const own = new Y.Doc();
+      own.getText('title').insert(0, 'Plan');
+      const first = await mesh.documents.open('plan', { durable: true });
+      Y.applyUpdate(first, Y.encodeStateAsUpdate(own));
+      first.getMap('parts').set('goal', new Y.Text('Ship'));
+      await first.saved();
+      const second = await mesh.documents.open('plan', { durable: true });
+      console.log(String(second.getText('title')), second.getMap('parts').get('goal') instanceof Y.Text);
+      await mesh.stop();
+    });`;
+  expect(await printedByCommonJs(source)).toBe('Plan true\n');
 });
 
 it('commands that only ask a node load three packages', async () => {

@@ -29,7 +29,13 @@ import { maxKeyBytes } from '../../protocols/messaging/limits.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import { isHostLost } from '../../protocols/messaging/outcome.ts';
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
-import { type AgentRef, createRef, type RefTarget, type SendCheck } from '../../protocols/messaging/ref.ts';
+import {
+  type AgentRef,
+  createRef,
+  type HasMethod,
+  type RefTarget,
+  type SendCheck,
+} from '../../protocols/messaging/ref.ts';
 import { newId, orderingArguments, orderingOptions } from '../../protocols/store/store.ts';
 import type { HomeWorkflows } from '../../work/workflows/home-workflows.ts';
 import { inRun } from '../../work/workflows/run/tenure.ts';
@@ -71,8 +77,13 @@ interface Callee {
 }
 
 /** `defined` is set if the kind comes from `defineAgent`, which its hosts may not have told this node yet. */
-export const keyedRef = <Api>(parts: RefParts, kind: string, id: AgentId, defined?: DefinedFacts): StartedAgent<Api> =>
-  withId(createRef<Api>(keyedTarget(parts, kind, id, defined), id), id);
+export const keyedRef = <Api>(
+  parts: RefParts,
+  kind: string,
+  id: AgentId,
+  defined?: DefinedFacts,
+  hasMethod?: HasMethod,
+): StartedAgent<Api> => withId(createRef<Api>(keyedTarget(parts, kind, id, defined), id, hasMethod), id);
 
 export function keyedTarget(
   parts: RefParts,

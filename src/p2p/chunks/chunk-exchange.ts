@@ -5,7 +5,6 @@
  * Each source has its own channel to a peer. Serving is paced here, and is not charged to the peer's `InboundBudget`:
  * a node that reads much still gets its commands through.
  */
-import { pipe } from 'it-pipe';
 import { pushable } from 'it-pushable';
 import { getOrInsert, keepNewest } from '../../base/collections/maps.ts';
 import { stopped } from '../../base/errors.ts';
@@ -138,7 +137,9 @@ export class ChunkExchange {
       },
     });
     const read = mapping((hash: Hash) => inSlices(this.#parts.clock, this.#read(hash, channel.peer)));
-    pipe(asked, read, mapping(encodeAnswer), channelSink(channel)).catch((error: unknown) => {
+    const encode = mapping(encodeAnswer);
+    const send = channelSink(channel);
+    send(encode(read(asked))).catch((error: unknown) => {
       if (channel.closed) return; // The peer has left, and the sink has rejected.
       this.#parts.onError(error, 'serving chunks');
       channel.abort(new Error('A chunk could not be read.'));

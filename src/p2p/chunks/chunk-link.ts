@@ -6,7 +6,6 @@
  * processor. This is the idea of LEDBAT (RFC 6817). Requests take turns, so a small one never waits for a large one.
  */
 
-import { pipe } from 'it-pipe';
 import { pushable } from 'it-pushable';
 import { isOneOf } from '../../base/catching.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
@@ -141,10 +140,8 @@ export class ChunkLink {
     signal.addEventListener('abort', () => channel.abort(signal.reason));
     const { source, sink } = channelDuplex(channel);
     const verify = mapping((frame: Uint8Array) => this.#verify(frame));
-    await Promise.race([
-      pipe(this.#requests, mapping(encodeRequest), sink),
-      pipe(source, verify, (answers) => this.#store(answers)),
-    ]);
+    const encode = mapping(encodeRequest);
+    await Promise.race([sink(encode(this.#requests)), this.#store(verify(source))]);
   }
 
   #verify(frame: Uint8Array): Answer {

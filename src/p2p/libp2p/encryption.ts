@@ -15,7 +15,11 @@ import { withoutEmptyFrames } from './noise-frames.ts';
 const loadTlsAfterMs = 1_000;
 
 function tls(clock: Clock): (components: TLSComponents) => ConnectionEncrypter & Startable {
-  const load = async () => (await import('./tls.ts')).guardedTls(clock);
+  const load = async () => {
+    // `@peculiar/x509` needs this polyfill as it loads, and Jest does not load packages in the order of their imports.
+    await import('reflect-metadata');
+    return (await import('./tls.ts')).guardedTls(clock);
+  };
   const create = guardedEncryption(loadedWhenUsed('/tls/1.0.0', load));
   return (components) => {
     let timer: Timer | undefined;
@@ -35,7 +39,7 @@ function tls(clock: Clock): (components: TLSComponents) => ConnectionEncrypter &
   };
 }
 
-/** For peers without libp2p's TLS: pages in a browser, and Deno. */
+/** For peers without libp2p's TLS: pages in a browser, Deno, and Yarn's Plug'n'Play. */
 const noise = loadedWhenUsed('/noise', async () => (await import('@libp2p/noise')).noise());
 
 export const encryptions = (clock: Clock) => [

@@ -7,6 +7,7 @@
  */
 import { Awareness, applyAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import * as Y from 'yjs';
+import { applicationYjs } from '../../base/application-yjs.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
@@ -31,7 +32,12 @@ export interface HandleParts {
 }
 
 export class Handle {
-  readonly doc = new Y.Doc();
+  readonly #yjs = applicationYjs({
+    Doc: Y.Doc,
+    applyUpdate: Y.applyUpdate,
+    encodeStateAsUpdate: Y.encodeStateAsUpdate,
+  });
+  readonly doc: Y.Doc = new this.#yjs.Doc();
   readonly awareness: Awareness;
   /** Why the copy lacks edits of this `Y.Doc`. */
   refusal: QuorateError | undefined;
@@ -49,7 +55,7 @@ export class Handle {
     this.#parts = parts;
     this.#offerAgain = new Alarm(parts.clock, () => this.flush(true));
     doc.clientID = parts.client;
-    Y.applyUpdate(doc, parts.copy.diff() as Uint8Array, this);
+    this.#yjs.applyUpdate(doc, parts.copy.diff() as Uint8Array, this);
     // A listener that throws would leave the transaction unfinished, and the document would report no more edits.
     const emit = doc.emit.bind(doc);
     doc.emit = (event, values) => this.#guard(() => emit(event, values));
@@ -83,7 +89,7 @@ export class Handle {
     this.#isFlushDue = false;
     const arrived = this.#arrived;
     this.#arrived = [];
-    for (const update of arrived) this.#guard(() => Y.applyUpdate(this.doc, update, this));
+    for (const update of arrived) this.#guard(() => this.#yjs.applyUpdate(this.doc, update, this));
     const edits = this.#edits;
     this.#edits = [];
     if (this.refusal === undefined) {
@@ -140,7 +146,7 @@ export class Handle {
   #offer(update: Uint8Array | undefined): void {
     const { copy, name, logger } = this.#parts;
     if (update !== undefined && copy.apply(update, this).status === 'applied') return;
-    const outcome = copy.apply(Y.encodeStateAsUpdate(this.doc, Y.encodeStateVector(copy.doc)), this);
+    const outcome = copy.apply(this.#yjs.encodeStateAsUpdate(this.doc, Y.encodeStateVector(copy.doc)), this);
     const before = this.refusal;
     if (outcome.status === 'applied') {
       this.refusal = undefined;

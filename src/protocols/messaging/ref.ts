@@ -73,7 +73,20 @@ export interface RefTarget {
   membersOf?(method: string): object;
 }
 
-export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria): AgentRef<Api> {
+/** NestJS calls each of these methods on any provider that has it. */
+const lifecycleHooks = new Set([
+  'onModuleInit',
+  'onApplicationBootstrap',
+  'onModuleDestroy',
+  'beforeApplicationShutdown',
+  'onApplicationShutdown',
+]);
+
+/** Reports whether the definition of an agent has a method. */
+export type HasMethod = (name: string) => boolean;
+
+/** Any name is a method, since the host may run newer code. Only a lifecycle hook that `hasMethod` denies is absent. */
+export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria, hasMethod?: HasMethod): AgentRef<Api> {
   const target = defensiveCopy(given);
   const methods = new Map<string, unknown>();
   return new Proxy(Object.freeze({}), {
@@ -81,6 +94,7 @@ export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria):
       // `await` reads `then`, `JSON.stringify` reads `toJSON`, and `String` reads methods of `Object.prototype`.
       if (typeof name !== 'string' || name === 'then' || name === 'toJSON') return undefined;
       if (name in Object.prototype) return Reflect.get(Object.prototype, name);
+      if (lifecycleHooks.has(name) && hasMethod?.(name) === false) return undefined;
       return getOrInsert(methods, name, () => refMethod(messaging, target, name));
     },
   }) as AgentRef<Api>;

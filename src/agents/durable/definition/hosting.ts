@@ -101,6 +101,11 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
   } as AgentKindOptions;
 }
 
+export function hasMethod(definition: AgentDefinition, name: string): boolean {
+  const { actions, queries } = definition[definitionMark] as Defined;
+  return Object.hasOwn(actions, name) || Object.hasOwn(queries, name);
+}
+
 /** Returns what a caller knows of a kind from its definition, before it has heard of a host. */
 export function factsOf(definition: AgentDefinition): DefinedFacts {
   const { actions, home, timeoutMs, methods } = definition[definitionMark] as Defined & Omit<DefinedFacts, 'actions'>;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { defineAgent, durable } from '../../../../src/index.ts';
+import { createMesh, defineAgent, durable } from '../../../../src/index.ts';
 import { isAgentDefinition } from '../../../../src/work/workflows/flow/addressing.ts';
 
 const add = (): void => {};
@@ -36,4 +36,19 @@ it('marks a definition for all copies of the library', () => {
   const definition = defineAgent({ name: 'a', actions: { add } });
   expect(Object.getOwnPropertySymbols(definition)).toEqual([Symbol.for('quorate.agent')]);
   expect([definition, { name: 'a' }, null, add].map(isAgentDefinition)).toEqual([true, false, false, false]);
+});
+
+it('gives a handle only those lifecycle hooks of NestJS that are methods of its definition', async () => {
+  await using mesh = await createMesh();
+  const definition = defineAgent({
+    name: 'a',
+    actions: { onModuleInit: () => 'action' },
+    queries: { onModuleDestroy: () => 'query' },
+  });
+  for (const handle of [mesh.agents.get(definition, 'ada'), mesh.agents.host(definition).get('ada')]) {
+    expect([await handle.onModuleInit(), await handle.onModuleDestroy()]).toEqual(['action', 'query']);
+    expect(Reflect.get(handle, 'onApplicationShutdown')).toBeUndefined();
+    expect(Reflect.get(handle, 'addedInTheNextDeploy')).toBeTypeOf('function');
+  }
+  expect(await mesh.agents.get<{ onModuleInit(): string }>('a', 'ada').onModuleInit()).toBe('action');
 });
