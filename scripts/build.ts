@@ -224,7 +224,8 @@ const meshInOnePiece: Plugin = {
   name: 'mesh-in-one-piece',
   setup({ onResolve, onLoad }) {
     const namespace = 'beside-mesh';
-    const inMesh = /^(node|migrate|agents|protocols|p2p|storage)[\\/]|^(admin|testing|conformance)\.ts$/;
+    const inMesh =
+      /^(node|migrate|agents|protocols|p2p|storage|work[\\/]mirrors)[\\/]|^(admin|testing|conformance)\.ts$/;
     onResolve({ filter: /\.ts$/ }, ({ kind, path, resolveDir }) => {
       const file = relative(source, resolve(resolveDir, path));
       return kind !== 'import-statement' && inMesh.test(file) ? { path: file, namespace } : undefined;

@@ -12,7 +12,7 @@ import { differingBuckets } from '../../crdt/feeds/digest.ts';
 import type { Received } from '../../crdt/feeds/feed-receiver.ts';
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { RemoteAuthor } from '../../crdt/feeds/feed-sync.ts';
-import { exchangeMessages } from '../../p2p/channels/exchange-messages.ts';
+import { exchangeMessages } from '../../p2p/channels/channel-duplex.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { Intake } from './intake.ts';
 import { decodeSync, encodeSync, type SyncMessage } from './sync-wire.ts';

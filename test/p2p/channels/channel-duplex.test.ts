@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
-import { channelDuplex } from '../../../src/p2p/channels/channel-duplex.ts';
-import { exchangeMessages } from '../../../src/p2p/channels/exchange-messages.ts';
+import { channelDuplex, exchangeMessages } from '../../../src/p2p/channels/channel-duplex.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
 
 type Receiver = Parameters<Channel['listen']>[0];
