@@ -1,6 +1,7 @@
 /** Listens for control connections at a path in the control directory: on a Unix socket, or on a named pipe. */
 
 import { once } from 'node:events';
+// biome-ignore lint/style/noRestrictedImports: it renames only a socket, which stores nothing.
 import { chmodSync, renameSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { dirname } from 'node:path';

@@ -12,11 +12,11 @@ import { explain, placeOf, Reader, Snapshot } from './chunk-reader.ts';
 import type { ChunkStore, ChunkView } from './chunk-store.ts';
 import { ChunkWriter } from './chunk-writer.ts';
 import type { Cipher } from './encryption/cipher.ts';
-import { openFile } from './file-system.ts';
+import { openFile, syncDirectory } from './file-system.ts';
 import { makeDirectory } from './log-files.ts';
 import { type Fence, fenceOf, isAt } from './ownership.ts';
 import { sqlite } from './sqlite.ts';
-import { ifThere, renameOver, replacedFile, syncDirectory, unusable } from './whole-file.ts';
+import { ifThere, renameOver, replacedFile, unusable } from './whole-file.ts';
 import { type Changes, type ChunkMedium, WriteBehindStore } from './write-behind.ts';
 
 /**

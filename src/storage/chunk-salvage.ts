@@ -1,5 +1,5 @@
 /** Rescues the records of a damaged chunk file, for content that may exist nowhere else. */
-import { link, rm, stat } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
@@ -7,8 +7,9 @@ import { createChunkFile, openChunkFile, removeChunkFile } from './chunk-file.ts
 import { placeOf } from './chunk-reader.ts';
 import { hashOf, isHash } from './chunk-store.ts';
 import type { Cipher } from './encryption/cipher.ts';
+import { linkFile, syncDirectory } from './file-system.ts';
 import { isDamageInSqlite, sqlite } from './sqlite.ts';
-import { ifThere, renameOver, syncDirectory, unusable } from './whole-file.ts';
+import { ifThere, renameOver, unusable } from './whole-file.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 
@@ -67,7 +68,7 @@ async function salvage(
     await copyReadable(file, rescued, { naming, from: cipher, to: cipher });
     if (aside !== undefined) {
       await removeChunkFile(aside);
-      for (const end of ['', '-wal']) await ifThere(link(file + end, aside + end));
+      for (const end of ['', '-wal']) await ifThere(linkFile(file + end, aside + end));
     }
     if ((await ifThere(stat(rescued))) === undefined) return await removeChunkFile(file);
     // SQLite would apply the old log to the new file.

@@ -33,7 +33,12 @@ const tuning = {
   truncateMs: 10_000,
 };
 
-type Settings = typeof tuning & { readonly file: string; readonly shared: number | undefined };
+type Settings = typeof tuning & {
+  readonly file: string;
+  readonly shared: number | undefined;
+  /** With `rs+` every write syncs itself. That is for Node's permission model, which forbids `fdatasync`. */
+  readonly flags: 'r+' | 'rs+';
+};
 
 function startWorker(workerData: Settings): Worker {
   const program = `const { parentPort: port, workerData } = process.getBuiltinModule('node:worker_threads');
@@ -87,8 +92,9 @@ export class ChunkWriter {
 
   /** The file must exist. `onSize` gets the bytes of the file and its log whenever they may have changed. */
   constructor(file: string, onSize: (bytes: number) => void) {
+    const flags = process.permission === undefined ? 'r+' : 'rs+';
     // The descriptor outlives the threads, because closing it releases SQLite's locks in the whole process.
-    this.#settings = { file, shared: threadsShareDescriptors() ? openSync(file, 'r+') : undefined, ...tuning };
+    this.#settings = { file, flags, shared: threadsShareDescriptors() ? openSync(file, flags) : undefined, ...tuning };
     this.#onSize = onSize;
     this.#thread = this.#start();
   }
@@ -197,7 +203,7 @@ class Thread {
  * It may use nothing else from this module. Its functions are methods, because bundlers wrap other named functions.
  */
 function writeChunks(
-  { file, shared, logBytes, sparePages, stepMs, idleMs, truncateMs }: Settings,
+  { file, flags, shared, logBytes, sparePages, stepMs, idleMs, truncateMs }: Settings,
   report: (report: Report) => void,
   guard: (work: () => void) => void,
 ): (request: Request | 'close') => void {
@@ -215,7 +221,7 @@ function writeChunks(
   let timer: NodeJS.Timeout | undefined;
   let checkpointAt = logBytes;
   let truncateAt = performance.now() + truncateMs;
-  const descriptor = shared ?? openSync(file, 'r+');
+  const descriptor = shared ?? openSync(file, flags);
   const logDescriptor = openSync(`${file}-wal`, 'r');
   // From SQLite's file format.
   const [logHeadBytes, frameHeadBytes, leafHeadBytes, tableLeaf] = [32, 24, 8, 13];
@@ -281,7 +287,7 @@ function writeChunks(
         hasWiped = true;
       }
       if (!hasWiped) return;
-      fdatasyncSync(descriptor);
+      if (flags === 'r+') fdatasyncSync(descriptor);
       database.exec('PRAGMA shrink_memory'); // A cached page would bring its copies back.
     },
     loggedLeaves(frames: number): Set<number> {

@@ -1,6 +1,7 @@
 /** Checks whether a directory is still writable, without writing to it. */
 import { constants } from 'node:fs';
-import { access, statfs } from 'node:fs/promises';
+import { access } from 'node:fs/promises';
+import { freeBytesIn } from './file-system.ts';
 import { fenceOf } from './ownership.ts';
 import { unusable } from './whole-file.ts';
 
@@ -15,8 +16,7 @@ export async function lookAtDisk(directory: string): Promise<DiskRoom> {
   try {
     fenceOf(directory)();
     await access(directory, constants.W_OK);
-    const { bavail, bsize } = await statfs(directory);
-    return { freeBytes: bavail * bsize };
+    return { freeBytes: await freeBytesIn(directory) };
   } catch (error) {
     return { freeBytes: 0, problem: unusable(directory, error).message };
   }

@@ -14,9 +14,9 @@ import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { Sealing } from '../base/encoding/sealing.ts';
 import { systemOf } from '../base/system.ts';
-import { openFile } from './file-system.ts';
+import { openFile, syncDirectory } from './file-system.ts';
 import { type Fence, fenceOf, isAt } from './ownership.ts';
-import { ifThere, renameOver, replacedFile, syncDirectory } from './whole-file.ts';
+import { ifThere, renameOver, replacedFile } from './whole-file.ts';
 
 export interface LogFile {
   /**

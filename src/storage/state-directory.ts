@@ -25,6 +25,10 @@ export function stateDirectory(dataDir: string | undefined, env: NodeJS.ProcessE
   return dataDir === undefined ? undefined : stateDirectoryIn(dataDir);
 }
 
+/** Reports whether there is no state directory, although the user has not turned it off. */
+export const lacksStateDirectory = (dataDir: string | undefined): boolean =>
+  process.env['QUORATE_STATE_DIR'] === undefined && stateDirectory(dataDir) === undefined;
+
 /**
  * Returns the home directory. The result is empty if `HOME` is empty or the user id has no passwd entry, as in some
  * containers.

@@ -1,12 +1,11 @@
 /** Writes files atomically, even across a crash, and explains file system errors. */
 import { randomBytes } from 'node:crypto';
-import { link, rename, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { codeOf, ignoring } from '../base/catching.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { type System, systemOf } from '../base/system.ts';
-import { openFile } from './file-system.ts';
+import { isSyncForbidden, lacksHardLinks, linkFile, openFile, renameFile, syncDirectory } from './file-system.ts';
 import { fenceOf } from './ownership.ts';
 
 type Content = string | Uint8Array | AsyncIterable<Uint8Array>;
@@ -15,7 +14,7 @@ type Content = string | Uint8Array | AsyncIterable<Uint8Array>;
 export async function createWhole(file: string, content: Content): Promise<boolean> {
   const temporary = await writeTemporary(file, content);
   try {
-    await link(temporary, file);
+    await linkFile(temporary, file);
   } catch (error) {
     if (codeOf(error) === 'EEXIST') return false;
     throw error;
@@ -38,23 +37,11 @@ export async function replaceWhole(file: string, content: string | Uint8Array): 
   await syncDirectory(dirname(file));
 }
 
-const inUse: ReadonlySet<string | undefined> = new Set(['EPERM', 'EACCES', 'EBUSY']);
-/** The pauses double up to this, so they add up to five seconds. */
-const longestPauseMs = 2_560;
-
-/** Renames a file. On Windows it waits while another reader has the target open, such as a backup or a virus scanner. */
+/** Renames a file, unless this node has lost the directory. */
 export async function renameOver(from: string, to: string, system: System = systemOf()): Promise<void> {
   const fence = fenceOf(to);
-  for (let pauseMs = 5; ; pauseMs *= 2) {
-    try {
-      fence();
-      await rename(from, to);
-      return fence();
-    } catch (error) {
-      if (system.replacesOpenFiles || !inUse.has(codeOf(error)) || pauseMs > longestPauseMs) throw error;
-    }
-    await pause(pauseMs);
-  }
+  await renameFile(from, to, fence, system);
+  fence();
 }
 
 /** Overwrites the start of a file, which needs no free space. A write of less than one disk sector is atomic. */
@@ -92,16 +79,6 @@ async function writeTemporary(file: string, content: Content): Promise<string> {
   return temporary;
 }
 
-export async function syncDirectory(path: string): Promise<void> {
-  if (!systemOf().syncsDirectories) return;
-  const handle = await openFile(path, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
-}
-
 const fullCodes: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT']);
 const notPermitted = 'this user may not read and write it. Change its owner or mode, or choose another directory';
 const notADirectory = 'it is not a directory. Choose another path';
@@ -122,12 +99,20 @@ export function whyOfDisk(error: unknown): string | undefined {
   return code !== undefined && fullCodes.has(code) ? reasons[code] : undefined;
 }
 
+/** Returns advice if the disk or the runtime cannot write files safely, and undefined for any other error. */
+export function whyUnsupported(error: unknown): string | undefined {
+  if (lacksHardLinks(error))
+    return 'its file system has no hard links, which Quorate needs to create files atomically. Choose one that has them, such as ext4, APFS or NTFS';
+  if (isSyncForbidden(error))
+    return 'the permission model of Node.js forbids syncing files, so a power cut could lose confirmed writes. Start Node.js without --permission, or connect to another process with quorate/client';
+  return undefined;
+}
+
 /** Returns `DATA_DIR_UNUSABLE` for an error of the file system; coded errors pass unchanged. */
 export function unusable(path: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   const code = codeOf(error);
-  const said = messageOf(error);
-  const why = (code === undefined ? undefined : reasons[code]) ?? said;
+  const why = whyUnsupported(error) ?? reasons[code ?? ''] ?? messageOf(error);
   const message = `The data directory ${path} cannot be used: ${why}.`;
   return new QuorateError('DATA_DIR_UNUSABLE', message, { path, code }, { cause: error });
 }

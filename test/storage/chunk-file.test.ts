@@ -103,6 +103,24 @@ describe('a chunk file', () => {
     await store.close();
   });
 
+  it("wipes deleted chunks where Node's permission model forbids fdatasync", async () => {
+    const args = await program(`for (let index = 0; index < 3000; index++) {
+        store.put('c' + index, Buffer.alloc(40 + ((index * 7919) % 1500), index % 3 === 0 ? 'kept' : 'secret'));
+      }
+      await store.flush();
+      for (let index = 0; index < 3000; index++) if (index % 3 > 0) store.delete('c' + ((index * 7) % 3000));
+      await store.flush();
+      // This overfills the log, so the wipe comes before the last write.
+      store.put('large', Buffer.alloc(9 << 20));
+      await store.flush();
+      store.delete('large');
+      await store.close();`);
+    const flags = ['--permission', '--allow-fs-read=*', '--allow-fs-write=*'];
+    const { status, stderr } = spawnSync(process.execPath, [...flags, ...args], { encoding: 'utf8' });
+    expect(status, stderr).toBe(0);
+    expect((await readFile(file)).includes('secret')).toBe(false);
+  });
+
   it('creates nothing until a chunk is put, and then only private files', async () => {
     const store = await openChunkFile(file);
     store.delete('none');

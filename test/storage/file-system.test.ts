@@ -6,8 +6,11 @@ import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { isSystemError } from '../../src/base/catching.ts';
-import { openFile } from '../../src/storage/file-system.ts';
+import { systemOf } from '../../src/base/system.ts';
+import { lookAtDisk } from '../../src/storage/disk-room.ts';
+import { linkFile, openFile } from '../../src/storage/file-system.ts';
 import { FolderStore } from '../../src/storage/objects/folder-store.ts';
+import { renameOver } from '../../src/storage/whole-file.ts';
 
 let folder: string;
 let file: string;
@@ -52,4 +55,26 @@ it('never repeats a failed sync, which could succeed although the data is lost',
 it("recognises a system error from another realm, such as Jest's", () => {
   expect(isSystemError(runInNewContext(`Object.assign(new Error(), { syscall: 'open' })`))).toBe(true);
   expect([new Error(), null, 'syscall'].some(isSystemError)).toBe(false);
+});
+
+it.each([
+  ["Docker Desktop's shared folders", { bsize: 1 << 20, frsize: 4_096 }],
+  ['Node.js 22.13', { bsize: 4_096 }],
+])('measures the free space with %s', async (_, sizes) => {
+  vi.spyOn(fs.promises, 'statfs').mockResolvedValue({ bavail: 10_000, ...sizes } as never);
+  syncBuiltinESMExports();
+  expect(await lookAtDisk(folder)).toEqual({ freeBytes: 40_960_000 });
+});
+
+it.each([
+  ['rename', renameOver],
+  ['link', linkFile],
+])('flushes a file after a %s on Windows, also if a scanner has it open at first', async (_, name) => {
+  fs.writeFileSync(`${file}.next`, 'content');
+  const sync = vi.fn(async () => undefined);
+  changeHandles({ sync });
+  vi.mocked(fs.promises.open).mockRejectedValueOnce(refusal('EBUSY', 'open'));
+  await name(`${file}.next`, file, systemOf('win32'));
+  expect(fs.promises.open).toHaveBeenLastCalledWith(file, 'r+', undefined);
+  expect(sync).toHaveBeenCalledOnce();
 });

@@ -1,11 +1,12 @@
 /** The API and gateway of `quorate up --http`, and their token. The token is never an argument, and never printed. */
 
 import { randomBytes } from 'node:crypto';
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { decodeText } from '../../base/encoding/text.ts';
 import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../index.ts';
+import { replaceSync } from '../../storage/file-system.ts';
 import { httpHandler } from '../http/handler.ts';
 import type { HttpOptions } from '../http/options.ts';
 import type { ListenAddress, Mount } from '../web/mounts.ts';
@@ -38,10 +39,7 @@ function ownTokenFile(dataDir: string | undefined): string {
     throw new QuorateError('INVALID_ARGUMENT', message);
   }
   const file = join(dataDir, 'http-token');
-  if (!existsSync(file)) {
-    writeFileSync(`${file}~`, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600, flush: true });
-    renameSync(`${file}~`, file);
-  }
+  if (!existsSync(file)) replaceSync(file, `${randomBytes(32).toString('hex')}\n`, { temporary: `${file}~` });
   return file;
 }
 

@@ -1,6 +1,7 @@
 /** Reads and writes files. They are replaced atomically, so a crash never leaves one half written. */
-import { chmodSync, existsSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { messageOf, QuorateError } from '../../base/errors.ts';
+import { replaceSync } from '../../storage/file-system.ts';
 
 /** An entry that a settings file should contain. */
 export interface Entry {
@@ -27,15 +28,9 @@ export function readOwn<T>(file: string): T | undefined {
  */
 export function replace(file: string, text: string | Uint8Array, mode: number): void {
   const target = existsSync(file) ? realpathSync(file) : file;
-  const next = `${target}.${process.pid}.new`;
   try {
-    // Create the file anew, because a write would follow a link, and a checkout may contain any link.
-    rmSync(next, { force: true });
-    writeFileSync(next, text, { mode: 0o600, flush: true, flag: 'wx' });
-    chmodSync(next, mode);
-    renameSync(next, target);
+    replaceSync(target, text, { temporary: `${target}.${process.pid}.new`, mode });
   } catch (cause) {
-    rmSync(next, { force: true });
     const message = `${target} cannot be written, and stays as it was: ${messageOf(cause)}`;
     throw new QuorateError('DATA_DIR_UNUSABLE', message, { file: target }, { cause });
   }

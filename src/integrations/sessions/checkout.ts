@@ -5,12 +5,13 @@
  */
 
 import { createHash, randomBytes } from 'node:crypto';
-import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, isAbsolute, join, posix } from 'node:path';
 import { isSystemError } from '../../base/catching.ts';
 import { expandBraces, overlap, parsePatterns } from '../../base/checks/path-patterns.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { createSync } from '../../storage/file-system.ts';
 import { stateDirectory } from '../../storage/state-directory.ts';
 import { type Disk, ownDisk } from './disk.ts';
 import { decoded, filesEndingWith, isShared, maxPathLength, placesOf, readingsOf, withSlashes } from './spellings.ts';
@@ -209,25 +210,14 @@ function machine(): string {
   if (state === undefined) return hostname();
   const file = join(repositoriesIn(state), 'machine');
   try {
-    if (!existsSync(file)) draw(file);
+    if (!existsSync(file)) {
+      mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+      createSync(file, randomBytes(16).toString('hex'));
+    }
     return readFileSync(file, 'utf8');
   } catch (error) {
     if (!isSystemError(error)) throw error;
     return hostname(); // A sandbox may not let this process write there.
-  }
-}
-
-/** Creates the id file atomically. If several processes race, the first one wins. */
-function draw(file: string): void {
-  const drawn = `${file}.${process.pid}.new`;
-  mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
-  writeFileSync(drawn, randomBytes(16).toString('hex'), { mode: 0o600, flush: true });
-  try {
-    linkSync(drawn, file);
-  } catch (error) {
-    if (!existsSync(file)) throw error;
-  } finally {
-    rmSync(drawn);
   }
 }
 

@@ -1,9 +1,10 @@
 /** Persists the claims of all sessions in a file, so that they survive a restart of the server. */
 
-import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 import * as v from 'valibot';
 import { isOneOf, isSystemError, warnUnless } from '../../base/catching.ts';
+import { replaceSync } from '../../storage/file-system.ts';
 
 const texts = v.array(v.string());
 const session = v.object({
@@ -51,11 +52,8 @@ export class SessionFile {
     if (text === this.#last) return;
     this.#last = text;
     try {
-      const next = `${this.#file}.new`;
-      // Create the file anew, because a write would follow a link.
-      rmSync(next, { force: true });
-      writeFileSync(next, JSON.stringify({ bootedAt: bootedAt(), sessions }), { mode: 0o600, flag: 'wx' });
-      renameSync(next, this.#file);
+      const content = JSON.stringify({ bootedAt: bootedAt(), sessions });
+      replaceSync(this.#file, content, { temporary: `${this.#file}.new`, flush: false });
     } catch (error) {
       // Agents can keep working when the disk is full. They only lose their claims if the server restarts.
       warnUnless('saving the sessions', isSystemError)(error);

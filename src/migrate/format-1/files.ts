@@ -1,5 +1,5 @@
 /** Converts the files of release d54ad5b0. Its key, its epoch and its group need no change. */
-import { link, readdir, readFile, rm } from 'node:fs/promises';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createReducers } from '../../agents/reducers.ts';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
@@ -10,6 +10,7 @@ import type { LogRecord } from '../../protocols/pbft/effects.ts';
 import { encodeStable } from '../../protocols/pbft/encoding.ts';
 import { createReplicated, takeSnapshot } from '../../protocols/pbft/replicated.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/store/group/definition.ts';
+import { linkFile } from '../../storage/file-system.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
 import { ifThere } from '../../storage/whole-file.ts';
 import { MigratingMachine } from './machine.ts';
@@ -79,7 +80,7 @@ async function convertLog(directory: string, definition: GroupDefinition): Promi
   const { records } = found;
   if (!records.some(({ kind }) => kind === 'checkpoint')) records.unshift(foundingCheckpoint(definition));
   await files.remove(fallbackName);
-  await link(join(directory, logName), join(directory, fallbackName));
+  await linkFile(join(directory, logName), join(directory, fallbackName));
   await files.sync();
   const writer = await LogWriter.create(files, nextLogName, definition.id);
   try {

@@ -23,7 +23,7 @@ import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { cipherOfDirectory } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { identityIn } from '../../storage/key-file.ts';
-import { createWhole, ifThere, unusable, whyOfDisk } from '../../storage/whole-file.ts';
+import { createWhole, ifThere, unusable, whyOfDisk, whyUnsupported } from '../../storage/whole-file.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { openNewDataDir } from '../files/open-data-dir.ts';
 import { recode } from '../files/recode.ts';
@@ -143,7 +143,7 @@ function refuseLoss(what: string): never {
 
 function notWritten(file: string, error: unknown): QuorateError {
   if (isQuorateError(error)) return error;
-  const why = whyOfDisk(error);
+  const why = whyOfDisk(error) ?? whyUnsupported(error);
   const message = `The backup was not written: ${why ?? messageOf(error)}.`;
   return new QuorateError(
     why === undefined ? 'INVALID_ARGUMENT' : 'DATA_DIR_UNUSABLE',

@@ -1,6 +1,6 @@
 /** Recovers a mesh that has lost too many validators, from one validator's data directory or backup. */
 
-import { mkdir, rename } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import { createReducers } from '../../agents/reducers.ts';
@@ -22,6 +22,7 @@ import { removeChunkFile } from '../../storage/chunk-file.ts';
 import { lockDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } from '../../storage/encryption/keys.ts';
+import { move } from '../../storage/file-system.ts';
 import { replaceIdentity } from '../../storage/key-file.ts';
 import { RowTree } from '../../storage/tree/row-tree.ts';
 import { replaceWhole, unusable } from '../../storage/whole-file.ts';
@@ -137,7 +138,7 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
     // Its records were signed by the former identity.
     for (const { log } of own === undefined ? [] : validated.filter((group) => !chosen.includes(group))) {
       const folder = join(dataDir, dirname(log.rows));
-      await rename(folder, `${folder}.${founder.id.slice(-8)}.former`);
+      await move(folder, `${folder}.${founder.id.slice(-8)}.former`);
     }
     const { definition, time } = (groups[0] as RecoveredGroup).recovery;
     const names = namesOf([...groups, ...groupsInFiles(files)]);

@@ -21,9 +21,9 @@ import {
   stagedIn,
 } from '../../storage/encryption/directory-key.ts';
 import type { DataKey, EncryptionKeys } from '../../storage/encryption/keys.ts';
-import { openFile } from '../../storage/file-system.ts';
+import { openFile, syncDirectory } from '../../storage/file-system.ts';
 import { keyName, loadOrCreateIdentity } from '../../storage/key-file.ts';
-import { createWhole, isTemporary, renameOver, syncDirectory } from '../../storage/whole-file.ts';
+import { createWhole, isTemporary, renameOver } from '../../storage/whole-file.ts';
 import { gatekeeperName } from './gatekeeper-file.ts';
 import { recode } from './recode.ts';
 import { isStore } from './store-names.ts';

@@ -16,8 +16,10 @@ import { ChunkWriter } from '../../storage/chunk-writer.ts';
 import { lockDataDir } from '../../storage/data-dir.ts';
 import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
+import { isSyncForbidden } from '../../storage/file-system.ts';
 import { loadOrCreateIdentity } from '../../storage/key-file.ts';
 import { stateDirectory, stateDirectoryIn } from '../../storage/state-directory.ts';
+import { unusable } from '../../storage/whole-file.ts';
 import { assemble } from '../assemble.ts';
 import { checkAddresses } from '../check-addresses.ts';
 import { leaveFormerMesh } from '../files/former-member.ts';
@@ -37,6 +39,7 @@ import {
 } from './neighbourhood.ts';
 import { requireOwnHome } from './own-home.ts';
 import { realHost } from './real-host.ts';
+import { requireStateDirectory } from './require-state-directory.ts';
 import { shareKeysBeside } from './shared-keys.ts';
 import { type SecondNode, StandbyValidator } from './standby-validator.ts';
 import { stoppedBeside } from './stopped-beside.ts';
@@ -97,6 +100,7 @@ export async function assembleOnMachine<Custom>(
     const lock = await lockDataDir(options.dataDir);
     await takeOver(options.dataDir).finally(() => lock.release());
   }
+  if (options.discover && !isForgetful && !isHybrid && !isTold) requireStateDirectory(options);
   if (!looksAround) return assembleApart(assembly, keys);
   const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
   const dialsOut = (await untilAborted(local, options.signal)).includes(false);
@@ -213,6 +217,8 @@ async function openUsable<Custom>(
   try {
     return await openNeighbourhood(state, options);
   } catch (error) {
+    // Another directory would not help.
+    if (isSyncForbidden(error)) throw unusable(dataDir ?? state, error);
     if (!isQuorateError(error, 'DATA_DIR_UNUSABLE')) throw error;
     if (dataDir !== undefined) {
       if (!String(error.data['path']).startsWith(state)) throw error;

@@ -1,12 +1,12 @@
 /** Objects as files, laid out as in a bucket. Several processes may share the folder. */
 import { randomInt, randomUUID } from 'node:crypto';
-import { link, mkdir, readdir, readFile, rename, stat, unlink, utimes } from 'node:fs/promises';
+import { mkdir, readdir, readFile, stat, unlink, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { codeOf, ignoring } from '../../base/catching.ts';
 import { messageOf } from '../../base/errors.ts';
 import { Semaphore } from '../../base/runtime/semaphore.ts';
-import { openFile } from '../file-system.ts';
-import { ifThere, renameOver, syncDirectory, whyOfDisk } from '../whole-file.ts';
+import { lacksHardLinks, linkFile, move, openFile, syncDirectory } from '../file-system.ts';
+import { ifThere, renameOver, whyOfDisk } from '../whole-file.ts';
 import { bounded } from './bounded.ts';
 import { removeAll, withClaim } from './folder-claim.ts';
 import type { ObjectInfo, ObjectStore } from './object-store.ts';
@@ -96,7 +96,7 @@ export class FolderStore implements ObjectStore {
   #swap(temporary: string, key: string, version: string | undefined, signal: AbortSignal): Promise<boolean> {
     return withClaim(this.#scratch, key, signal, async (slot) => {
       if (version !== undefined && (await this.#info(key))?.version !== version) return false;
-      await rename(temporary, slot);
+      await move(temporary, slot);
       await renameOver(slot, join(this.location, key));
       return true;
     });
@@ -174,7 +174,7 @@ export class FolderStore implements ObjectStore {
 }
 
 async function linkNew(temporary: string, file: string): Promise<boolean> {
-  const linking = (): Promise<true | undefined> => link(temporary, file).then(() => true, ignoring('EEXIST'));
+  const linking = (): Promise<true | undefined> => linkFile(temporary, file).then(() => true, ignoring('EEXIST'));
   return (await withParents(file, linking)) ?? false;
 }
 
@@ -197,7 +197,7 @@ function whyOf(error: unknown): Why {
   const full = whyOfDisk(error);
   if (full !== undefined) return { reason: 'full', text: full };
   const code = codeOf(error);
-  if ((error as NodeJS.ErrnoException).syscall === 'link' && (code === 'EPERM' || code === 'ENOTSUP'))
+  if (lacksHardLinks(error))
     return { reason: 'unsupported', text: 'the file system has no hard links. Choose another, or an s3:// URL' };
   if (code === 'EACCES' || code === 'EPERM')
     return { reason: 'denied', text: 'this user may not use the folder. Change its owner or mode' };

@@ -223,6 +223,17 @@ it.each([2_000, 10 * minute])(
   },
 );
 
+it('counts a suspension of ten minutes at once', options, async () => {
+  const world = await start('one node');
+  const at = world.now() + 11 * minute;
+  await world.wait('date', { at });
+  await world.wait('delay', { delayMs: at - world.now() });
+  world.skip(10 * minute);
+  await world.expectRightDate();
+  await world.advance(2 * minute);
+  for (const name of ['date', 'delay']) world.expectOnce(name, at, at);
+});
+
 it('repeats no tick of a cron expression that has started under a clock ahead, and says so', options, async () => {
   const world = await start('one node');
   const { schedules } = world.user();

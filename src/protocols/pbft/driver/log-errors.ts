@@ -17,6 +17,7 @@ const reasons: Readonly<Record<string, string>> = {
   EACCES: 'this user may not read and write it. Change its owner or mode',
   EPERM: 'this user may not read and write it. Change its owner or mode',
   EROFS: 'the file system is read-only. Make it writable',
+  ERR_ACCESS_DENIED: 'the permission model of Node.js forbids writing or syncing it. Remove --permission',
 };
 
 /** Wraps an error in `DATA_DIR_UNUSABLE` with the system's error code. Returns a `QuorateError` unchanged. */

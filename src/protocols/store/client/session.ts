@@ -91,7 +91,8 @@ export function underLease<T>(
   const working = work();
   const afterMs = clock.now() - begunAt;
   if (afterMs >= leaseMs / 2) {
-    const text = `${what} blocked the event loop of its process for ${duration(afterMs)}. Other nodes may consider it dead, and repeat its work. Use a worker thread, or functions that do not block ('exec', not 'execSync').`;
+    // On macOS the monotonic clock also runs during sleep, and nothing tells that apart from a blocking call.
+    const text = `${what} blocked the event loop of its process for ${duration(afterMs)}, unless its machine slept meanwhile. Other nodes may consider it dead, and repeat its work. Use a worker thread, or functions that do not block ('exec', not 'execSync').`;
     onBlocked(new QuorateError('TIMED_OUT', text, { afterMs }));
   }
   return working;
