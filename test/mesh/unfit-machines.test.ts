@@ -25,8 +25,10 @@ describe('without a home directory', () => {
     syncBuiltinESMExports();
   });
 
-  it('a node on its own is refused', async () => {
-    await expect(node()).rejects.toMatchObject(refusal(/no home directory.*QUORATE_STATE_DIR/));
+  it('a node on its own starts, and is told the remedy', async () => {
+    const warn = vi.fn();
+    await node({ logger: { ...quiet, warn } });
+    expect(warn.mock.calls.join()).toMatch(/no home directory.*QUORATE_STATE_DIR/);
   });
 
   it('a node with a data directory validates, and one that joins it is warned', async () => {

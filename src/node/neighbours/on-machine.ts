@@ -18,7 +18,7 @@ import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionKeys, readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { isSyncForbidden } from '../../storage/file-system.ts';
 import { loadOrCreateIdentity } from '../../storage/key-file.ts';
-import { stateDirectory, stateDirectoryIn } from '../../storage/state-directory.ts';
+import { lacksStateDirectory, stateDirectory, stateDirectoryIn } from '../../storage/state-directory.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { assemble } from '../assemble.ts';
 import { checkAddresses } from '../check-addresses.ts';
@@ -39,10 +39,12 @@ import {
 } from './neighbourhood.ts';
 import { requireOwnHome } from './own-home.ts';
 import { realHost } from './real-host.ts';
-import { requireStateDirectory } from './require-state-directory.ts';
 import { shareKeysBeside } from './shared-keys.ts';
 import { type SecondNode, StandbyValidator } from './standby-validator.ts';
 import { stoppedBeside } from './stopped-beside.ts';
+
+const noHomeDirectory =
+  'This user has no home directory, so this node can store nothing, and cannot be a validator. Set QUORATE_STATE_DIR or dataDir to a directory that lasts. Until then, durable agents, locks and votes need validators elsewhere.';
 
 async function assembleCluster<Custom>(
   assembly: Assembly<Custom>,
@@ -100,7 +102,9 @@ export async function assembleOnMachine<Custom>(
     const lock = await lockDataDir(options.dataDir);
     await takeOver(options.dataDir).finally(() => lock.release());
   }
-  if (options.discover && !isForgetful && !isHybrid && !isTold) requireStateDirectory(options);
+  const choosesValidators = options.discover && !isForgetful && !isHybrid && !isTold;
+  // The node is not refused, because its registry and its messages need no directory.
+  if (choosesValidators && lacksStateDirectory(options.dataDir)) options.logger.warn(noHomeDirectory);
   if (!looksAround) return assembleApart(assembly, keys);
   const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
   const dialsOut = (await untilAborted(local, options.signal)).includes(false);

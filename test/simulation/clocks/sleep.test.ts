@@ -23,9 +23,5 @@ it('does not blame a step that waits while its machine sleeps', async () => {
   await sim.advance(20_000);
   answer.resolve('yes');
   expect(await run.result()).toBe('yes');
-  console.log(
-    ask.mock.calls.length,
-    log.mock.calls.map((c) => c[0]),
-  );
   expect(log.mock.calls.join()).not.toMatch(/block/);
 });
