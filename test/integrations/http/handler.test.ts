@@ -118,6 +118,7 @@ describe("the mesh's own names", () => {
       number: 1,
       array: ['a'],
       options: {},
+      grant: {},
       update: { $bytes: '' },
       awareness: { $bytes: '' },
     };
