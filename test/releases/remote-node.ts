@@ -75,7 +75,10 @@ export class RemoteNode implements AsyncDisposable {
     const ended = this.#ended.then(() => Promise.reject(new Error(`The node ended during ${name}.\n${this.logged}`)));
     await Promise.race([this.#calls[0]?.promise, ended]);
     const call = Promise.withResolvers<unknown>();
-    this.#child.send({ id: this.#calls.push(call) - 1, name, argument });
+    // Without the callback, a send to a dying process emits 'error', which would make `kill` fail too.
+    this.#child.send({ id: this.#calls.push(call) - 1, name, argument }, (cause) => {
+      if (cause) call.reject(new Error(`The node ended before ${name}.\n${this.logged}`, { cause }));
+    });
     return Promise.race([call.promise, ended]);
   }
 }
