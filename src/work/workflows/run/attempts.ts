@@ -112,6 +112,13 @@ export class Attempts {
     this.halt(reason);
   }
 
+  /** Like `stop`, at the end of the tenure. Running steps have a grace period in which their outcomes still count. */
+  close(reason: unknown): void {
+    this.stop(reason);
+    if (!this.hasSlot) return;
+    this.#journal.expectOutcomes(hasLeft(this.#tenure.run.store.clock, this.drained(), this.#gone.share()));
+  }
+
   /** Resolves when the running steps have ended. Child runs continue without this node. */
   async drained(): Promise<void> {
     for (let left = this.#steps(); left.length > 0; left = this.#steps()) await Promise.all(left);

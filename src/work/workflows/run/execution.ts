@@ -259,7 +259,7 @@ export class Execution implements RunControl, Tenure {
   #release(reason: unknown): void {
     this.over.abort(reason);
     this.#journal.close();
-    this.#attempts?.stop(reason);
+    this.#attempts?.close(reason);
     this.halted.abort(reason);
     this.clock.cancelAll();
     this.#isolation?.end();
@@ -290,9 +290,7 @@ export class Execution implements RunControl, Tenure {
     const journal = this.#journal;
     if (entries !== undefined) journal.learn(0, entries);
     else await journal.read(1);
-    // Without these outcomes, a step that blocks the event loop for longer than the lease would repeat forever.
-    for (const outcome of journal.kept) void journal.write(outcome);
-    await journal.written();
+    await journal.writeKept();
     const { crashes } = this.state;
     if (crashes !== undefined && !this.run.isDry) {
       this.#isolation = new CrashIsolation(this, journal, this.#needAttempts(), crashes);

@@ -84,6 +84,19 @@ export class OwnJournal {
     this.#needOutcomes().set(outcomeKeyOf(outcome), outcome);
   }
 
+  /** Makes the next execution on this node wait for steps that are still running. */
+  expectOutcomes(ended: Promise<void>): void {
+    this.#needOutcomes().expect(ended);
+  }
+
+  /** Stores the outcomes of earlier executions on this node, so that a step which outlasted a lease is not repeated. */
+  async writeKept(): Promise<void> {
+    const expected = this.#needOutcomes().expected();
+    if (expected !== undefined) await expected;
+    for (const outcome of this.kept) void this.write(outcome);
+    await this.written();
+  }
+
   #needOutcomes(): Outcomes {
     const { outcomesOf, mark } = this.#tenure.run;
     this.#outcomes ??= outcomesOf(this.#entries[0]?.at ?? 0, mark);
@@ -329,6 +342,7 @@ const costOf = ({ value }: Written): number => 1_024 + (value?.length ?? 0);
 export class UnwrittenOutcomes {
   /** The outcomes by run, the oldest run first. Runs without outcomes are left out. */
   readonly #runs = new Map<string, Map<string, Written>>();
+  readonly #expected = new Map<string, Promise<void>>();
   #bytes = 0;
 
   of(run: string): Outcomes {
@@ -336,6 +350,11 @@ export class UnwrittenOutcomes {
       values: () => this.#runs.get(run)?.values() ?? [],
       set: (key, outcome) => this.#set(run, key, outcome),
       delete: (key) => this.#delete(run, key),
+      expect: (ended) => {
+        this.#expected.set(run, ended);
+        void ended.then(() => this.#expected.delete(run));
+      },
+      expected: () => this.#expected.get(run),
     };
   }
 

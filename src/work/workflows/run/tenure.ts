@@ -107,6 +107,10 @@ export interface Outcomes {
   values(): Iterable<Written>;
   set(key: string, outcome: Written): void;
   delete(key: string): void;
+  /** Notes that steps of an execution that has stopped may add outcomes until `ended` resolves. */
+  expect(ended: Promise<void>): void;
+  /** Returns the promise that `expect` was given, until it resolves. */
+  expected(): Promise<void> | undefined;
 }
 
 export interface Tenure extends Pick<WaitingRun, 'rest'> {

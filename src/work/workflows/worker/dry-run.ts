@@ -21,6 +21,7 @@ import type { Verdict } from '../run/core/messages.ts';
 import { isLevel, type RunState } from '../run/core/state.ts';
 import { Execution } from '../run/execution.ts';
 import { SlowSteps } from '../run/jobs.ts';
+import { UnwrittenOutcomes } from '../run/own-journal.ts';
 import { dryToken } from '../run/tenure.ts';
 
 export type OpenRun = v.InferOutput<typeof openRunsSchema>['runs'][number];
@@ -125,7 +126,7 @@ export async function dryRun(
     leaseMs: 0,
     context,
     agreedNow: () => 0,
-    outcomesOf: () => new Map(),
+    outcomesOf: () => new UnwrittenOutcomes().of(''),
     startChild: never,
     childrenOf: () => undefined,
     endOf: () => undefined,
