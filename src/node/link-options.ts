@@ -1,6 +1,6 @@
 /** The option `link`: what it implies for the other options, and which of them contradict it. */
 import * as v from 'valibot';
-import type { Resource } from '../base/access/access.ts';
+import type { Permission, Resource } from '../base/access/access.ts';
 import { grantEntries, resources } from '../base/access/grant.ts';
 import { type Problems, problemOf, problemsIn } from '../base/checks/arguments.ts';
 import { isQuorateError } from '../base/errors.ts';
@@ -13,6 +13,22 @@ const noInvitation = "must be the line that 'quorate invite' has printed";
 
 const crossing: readonly Resource[] = ['agents', 'workflows', 'runs', 'rounds', 'tasks', 'maps', 'variables'];
 
+/** A site reads its mirror, and uploads its sums with `report`. These verbs would give it nothing. */
+const unmirroredVerbs: readonly string[] = ['write', 'rate', 'try'];
+
+const fitsMirror = (permission: Permission): boolean =>
+  typeof permission === 'string' || !permission.can?.some((verb) => unmirroredVerbs.includes(verb));
+
+function mirrored(resource: 'maps' | 'variables', verbs: string): v.GenericSchema {
+  return v.pipe(
+    grantEntries[resource] as v.GenericSchema<readonly Permission[] | undefined>,
+    v.check(
+      (permissions = []) => permissions.every(fitsMirror),
+      `are mirrored across a link, so grant ${verbs}; to change one, call an agent of the hub`,
+    ),
+  );
+}
+
 /** The fields of a link's grant or offer. A permission that could have no effect is refused. */
 export const linkGrantEntries = {
   ...grantEntries,
@@ -20,6 +36,8 @@ export const linkGrantEntries = {
     resources.filter((resource) => !crossing.includes(resource)),
     v.optional(v.never('do not cross a link; grant the action of an agent that uses them')),
   ),
+  maps: mirrored('maps', "'read'"),
+  variables: mirrored('variables', "'read' or 'report'"),
   subject: v.optional(v.never("must be left out, because the subject of a link is 'link:NAME'")),
 };
 

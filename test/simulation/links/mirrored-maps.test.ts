@@ -79,7 +79,7 @@ it('the mirror follows a grant that grows and shrinks, and finds new maps under 
   expect(await copy.get('tea')).toMatchObject({ value: 3 });
   await expect(contentsOf(shop, 'menu/a')).rejects.toMatchObject(refused);
 
-  await office.links.setGrant('shop-7', { maps: [{ prefix: 'menu/' }, { name: 'prices', can: ['write'] }] });
+  await office.links.setGrant('shop-7', { maps: [{ prefix: 'menu/' }, { name: 'prices', can: [] }] });
   await expect(changes.next()).rejects.toMatchObject(refused);
   await expect(contentsOf(shop)).rejects.toMatchObject(refused);
   expect(await contentsOf(shop, 'menu/a')).toEqual({ soup: 1 });

@@ -7,6 +7,9 @@ it('refuses a grant or an offer of what never crosses a link', async () => {
   const { links } = fleet.office;
   await expect(links.invite('south', { grant: { locks: ['books'] } })).rejects.toThrow('grant.locks do not cross');
   await expect(links.setGrant('north', { streams: ['news'] })).rejects.toThrow('grant.streams do not cross');
+  const writable = [{ name: 'prices', can: ['read', 'write'] }] as const;
+  await expect(links.setGrant('north', { maps: writable })).rejects.toThrow('grant.maps are mirrored');
+  await expect(links.setGrant('north', { variables: writable })).rejects.toThrow('grant.variables are mirrored');
   const link = { invitation: await links.invite('south', { grant: {} }), offer: { counters: ['sold'] } };
   await expect(fleet.sim.add({ link })).rejects.toThrow('do not cross a link');
 });
