@@ -37,7 +37,7 @@ export function noValidators(
       : `It asked ${asked.length === 1 ? '1 member' : `${asked.length} members`}. The mesh gets validators from the first node with mode: 'cluster' that starts without a bootstrap address: start it, or correct the address that the others were given. Nodes with mode: 'hybrid' decide only for their homes (scope: 'home').`;
   return new QuorateError(
     'NO_VALIDATORS',
-    `${found}. ${why} A node with discover: false (--ephemeral) decides only if you name it: coordination.validators: ['self'] (--validators self).`,
+    `${found}. ${why} A node with discover: false (--ephemeral) decides only if you name it: coordination.validators: ['self'] (--validators self). A user without a home directory must set QUORATE_STATE_DIR or dataDir.`,
     { asked, afterMs },
   );
 }
