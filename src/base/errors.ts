@@ -85,16 +85,20 @@ export function messageOf(thrown: unknown): string {
   return readable(read) ?? 'something that cannot be read';
 }
 
+/** Also true for errors of other realms, such as those that Node.js throws inside Jest. */
+export const isError = (value: unknown): value is Error =>
+  readable(() => value instanceof Error || Object.prototype.toString.call(value) === '[object Error]') === true;
+
 /** Returns the stack of any thrown value, if it has one that can be read. */
 export function stackOf(thrown: unknown): string | undefined {
-  return readable(() => (thrown instanceof Error ? thrown.stack : undefined));
+  return readable(() => (isError(thrown) ? thrown.stack : undefined));
 }
 
 /** The fields of a thrown object that are shown. Others may hold secrets, and messages reach logs and other nodes. */
 const reasonFields = ['name', 'type', 'code', 'status', 'statusCode', 'statusText', 'message', 'reason', 'error'];
 
 function ownMessageOf(thrown: unknown): string {
-  if (thrown instanceof Error) return String(thrown.message);
+  if (isError(thrown)) return String(thrown.message);
   const text = String(thrown);
   return text === '[object Object]' ? String(JSON.stringify(thrown, reasonFields)) : text;
 }
@@ -103,7 +107,7 @@ export const stopped = (): QuorateError => new QuorateError('STOPPED', 'This mes
 
 /** Converts any thrown value to an `Error`. */
 export function asError(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(messageOf(thrown));
+  return isError(thrown) ? thrown : new Error(messageOf(thrown));
 }
 
 /** How many calls within calls `innermost` looks through. It ends the search if causes form a cycle. */

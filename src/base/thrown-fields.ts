@@ -1,5 +1,5 @@
 /** Copies the fields of an error as plain, bounded data without credentials, because errors reach logs and disks. */
-import { readable } from './errors.ts';
+import { isError, readable } from './errors.ts';
 import type { Value } from './value.ts';
 
 export type Fields = { readonly [name: string]: Value };
@@ -40,10 +40,6 @@ export function cutText(text: string, length: number): string {
 
 export const fieldOf = (source: unknown, name: string | number): unknown =>
   readable(() => (source as Record<string, unknown> | undefined)?.[name]);
-
-/** Also true for errors of other realms. */
-export const isError = (value: unknown): value is Error =>
-  readable(() => value instanceof Error || Object.prototype.toString.call(value) === '[object Error]') === true;
 
 /** Also true for plain objects of other realms. */
 export function isPlain(value: unknown): value is Readonly<Record<string, unknown>> {

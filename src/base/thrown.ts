@@ -1,7 +1,8 @@
 /** The one form in which a thrown value is sent, stored and shown, and the way back to an `Error`. */
+
 import { PayloadWriter } from './encoding/payload-writer.ts';
-import { type ErrorCode, isDeclined, isQuorateError, messageOf, QuorateError, readable } from './errors.ts';
-import { copyFields, cutText, type Fields, fieldOf, gap, isError, isPlain } from './thrown-fields.ts';
+import { type ErrorCode, isDeclined, isError, isQuorateError, messageOf, QuorateError, readable } from './errors.ts';
+import { copyFields, cutText, type Fields, fieldOf, gap, isPlain } from './thrown-fields.ts';
 
 /**
  * An error of your code as plain data, which is how records and events hold it.

@@ -4,11 +4,11 @@
  * The client sends requests and cancellations. The server sends a greeting. For each request it then sends the replies
  * as items, followed by one end or error frame. An invalid frame closes the connection, and never stops the node.
  */
+
 import * as v from 'valibot';
 import { decodeLarge, encodeLarge } from '../base/encoding/codec.ts';
-import { type ErrorCode, type ErrorData, messageOf, QuorateError } from '../base/errors.ts';
+import { type ErrorCode, type ErrorData, isError, messageOf, QuorateError } from '../base/errors.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
-import { isError } from '../base/thrown-fields.ts';
 import type { Value } from '../base/value.ts';
 
 export const controlVersion = 2;

@@ -1,6 +1,6 @@
 /** The form in which values and errors of an agent framework are stored, and the way back. */
+import { isError } from '../base/errors.ts';
 import { describeThrown, reviveThrown, type Thrown } from '../base/thrown.ts';
-import { isError } from '../base/thrown-fields.ts';
 
 /** The field that marks a packed value. An object that has such a field of its own is packed as its entries. */
 const tag = '$packed';

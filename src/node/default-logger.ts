@@ -1,4 +1,4 @@
-import { messageOf } from '../base/errors.ts';
+import { isError, messageOf } from '../base/errors.ts';
 import type { Logger } from '../base/reporting/log.ts';
 import { printable } from '../base/reporting/printable.ts';
 import { callListener } from '../base/runtime/emitter.ts';
@@ -14,7 +14,7 @@ const toStderr = (level: string) => (message: string, data?: Readonly<Record<str
 };
 /** Converts values that JSON would print as `{}` (errors) or throw on (bigints). */
 const legible = (_key: string, value: unknown): unknown =>
-  value instanceof Error ? value.message : typeof value === 'bigint' ? String(value) : value;
+  isError(value) ? value.message : typeof value === 'bigint' ? String(value) : value;
 export const defaultLogger: Logger = { debug: silent, info: silent, warn: toStderr('warn'), error: toStderr('error') };
 export const fullLogger: Logger = { ...defaultLogger, debug: toStderr('debug'), info: toStderr('info') };
 

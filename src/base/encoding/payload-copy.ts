@@ -3,8 +3,8 @@
  * side can modify the other's value. Copying costs about as much as building the object.
  */
 
+import { isError } from '../errors.ts';
 import { describeThrown, reviveThrown, type Thrown } from '../thrown.ts';
-import { isError } from '../thrown-fields.ts';
 import { maxDepth, type Value } from '../value.ts';
 import {
   EncodedError,

@@ -2,8 +2,9 @@
  * The way to a remote agent: a `fetch` that reaches only the origins that the operator named, adds the credentials, and
  * bounds what it reads. The card and all answers are outside input, so every request of the SDK goes through it.
  */
+
 import { A2AError } from '@a2a-js/sdk/errors';
-import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { isError, isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { cutText } from '../../base/thrown-fields.ts';
 
 type ValueOrGetter<T> = T | (() => T | Promise<T>);
@@ -87,7 +88,7 @@ export class Link {
   /** Gives one of our codes to what a request threw. It has no `cause`: the SDK's errors hold headers and bodies. */
   translate(thrown: unknown): QuorateError {
     if (isQuorateError(thrown)) return thrown;
-    const cause = thrown instanceof Error ? thrown.cause : undefined;
+    const cause = isError(thrown) ? thrown.cause : undefined;
     const answer = [thrown, cause].find((error) => error instanceof A2AError);
     if (answer !== undefined) {
       const { reason: a2a, message } = answer;

@@ -4,8 +4,9 @@
  * A stream is live, and its readers cannot give back what they have read. So if an attempt fails after output, the run
  * is replayed. The code then sees only what the journal has: no output of failed attempts.
  */
+
 import { type LanguageModelMiddleware, NoOutputGeneratedError, RetryError } from 'ai';
-import { isError } from '../../base/thrown-fields.ts';
+import { isError } from '../../base/errors.ts';
 import type { Flow, StepContext } from '../../index.ts';
 import { checkedRetries, isRetryable, withRetries } from './model-retries.ts';
 import {

@@ -1,8 +1,9 @@
 /** Makes one call of a model, and returns what its step stores. Only a whole answer is a result. */
+
 import { generateId, StreamProviderError, type wrapLanguageModel } from 'ai';
-import { messageOf } from '../../base/errors.ts';
+import { isError, messageOf } from '../../base/errors.ts';
 import { nextSlice } from '../../base/run-scope.ts';
-import { fieldOf, isError } from '../../base/thrown-fields.ts';
+import { fieldOf } from '../../base/thrown-fields.ts';
 import { isQuorateError } from '../../index.ts';
 import { isRetryable } from './model-retries.ts';
 import { statusOf } from './provider-errors.ts';

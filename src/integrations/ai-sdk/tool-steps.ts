@@ -1,8 +1,10 @@
 /** Makes each call of a tool a step. */
+
 import type { ModelMessage, Tool, ToolExecutionOptions } from 'ai';
 import { invalid } from '../../base/checks/arguments.ts';
+import { isError } from '../../base/errors.ts';
 import { type Address, type Addressed, addressing } from '../../base/forwarding.ts';
-import { fieldOf, isError } from '../../base/thrown-fields.ts';
+import { fieldOf } from '../../base/thrown-fields.ts';
 import type { AgentDefinition, StepContext, StepOptions } from '../../index.ts';
 import { boundCopy } from '../wrappers.ts';
 import { Live, type Steps, signalOf, storable } from './steps.ts';

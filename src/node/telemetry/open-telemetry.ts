@@ -1,6 +1,7 @@
 /** Exports a node's activity to OpenTelemetry: spans linked across nodes, durations, and `mesh.status()`. */
+
 import type { BatchObservableCallback, Context, Histogram, Meter, Span, Tracer } from '@opentelemetry/api';
-import { isQuorateError, messageOf, readable } from '../../base/errors.ts';
+import { isError, isQuorateError, messageOf, readable } from '../../base/errors.ts';
 import type { Activity, Facts, TraceContext, Work } from '../../base/reporting/telemetry.ts';
 import type { ResolvedOptions } from '../options.ts';
 import { figures, type NodeTelemetry, type Now } from './figures.ts';
@@ -193,7 +194,7 @@ class TracedActivity implements Activity {
 /** Returns a low-cardinality value for `error.type`. */
 const typeOf = (error: unknown): string => {
   if (isQuorateError(error)) return error.code;
-  return readable(() => (error instanceof Error ? error.name : undefined)) ?? '_OTHER';
+  return readable(() => (isError(error) ? error.name : undefined)) ?? '_OTHER';
 };
 
 function written(span: Span, { isSpanContextValid }: Api): TraceContext | undefined {

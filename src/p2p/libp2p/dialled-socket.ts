@@ -1,9 +1,11 @@
 /** Dials with a stock transport, and finds the socket of that dial through the diagnostics channels of Node.js. */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import type { Connection, DialTransportOptions, MultiaddrConnection, Transport } from '@libp2p/interface';
 import type { Multiaddr } from '@multiformats/multiaddr';
+import { isError } from '../../base/errors.ts';
 import { wires } from './connection.ts';
 import { beforeUpgrade } from './overriding.ts';
 
@@ -84,7 +86,7 @@ export async function dialWebSocket(
   } catch (error) {
     dial.hasFailed = true;
     dial.socket?.destroy();
-    throw error instanceof Error ? error : (dial.error ?? new Error('no WebSocket answers there'));
+    throw isError(error) ? error : (dial.error ?? new Error('no WebSocket answers there'));
   }
 }
 

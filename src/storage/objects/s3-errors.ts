@@ -1,12 +1,14 @@
 /** Explains the errors of S3. It quotes their codes only, because their texts can repeat parts of a signed request. */
+
 import { codeOf } from '../../base/catching.ts';
+import { isError } from '../../base/errors.ts';
 import type { Why } from './unavailable.ts';
 
 export const statusOf = (error: unknown): number | undefined =>
   (error as { $metadata?: { httpStatusCode?: number } } | undefined)?.$metadata?.httpStatusCode;
 
 const nameOf = (error: unknown): string =>
-  error instanceof Error && /^[\w.]{1,64}$/.test(error.name) ? error.name : 'Unknown';
+  isError(error) && /^[\w.]{1,64}$/.test(error.name) ? error.name : 'Unknown';
 
 /** The status 404 alone can also mean a missing bucket, or a proxy with no route. */
 export const isMissing = (error: unknown): boolean => nameOf(error) === 'NoSuchKey';

@@ -1,4 +1,5 @@
 /** Objects in a bucket. The SDK finds the credentials, corrects for a wrong clock, and retries after 5xx and 429. */
+
 import { getFips, hash, randomInt } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
@@ -10,7 +11,7 @@ import {
   type S3Client,
 } from '@aws-sdk/client-s3';
 import { ignoring, isOneOf } from '../../base/catching.ts';
-import { QuorateError } from '../../base/errors.ts';
+import { isError, QuorateError } from '../../base/errors.ts';
 import { bounded } from './bounded.ts';
 import type { ObjectInfo, ObjectStore } from './object-store.ts';
 import { clientOf, type Server, serverIn } from './s3-client.ts';
@@ -232,5 +233,4 @@ async function retried<T>(signal: AbortSignal, work: () => Promise<T>): Promise<
 
 /** The SDK retries neither a conflict of conditional requests, nor a body that breaks off after it has returned. */
 const isLeftToUs = (error: unknown): boolean =>
-  statusOf(error) === 409 ||
-  (error instanceof Error && !('$metadata' in error) && whyOf(error).reason === 'unreachable');
+  statusOf(error) === 409 || (isError(error) && !('$metadata' in error) && whyOf(error).reason === 'unreachable');

@@ -7,7 +7,7 @@
  */
 
 import { codeOf } from '../../../base/catching.ts';
-import { messageOf, QuorateError } from '../../../base/errors.ts';
+import { isError, messageOf, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
 import type { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
@@ -367,7 +367,7 @@ function validatorsIn({ recovered }: WriteAheadLog, { founders }: GroupDefinitio
 }
 
 const hasCode = (error: unknown, codes: ReadonlySet<string | undefined>): boolean =>
-  codes.has(codeOf(error)) || (error instanceof Error && hasCode(error.cause, codes));
+  codes.has(codeOf(error)) || (isError(error) && hasCode(error.cause, codes));
 
 export const isFullDisk = (error: unknown): boolean => hasCode(error, fullDisk);
 

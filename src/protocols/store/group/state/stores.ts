@@ -1,6 +1,7 @@
 /** The stores of this process's validator. A candidate fills them, and its validator goes on with them. */
+
 import { attempt } from '../../../../base/catching.ts';
-import { QuorateError } from '../../../../base/errors.ts';
+import { isError, QuorateError } from '../../../../base/errors.ts';
 import type { Clock } from '../../../../base/runtime/clock.ts';
 import { type ChunkStore, type Hash, hashOf, isDamage } from '../../../../storage/chunk-store.ts';
 import { requireCounts } from '../../values/counted-chunks.ts';
@@ -110,7 +111,7 @@ export class ValidatorStores {
 
 /** Returns the damage to a store that caused this error, unless it is beyond repair. */
 export function damageIn(error: unknown): QuorateError | undefined {
-  if (!(error instanceof Error) || (error instanceof QuorateError && error.data['reason'] === lost)) return undefined;
+  if (!isError(error) || (error instanceof QuorateError && error.data['reason'] === lost)) return undefined;
   return damageIn(error.cause) ?? (isDamage(error) ? (error as QuorateError) : undefined);
 }
 
