@@ -85,7 +85,10 @@ beforeAll(async () => {
   if (process.env['QUORATE_TEST_BUILD'] !== '1') await prepare([node, 'scripts/build.ts'], root);
   tarball = await prepare(['npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', folder], root);
   makeProject(app);
-  await prepare(['npm', 'install', ...npmFlags, 'tsx@4.23.18', 'jest@30.5.2'], app);
+  await prepare(
+    ['npm', 'install', ...npmFlags, 'tsx@4.23.18', 'jest@30.5.2', 'typescript@5.9.3', '@types/node@24'],
+    app,
+  );
   writeFileSync(join(app, 'agent.ts'), asCommonJs);
   // Emulators take minutes to load many modules on a busy machine.
   await build({
@@ -100,6 +103,14 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('tsx in a CommonJS project', () => {
   itRunsTheReadme([node, 'node_modules/tsx/dist/cli.mjs', 'agent.ts'], app);
+});
+
+describe("TypeScript with module: 'commonjs'", () => {
+  beforeAll(async () => {
+    const settings = ['--module', 'commonjs', '--target', 'es2022', '--skipLibCheck', '--outDir', 'compiled'];
+    await prepare([node, 'node_modules/typescript/bin/tsc', ...settings, 'agent.ts'], app);
+  });
+  itRunsTheReadme([node, 'compiled/agent.js'], app);
 });
 
 describe('Jest', () => {
