@@ -1,7 +1,8 @@
 /**
  * Limits what clients can make the HTTP server do. Attackers may reach it, and health probes must still be answered.
  *
- * A new connection is therefore always accepted. If there are too many, the address with the most loses its oldest.
+ * A new connection is therefore always accepted. If there are too many, one that is between requests is closed.
+ * If there is none, the address with the most loses its oldest.
  */
 import { IncomingMessage, Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -16,6 +17,8 @@ const maxWaiting = 8;
 /** A body may arrive in this many chunks, plus one for every `pieceBytes`. Ordinary packets are larger than that. */
 const freePieces = 64;
 const pieceBytes = 256;
+/** Closing an idle connection can lose a request, so the client should do it first. Proxies often wait for 60 s. */
+const keepAliveMs = 75_000;
 
 const tooLong = 'HTTP/1.1 431 Request Header Fields Too Large\r\nConnection: close\r\nContent-Length: 0\r\n\r\n';
 
@@ -23,6 +26,7 @@ export function limitedServer(clientTimeoutMs: number, maxConnections: number = 
   const times = {
     headersTimeout: clientTimeoutMs,
     requestTimeout: clientTimeoutMs,
+    keepAliveTimeout: keepAliveMs,
     connectionsCheckingInterval: clientTimeoutMs / 4,
   };
   // Node.js would answer requests without `Host` or with `Expect` by itself, and no limit would count them.
@@ -36,6 +40,7 @@ export function limitedServer(clientTimeoutMs: number, maxConnections: number = 
   const count = (socket: Socket, change: 1 | -1): number => {
     const now = (waiting.get(socket) ?? 0) + change;
     waiting.set(socket, now);
+    server.slots.setIdle(plainOf(socket), now === 0);
     return now;
   };
   server.on('request', (request: IncomingMessage, answer: ServerResponse) => {
@@ -57,6 +62,8 @@ export function limitedServer(clientTimeoutMs: number, maxConnections: number = 
   });
   return server;
 }
+
+const plainOf = (socket: Socket): Socket => (socket as unknown as SlicedSocket).plain;
 
 class LimitedServer extends Server {
   readonly slots = new ConnectionSlots();
@@ -108,6 +115,8 @@ class ConnectionSlots {
   most = fewConnections;
   /** The connections of each address, oldest first. */
   readonly #byAddress = new SetMap<string, Socket>();
+  /** The connections that are between requests, the longest idle first. */
+  readonly #idle = new Set<Socket>();
   #taken = 0;
 
   take(socket: Socket): void {
@@ -115,14 +124,25 @@ class ConnectionSlots {
     this.#byAddress.add(address, socket);
     this.#taken += 1;
     socket.once('close', () => this.#leave(address, socket));
-    if (this.#taken > this.most) this.#makeRoom();
+    while (this.#taken > this.most) this.#makeRoom();
   }
 
   free(socket: Socket): void {
     this.#leave(subnetOf(socket.remoteAddress ?? ''), socket);
   }
 
+  setIdle(socket: Socket, isIdle: boolean): void {
+    if (isIdle && !socket.destroyed) this.#idle.add(socket);
+    else this.#idle.delete(socket);
+  }
+
   #makeRoom(): void {
+    const [idle] = this.#idle;
+    if (idle !== undefined) {
+      this.free(idle);
+      idle.destroy();
+      return;
+    }
     const [[address, [oldest]]] = [...this.#byAddress].sort(([, a], [, b]) => b.size - a.size) as [
       [string, Set<Socket>],
     ];
@@ -132,6 +152,7 @@ class ConnectionSlots {
   }
 
   #leave(address: string, socket: Socket): void {
+    this.#idle.delete(socket);
     if (this.#byAddress.remove(address, socket)) this.#taken -= 1;
   }
 }

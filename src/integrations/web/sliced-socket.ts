@@ -30,6 +30,10 @@ export class SlicedSocket extends Duplex {
     for (const [event, listener] of Object.entries(this.#listeners)) socket.on(event, listener);
   }
 
+  get plain(): Socket {
+    return this.#socket;
+  }
+
   /** Returns the socket for another protocol. What its client has sent too early is dropped. */
   detach(): Socket {
     for (const [event, listener] of Object.entries(this.#listeners)) this.#socket.off(event, listener);

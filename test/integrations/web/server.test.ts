@@ -245,6 +245,18 @@ it('ends the connection of a client that sends without an end', async () => {
 
 const closed = (socket: Socket): Promise<unknown> => new Promise((resolve) => socket.resume().once('close', resolve));
 
+it("keeps an idle connection for longer than a proxy's minute, and closes it first when it needs room", async () => {
+  server = await serveWeb({ port: 0, routes, maxConnections: 2, clientTimeoutMs: 3_600_000 });
+  const older = await stranger('GET /open HTTP/1.0\r\n');
+  const idle = await stranger('HEAD / HTTP/1.1\r\nHost: localhost\r\n\r\n');
+  expect(String(await once(idle, 'data'))).toContain('Keep-Alive: timeout=75');
+  const closing = closed(idle);
+  expect(await ask({})).toBe('200 all');
+  older.write('\r\n');
+  expect(await text(older)).toMatch(/open$/);
+  await closing;
+});
+
 it.each(['', 'Host: a\r\n', 'Host: a\r\nExpect: x\r\n'])(
   'stops parsing a flood of requests with %j',
   async (headers) => {
