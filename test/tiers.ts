@@ -76,9 +76,9 @@ export interface Budget {
 /** Each kind of test has its own budget in the slow tier, so that cheap units do not displace the other kinds. */
 const budgets = {
   quick: { seconds: 60, assumed: Infinity },
-  unit: { seconds: 360, assumed: 2 },
-  simulation: { seconds: 330, assumed: 7 },
-  system: { seconds: 220, assumed: 4 },
+  unit: { seconds: 260, assumed: 2 },
+  simulation: { seconds: 220, assumed: 7 },
+  system: { seconds: 150, assumed: 4 },
 } satisfies Record<string, Budget>;
 
 /** Returns the files that match, as paths from the root of the project. */
