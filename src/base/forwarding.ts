@@ -52,6 +52,8 @@ export interface RunControl {
   recall(last?: string): Promise<RecalledCall[]>;
   /** Has the step or wait that `call` begins continue a recalled call without an outcome, with its key and attempts. */
   inPlaceOf<T>(vacant: RecalledCall | undefined, call: () => T): T;
+  /** Resolves with whether the run's subject was revoked while the run waited for this node. */
+  wasRevoked(): Promise<boolean>;
   /** Otherwise the keys of steps go by position, as in the runs that 0.2.0 began. */
   readonly hasNamedKeys: boolean;
   readonly client: ClientControl;

@@ -41,7 +41,7 @@ function folderOf(chat: string): string {
 /**
  * Returns the routes of a chat whose answers outlive their requests. It does not check who may read or write a chat.
  *
- * @deprecated Use `chatAgent`, which also stores the messages and runs one turn at a time.
+ * @deprecated Use `defineChat`, which also stores the messages and runs one turn at a time.
  * @example
  * const chats = chatStreams(mesh);
  * const post = () => chats.respond(id, toUIMessageStream({ stream: streamText({ model, messages }).stream }));

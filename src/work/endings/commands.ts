@@ -30,6 +30,7 @@ export const commands = v.variant('kind', [
 ]);
 export const queries = v.variant('kind', [
   progressQuery,
+  v.strictObject({ kind: v.literal('endings.revoked'), id: name }),
   v.strictObject({ kind: v.literal('endings.message'), ...ofMessage }),
 ]);
 export type Command = v.InferOutput<typeof commands>;

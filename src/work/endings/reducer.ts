@@ -119,6 +119,7 @@ export class EndingsReducer implements RowReducer<Command, Query> {
 
   query(query: Query, rows: RowReader): Answer {
     if (query.kind === 'endings.message') return done(contentOf(rows, messageOf(rows, query.of, query.id)));
+    if (query.kind === 'endings.revoked') return done(wasRevoked(rows, findRun(rows, query.id)));
     const { of, scope } = query;
     const ending = rows.get(endings, [of, scope]);
     return done({ isDone: ending === undefined || isDone(scope, ending), sparedKind: ending?.sparedKind });
@@ -155,6 +156,13 @@ export class EndingsReducer implements RowReducer<Command, Query> {
     if (answer.data['reason'] === 'not-a-host') ending.sparedKind = String(answer.data['kind']);
     return answer.data['reason'] !== 'copying';
   }
+}
+
+/** Returns whether the subject of a call was revoked between its start and its assignment. Messages are spared. */
+function wasRevoked(rows: RowReader, run: Run | undefined): boolean {
+  if (run?.subject === undefined || run.sender !== undefined) return false;
+  const ending = rows.get(endings, [run.subject, 'unstored']);
+  return ending !== undefined && precedes(run, ending) && ending.token < run.token;
 }
 
 const isDone = (scope: Scope, { pass }: Ending): boolean => pass === passes[scope].length;

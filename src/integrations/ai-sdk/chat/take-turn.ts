@@ -17,7 +17,7 @@ import { answerName, LiveAnswer, retention } from './live.ts';
 import { type Prompt, promptOf, type StoredMessage, withoutNote } from './prompt.ts';
 import { resultIn, TurnRecord } from './record.ts';
 import { type Stop, stopError, stoppable } from './stopping.ts';
-import { recordedOr, TurnJournal, take } from './turn-journal.ts';
+import { controlOf, recordedOr, TurnJournal, take } from './turn-journal.ts';
 import { stalled, TurnSteps } from './turn-steps.ts';
 import { idFrom, type Opening, openingOf, type Turn } from './turns.ts';
 import type { ChatSettings, ChatTurn, EndedChatTurn } from './types.ts';
@@ -157,6 +157,7 @@ async function beforeTurn({ chat: { config }, call, turn, journal, stop }: OpenT
 async function settingsOf(current: OpenTurn): Promise<ChatSettings> {
   const { config, context, node, report } = current.chat;
   const { id, key, subject, state, lists, local, agents, flow } = current.call;
+  if (config.keepsRevoked && flow.subject !== undefined && (await controlOf(flow).wasRevoked())) throw stopError();
   function defer(close: () => unknown): void {
     const run = (): void => void Promise.resolve().then(close).catch(report);
     if (flow.signal.aborted) run();

@@ -594,6 +594,10 @@ export class Execution implements RunControl, Tenure {
     this.#carryOut({ type: 'deliver' });
   }
 
+  async wasRevoked(): Promise<boolean> {
+    return !this.run.isDry && this.#journal.wasRevoked();
+  }
+
   get hasNamedKeys(): boolean {
     return this.run.hasNamedKeys;
   }

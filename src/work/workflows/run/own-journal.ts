@@ -156,6 +156,14 @@ export class OwnJournal {
     });
   }
 
+  async wasRevoked(): Promise<boolean> {
+    const { store, id } = this.#tenure.run;
+    const ask = async (within: OrderingOptions): Promise<unknown> =>
+      (await store.client.supports('endings', within)) &&
+      accepted(await store.client.query({ kind: 'endings.revoked', id }, within));
+    return (await this.#persist(ask)) === true;
+  }
+
   async #readOn(within: OrderingOptions): Promise<void> {
     for (let from: number | undefined = this.#entries.length; from !== undefined; ) {
       const isOutline = this.#tenure.state.heldBytes > maxHeldBytes;
