@@ -90,9 +90,10 @@ beforeAll(async () => {
     app,
   );
   writeFileSync(join(app, 'agent.ts'), asCommonJs);
-  // Emulators take minutes to load many modules on a busy machine.
+  // On a busy machine, emulators take minutes to load many modules, and longer than the default timeout to start a node.
+  const contents = asCommonJs.replace("mode: 'cluster'", '$&, coordination: { timeoutMs: 300_000 }');
   await build({
-    entryPoints: [join(app, 'agent.ts')],
+    stdin: { contents, resolveDir: app },
     outfile: bundle,
     bundle: true,
     platform: 'node',
