@@ -144,8 +144,8 @@ it('keeps few links among many holders, and passes changes on', { tags: ['large'
 });
 
 it('shows a newcomer more awareness states than its channel holds, and sends each once', async () => {
-  // Yjs renews each state after 15 s of real time, which a busy machine can take for this.
-  using _renewals = vi.spyOn(globalThis, 'setInterval').mockReturnValue(0 as never);
+  // Yjs hides a state after 30 s of real time, which a busy machine can take for this.
+  using _timeouts = vi.spyOn(globalThis, 'setInterval').mockReturnValue(0 as never);
   await using mesh = await simulateMesh({ nodes: nodesOf(2), seed: 1 });
   const [a, b] = mesh.nodes as [Mesh, Mesh];
   for (let client = 0; client < 100; client++)
@@ -156,6 +156,18 @@ it('shows a newcomer more awareness states than its channel holds, and sends eac
   await mesh.advance(3_000);
   expect([...awareness.getStates().values()].filter((state) => 'selection' in state)).toHaveLength(100);
   expect(sent.mock.calls.filter(([frame]) => Buffer.from(frame).includes(mark('plan')))).toHaveLength(100);
+});
+
+it("renews a state by the node's clock alone", async () => {
+  await using mesh = await simulateMesh({ nodes: nodesOf(2), seed: 1 });
+  const [a, b] = mesh.nodes as [Mesh, Mesh];
+  const [{ awareness }] = await Promise.all([a.documents.open('plan'), b.documents.open('plan')]);
+  awareness.setLocalState({ selection: mark('plan') });
+  await mesh.advance(1_000);
+  using sent = vi.spyOn(SimulatedChannel.prototype, 'send');
+  awareness.setLocalState(awareness.getLocalState()); // The real timer of y-protocols does this.
+  await mesh.advance(14_000);
+  expect(sent.mock.calls.filter(([frame]) => Buffer.from(frame).includes(mark('plan')))).toHaveLength(1);
 });
 
 it('converges through a third holder when two cannot reach each other', async () => {

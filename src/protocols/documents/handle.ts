@@ -48,6 +48,8 @@ export class Handle {
   #edits: Uint8Array[] = [];
   #arrived: Uint8Array[] = [];
   #hasNewState = false;
+  /** The state that was last shared, until its renewal is due. */
+  #sharedJson: string | undefined;
   #isFlushDue = false;
 
   constructor(parts: HandleParts) {
@@ -120,6 +122,7 @@ export class Handle {
   }
 
   renewState(): void {
+    this.#sharedJson = undefined;
     const state = this.awareness.getLocalState();
     if (state !== null) this.#guard(() => this.awareness.setLocalState(state));
   }
@@ -178,6 +181,9 @@ export class Handle {
       return;
     }
     this.stateProblem = undefined;
+    // y-protocols renews by real time. In a simulation that is slower than that, those renewals would never end.
+    if (json === this.#sharedJson) return;
+    this.#sharedJson = json;
     onState({ client, clock: meta.get(client)?.clock ?? 0, json });
   }
 
