@@ -124,12 +124,15 @@ it('each item runs once and in order, through repeats, deletions of the topic an
     const shop = new Side();
     let time = 1_000;
     let last = 0;
+    /** What the topic had when each item was published. */
+    const topicAt = new Map<number, readonly number[]>();
     const carry = (from: Side, to: Side, messages: unknown[]): void =>
       to.act(++time, (group) => group.receive(from === office ? 'shop' : '', messages));
     const act: Record<(typeof verbs)[number], (count: number) => void> = {
       publish(count) {
         const items = Array.from({ length: count }, () => ++last);
         office.act(++time, (group) => group.publish(items));
+        for (const item of items) topicAt.set(item, [...office.group.items]);
       },
       ask: (count) => carry(shop, office, shop.group.posted.splice(0, count)),
       answer: (count) => carry(office, shop, office.group.posted.splice(0, count)),
@@ -155,7 +158,9 @@ it('each item runs once and in order, through repeats, deletions of the topic an
     while (shop.group.posted.length > 0);
     const { seen } = shop.group;
     expect(seen).toEqual([...new Set(seen)].sort((a, b) => a - b));
-    expect(office.group.items.filter((item) => !seen.includes(item))).toEqual([]);
+    // A restore can undo a deletion. If a later item has run meanwhile, the deleted ones could only run out of order.
+    const isOvertaken = (item: number) => seen.some((later) => later > item && !topicAt.get(later)?.includes(item));
+    expect(office.group.items.filter((item) => !seen.includes(item) && !isOvertaken(item))).toEqual([]);
 
     shop.act(++time, (group) => group.do({ kind: 'states.delete', id: agent }));
     act.ask(1);
