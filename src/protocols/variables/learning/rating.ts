@@ -19,11 +19,10 @@ export function checkRating(id: string, rating: Rating, hlc: HybridClock): Ticke
   const failure = 'The trial cannot be rated';
   const ticket = readTicket(id);
   if (ticket === undefined) throw invalid(failure, { id: 'must be the `id` of a trial, unchanged' });
-  if (!hlc.observe(ticket.at))
-    throw invalid(failure, { id: 'was issued in the future. Check the clocks of the nodes' });
   const problem = rating === 'failed' ? undefined : scoreProblem(rating, ticket.isBounded);
   if (problem !== undefined) throw invalid(failure, { score: `${problem}, or 'failed'` });
-  return ticket;
+  // The issuer's clock may be far ahead. Other nodes would ignore a rating with such a stamp.
+  return hlc.observe(ticket.at) ? ticket : { ...ticket, at: hlc.now() };
 }
 
 export function addRating(log: TrialLog, ticket: Ticket, score: Rating, hlc: HybridClock): RatingResult {
