@@ -52,6 +52,9 @@ interface Entry {
   member: Member;
 }
 
+/** Votes beyond those that a verdict needs. Without them, a rolling restart would revive a dead member. */
+const spareVotes = 2;
+
 export class MembershipView {
   readonly names = new NodeNames();
   readonly #options: ViewOptions;
@@ -119,15 +122,15 @@ export class MembershipView {
   }
 
   /**
-   * Returns the unreachable members that live nodes accuse, but too few for a verdict. This node's own verdict rests on
-   * accusers that have gone since, and their votes do not count at a node that has joined later.
+   * Returns the unreachable members that live nodes accuse, but too few for a lasting verdict. An accuser withdraws its
+   * vote when it restarts, and the vote of one that has gone does not count at a node that joins later.
    */
   shortOfVotes(): NodeId[] {
     return [...this.#verdicts.accusations.accused()].filter((id) => {
       const verdict = this.#entries.get(id)?.verdict;
       if (typeof verdict !== 'object') return false;
       const votes = this.#verdicts.active(id).filter(({ accuser }) => this.rings.has(accuser)).length;
-      return votes > 0 && votes < verdict.needed;
+      return votes > 0 && votes < verdict.needed + spareVotes;
     });
   }
 

@@ -111,14 +111,14 @@ describe('verdicts', () => {
     expect(bench.view.accusations(target).map(({ accuser }) => accuser)).toEqual([first, second]);
   });
 
-  test('a verdict is short of votes while too few of its accusers remain to convince a new member', () => {
+  test('a verdict is short of votes while too few of its accusers remain to outlast two restarts', () => {
     const bench = new Bench(12);
-    const [first, second, third] = bench.observers(target) as [NodeId, NodeId, NodeId];
-    bench.give(accuses(first, target), accuses(second, target));
+    const [first, last, ...others] = bench.observers(target) as [NodeId, NodeId, ...NodeId[]];
+    bench.give(...[first, ...others.slice(0, 3)].map((observer) => accuses(observer, target)));
     expect(bench.view.shortOfVotes()).toEqual([]);
     bench.give(gone(first));
     expect([bench.state(target), bench.view.shortOfVotes()]).toEqual(['unreachable', [target]]);
-    bench.give(accuses(third, target));
+    bench.give(accuses(last, target));
     expect(bench.view.shortOfVotes()).toEqual([]);
   });
 
