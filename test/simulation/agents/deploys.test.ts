@@ -144,7 +144,9 @@ async function simulate(seed: number, isCareful: boolean) {
     // A call meets the new code when it wakes.
     for (const { id } of await open()) await keeper.workflows.get(id).signal('wake').catch(unlessEnded);
     await sim.advance(45_000);
-    expect(await stuck(), `round ${round}`).toEqual(report.problems.map(({ id }) => id).sort());
+    // The check also warns of calls that pass a rolled-back patch without stopping.
+    const stopping = report.problems.filter(({ message }) => !message.includes('It would go on'));
+    expect(await stuck(), `round ${round}`).toEqual(stopping.map(({ id }) => id).sort());
     counts.predicted += report.broken;
     counts.fitting += report.runs - report.broken;
   }
