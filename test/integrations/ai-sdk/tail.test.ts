@@ -1,13 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
 import { createUIMessageStreamResponse, type UIMessageChunk } from 'ai';
 import fc from 'fast-check';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { QuorateError, type StreamEntry } from '../../../src/index.ts';
 import { append } from '../../../src/integrations/ai-sdk/chat/chunks.ts';
 import { joined } from '../../../src/integrations/ai-sdk/chat/joining.ts';
 import { Tail } from '../../../src/integrations/ai-sdk/chat/tail.ts';
 import { keepAliveMs, responseOf } from '../../../src/integrations/ai-sdk/responses.ts';
 import { Live } from '../../../src/integrations/flow-steps.ts';
+import { withOwnFakeTimers } from '../../own-timers.ts';
 
 const text = (delta: string, id = 'a'): UIMessageChunk => ({ type: 'text-delta', id, delta });
 const input = (inputTextDelta: string, toolCallId = 'a'): UIMessageChunk => ({
@@ -99,19 +100,18 @@ it('keeps nothing that is stored for a slow reader, and sends nothing that a pag
   expect(await next()).toEqual([1_003, [text('e')]]);
 });
 
-it("responds with the SDK's headers and bytes, also during a silence", async () => {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
-  async function* chunks() {
-    yield text('one\n😀\ud83d');
-    await new Promise((resolve) => setTimeout(resolve, 2.5 * keepAliveMs));
-    yield text('two');
-  }
-  const stock = createUIMessageStreamResponse({ stream: ReadableStream.from(chunks()), keepAliveMs });
-  const both = Promise.all([responseOf(chunks), stock].map(async (one) => [[...one.headers], await one.text()]));
-  await vi.advanceTimersByTimeAsync(3 * keepAliveMs);
-  const [ours, theirs] = await both;
-  expect(ours).toEqual(theirs);
-  expect(ours?.[1]).toContain('keep-alive');
-  expect(vi.getTimerCount()).toBe(0);
-});
+it("responds with the SDK's headers and bytes, also during a silence", () =>
+  withOwnFakeTimers(async () => {
+    async function* chunks() {
+      yield text('one\n😀\ud83d');
+      await new Promise((resolve) => setTimeout(resolve, 2.5 * keepAliveMs));
+      yield text('two');
+    }
+    const stock = createUIMessageStreamResponse({ stream: ReadableStream.from(chunks()), keepAliveMs });
+    const both = Promise.all([responseOf(chunks), stock].map(async (one) => [[...one.headers], await one.text()]));
+    await vi.advanceTimersByTimeAsync(3 * keepAliveMs);
+    const [ours, theirs] = await both;
+    expect(ours).toEqual(theirs);
+    expect(ours?.[1]).toContain('keep-alive');
+    expect(vi.getTimerCount()).toBe(0);
+  }));
