@@ -37,7 +37,7 @@ export const pinned = {
   ],
   slow: [
     'test/**/stored-{log,rows,files,releases.slow}.test.ts',
-    'test/releases/{rolling-upgrade,rolling-homes,calls,member-to-site}.test.ts',
+    'test/releases/{rolling-upgrade,calls,member-to-site}.test.ts',
     'test/{react/hooks,storage/objects/s3-store}.slow.test.ts',
     'test/releases/{conformance,guides,templates}.test.ts',
     'test/mesh/restore-archive.test.ts',

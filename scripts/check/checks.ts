@@ -29,7 +29,6 @@ const matchers: Check = {
 
 const importedFolders = ['src', 'test', 'bench', 'examples', 'templates', 'scripts'];
 const inSlowAndRelease: readonly Check[] = [
-  { name: 'examples', command: script('run-examples'), needs: [build] },
   { name: 'page-types', command: ['tsc', '-p', 'tsconfig.browser.json'] },
   // Biome interprets this one plugin, which takes about as long as all of `lint`.
   { name: 'catches', command: ['biome', 'lint', '--error-on-warnings', '--only=plugin', 'src'] },
@@ -62,6 +61,7 @@ export const checks: Readonly<Record<Tier, readonly Check[]>> = {
     ...Array.from({ length: shards }, (_, i) => shard(i + 1)),
     { name: 'package-all', command: script('check-package'), needs: [build] },
     { name: 'python-all', command: script('check-python', '--all'), needs: [build] },
+    { name: 'examples', command: script('run-examples'), needs: [build] },
     { name: 'docs', command: ['npm', 'run', 'docs'] },
     // The wider form of `types`. It cannot reuse what that one has found, so only a release pays for it.
     { name: 'tool-types', command: ['tsc'] },
