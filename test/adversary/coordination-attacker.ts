@@ -30,7 +30,7 @@ import {
 import { pbftProtocol } from '../../src/protocols/store/group/traffic.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';
-import { HonestMesh, type HonestNode } from './honest-mesh.ts';
+import { HonestMesh, type HonestNode, timeoutMs } from './honest-mesh.ts';
 import type { RawStream } from './raw-stream.ts';
 
 const metadata = { capabilities: ['work'] };
@@ -80,7 +80,7 @@ export class BesiegedMesh {
   async works(): Promise<void> {
     const { coordination, registry } = this.member.mesh;
     const name = `try-${tries++}`;
-    const lock = await coordination.lock(name, { timeoutMs: 20_000 });
+    const lock = await coordination.lock(name, { timeoutMs });
     const taken = await this.honest
       .node(0)
       .mesh.coordination.lock(name, { wait: false })
@@ -90,7 +90,7 @@ export class BesiegedMesh {
     const adders = [this.member, ...this.validators].map(({ mesh }) => mesh.coordination.counter(name).add(1));
     await Promise.all(adders);
     expect(await coordination.counter(name).get()).toBe(4);
-    const strong = await registry.register(name, () => 'here', metadata, { consistency: 'strong', timeoutMs: 20_000 });
+    const strong = await registry.register(name, () => 'here', metadata, { consistency: 'strong', timeoutMs });
     for (const { mesh } of this.validators) {
       await pollUntil(() => mesh.registry.lookup(name)?.strong?.token === strong.record.strong?.token);
     }

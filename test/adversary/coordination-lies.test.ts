@@ -15,6 +15,7 @@ import { defineGroup, encodeDefinition, idOf } from '../../src/protocols/store/g
 import type { GroupFrame } from '../../src/protocols/store/group/frames.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { BesiegedMesh, type Besieger } from './coordination-attacker.ts';
+import { timeoutMs } from './honest-mesh.ts';
 
 let mesh: BesiegedMesh;
 /** The fourth validator. */
@@ -41,7 +42,7 @@ describe('lies about the group', () => {
   it('events, gaps and answers of a stranger and of one lying validator: no waiter is told anything false', async () => {
     const held = await mesh.honest.node(0).mesh.coordination.lock('guarded');
     let got = false;
-    const waiting = mesh.member.mesh.coordination.lock('guarded', { timeoutMs: 60_000 }).then((lock) => {
+    const waiting = mesh.member.mesh.coordination.lock('guarded', { timeoutMs }).then((lock) => {
       got = true;
       return lock;
     });

@@ -10,6 +10,7 @@ import { decodeCertificate, encodeCertificate } from '../../src/protocols/store/
 import { pollUntil } from '../mesh/poll.ts';
 import { registryEntry } from './claims.ts';
 import { BesiegedMesh, type Besieger } from './coordination-attacker.ts';
+import { timeoutMs } from './honest-mesh.ts';
 
 let mesh: BesiegedMesh;
 let hostile: Besieger;
@@ -29,7 +30,7 @@ afterAll(() => mesh.stop());
 describe('strong claims of a hostile member', () => {
   it('with proofs that are forged, foreign, copied, given back or signed by one liar: the owner stays the owner', async () => {
     const { registry } = mesh.member.mesh;
-    const strongly = { consistency: 'strong', timeoutMs: 30_000 } as const;
+    const strongly = { consistency: 'strong', timeoutMs } as const;
     const metadata = { capabilities: [] };
     const past = await registry.register('payroll', () => 'old', metadata, strongly);
     const old = past.record.strong as { token: number; proof: Uint8Array };
@@ -92,7 +93,7 @@ describe('strong claims of a hostile member', () => {
       agents.map((_, n) => mesh.honest.node(n).mesh.coordination.barrier(options)),
     );
     let passed = false;
-    const waiting = east?.arrive({ as: 'east', timeoutMs: 60_000 }).then((passage) => {
+    const waiting = east?.arrive({ as: 'east', timeoutMs }).then((passage) => {
       passed = true;
       return passage;
     });
@@ -135,7 +136,7 @@ describe('strong claims of a hostile member', () => {
     }
     await mesh.works();
     expect(passed).toBe(false);
-    const [one, other] = await Promise.all([waiting, west?.arrive({ as: 'west', timeoutMs: 60_000 })]);
+    const [one, other] = await Promise.all([waiting, west?.arrive({ as: 'west', timeoutMs })]);
     expect(one?.token).toBe(other?.token);
     expect(one?.token).toBeLessThan(2 ** 40);
   });

@@ -12,6 +12,7 @@ import { snapshotPayload } from '../crdt/feeds/feed-harness.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { authorOf } from './attacker.ts';
 import { registryEntry } from './claims.ts';
+import { timeoutMs } from './honest-mesh.ts';
 import { framed } from './raw-stream.ts';
 import { besiege } from './siege.ts';
 
@@ -36,7 +37,7 @@ describe('floods', () => {
         .feeds.find(({ author }) => author === siege.attacker.id)?.seq ?? 0;
     await pollUntil(() => head() > 100);
     for (let n = 0; n < 10; n++) {
-      await siege.honest.node(1).mesh.call('worker-0', n, { timeoutMs: 20_000 });
+      await siege.honest.node(1).mesh.call('worker-0', n, { timeoutMs });
       const { envelopeBurst, envelopesPerSecond } = defaultFeedLimits;
       expect(head()).toBeLessThanOrEqual(envelopeBurst + ((Date.now() - start) / 1_000) * envelopesPerSecond);
     }
@@ -113,7 +114,7 @@ describe('floods', () => {
     const stream = await siege.attacker.open(siege.victim, callProtocol);
     for (let id = 0; id < 3_000; id++) stream.frame(encodeReply(id, { epoch: 2 ** 50, seq: 2 ** 50 }, 'forged', 100));
     const answers = await Promise.all(
-      Array.from({ length: 50 }, (_, n) => siege.honest.node(0).mesh.call('worker-1', n, { timeoutMs: 20_000 })),
+      Array.from({ length: 50 }, (_, n) => siege.honest.node(0).mesh.call('worker-1', n, { timeoutMs })),
     );
     expect(answers).toEqual(Array.from({ length: 50 }, (_, n) => ({ agent: 'worker-1', message: n })));
   });

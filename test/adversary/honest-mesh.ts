@@ -9,6 +9,9 @@ import type { Mesh } from '../../src/node/mesh.ts';
 import type { MeshOptions } from '../../src/node/options.ts';
 import { pollUntil } from '../mesh/poll.ts';
 
+/** All nodes and their attacker share one thread, so the time of an answer says nothing. Only a hang takes this long. */
+export const timeoutMs = 120_000;
+
 /** Exceptions that nobody caught in this process; every node here is honest, so each is a crash. */
 const uncaught: unknown[] = [];
 for (const type of ['uncaughtException', 'unhandledRejection'] as const) {
@@ -65,6 +68,7 @@ export class HonestMesh {
         error: (message, data) => void errors.push(`${message} ${JSON.stringify(data)}`),
       },
       ...options,
+      coordination: { timeoutMs, ...options.coordination },
     });
     mesh.on('refused', (event) => void refused.push(event));
     mesh.on('quarantined', ({ node }) => void quarantined.push(node));
@@ -97,7 +101,7 @@ export class HonestMesh {
     }
     const calls = this.nodes.flatMap(({ mesh }) =>
       this.nodes.map(async ({ agent }) => {
-        expect(await mesh.call(agent, 'ping', { timeoutMs: 20_000 })).toEqual({ agent, message: 'ping' });
+        expect(await mesh.call(agent, 'ping', { timeoutMs })).toEqual({ agent, message: 'ping' });
       }),
     );
     await Promise.all(calls);
