@@ -1,7 +1,7 @@
 /** What this release is. Some values are copies from package.json, which a bundle lacks or has from the application. */
 
 /** Version of this package. */
-export const version = '0.4.0';
+export const version = '0.5.0';
 
 /** The newest versions that a release knows of the wire protocol and of the agreed state. For display only. */
 export interface Formats {
@@ -13,7 +13,7 @@ export const formats: Formats = { wire: 2, state: 9 };
 
 export const describeFormats = ({ wire, state }: Formats): string => `wire ${wire}, state ${state}`;
 
-/** Returns such as `0.4.0 (commit 1a2b3c4d, wire 2, state 9)`. Scripts read the first word. */
+/** Returns such as `0.5.0 (commit 1a2b3c4d, wire 2, state 10)`. Scripts read the first word. */
 export function describeVersion(release: {
   readonly version: string;
   readonly commit?: string | undefined;
