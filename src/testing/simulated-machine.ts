@@ -25,6 +25,8 @@ export class SimulatedMachine {
   /** How long a write takes to reach the disk. */
   writeMs = 0;
   clockAheadMs = 0;
+  /** What its wall clock showed at the latest start. */
+  bootedAt = 0;
   /** The network and the mesh of the latest start. */
   network: SimulatedNetwork | undefined;
   linkTransport: LinkTransport | undefined;

@@ -106,8 +106,14 @@ export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]>
    * the program registered. Resolves with the new `Mesh`, which replaces the old one in `nodes`.
    *
    * With `link`, a site takes another invitation, and a hybrid member becomes a site.
+   *
+   * With `bootEarlierMs`, it is a device without a battery clock: its wall clock starts that many milliseconds before
+   * the date of its previous start, and stays behind. 0 repeats that date.
    */
-  restart(node: Mesh, changes?: Pick<SimulatedNodeOptions, 'link'>): Promise<Mesh>;
+  restart(
+    node: Mesh,
+    changes?: Pick<SimulatedNodeOptions, 'link'> & { readonly bootEarlierMs?: number },
+  ): Promise<Mesh>;
   /** Starts a further node, and appends it to `nodes`. To scale in, call a node's own `stop()`. */
   add(options?: SimulatedNodeOptions): Promise<Mesh>;
   /**
@@ -311,17 +317,26 @@ class Simulation implements SimulatedMesh {
     this.#machineOf(node).crash();
   }
 
-  async restart(node: Mesh, changes?: Pick<SimulatedNodeOptions, 'link'>): Promise<Mesh> {
+  async restart(node: Mesh, changes?: Parameters<SimulatedMesh['restart']>[1]): Promise<Mesh> {
     const machine = this.#machineOf(node);
-    refuseUnknown('restart', changes, { link: true });
-    if (changes?.link !== undefined) {
+    refuseUnknown('restart', changes, { link: true, bootEarlierMs: true });
+    const { link, bootEarlierMs: earlierMs } = changes ?? {};
+    if (earlierMs !== undefined && !(Number.isInteger(earlierMs) && earlierMs >= 0 && earlierMs <= machine.bootedAt)) {
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        `bootEarlierMs must be 0 or more whole milliseconds, and lead to a date after 1970, not ${earlierMs}.`,
+      );
+    }
+    if (link !== undefined) {
       const { machines } = this.#circleOf(machine);
-      machine.options = resolveNode({ ...machine.options.given, ...changes }, this.#machines.indexOf(machine));
+      machine.options = resolveNode({ ...machine.options.given, link }, this.#machines.indexOf(machine));
       machines.splice(machines.indexOf(machine), 1);
       this.#circleOf(machine).machines.push(machine);
     }
     this.resume(node);
     if (machine.isRunning) await node.stop();
+    if (earlierMs !== undefined)
+      machine.clockAheadMs = machine.bootedAt - earlierMs - Math.floor(this.#world.clock.wallNow());
     return this.#boot(machine);
   }
 
@@ -487,6 +502,7 @@ class Simulation implements SimulatedMesh {
     });
     machine.network = network;
     const clock = machine.stepped(network.clock);
+    machine.bootedAt = clock.wallNow();
     const ignore = (): void => undefined; // The disk never fails.
     const journal = await FeedJournal.open({
       files: files.feeds,

@@ -79,6 +79,14 @@ test('a clock that steps forward ends a long sleep', async () => {
   expect(sim.now).toBeLessThan(120_000);
 });
 
+test.each([0, 7])('a node restarts %i ms before its last boot', async (bootEarlierMs) => {
+  await using sim = await simulateMesh({ nodes: 1 });
+  const { startedAt } = sim.nodes[0].status();
+  await sim.advance(5_000);
+  const node = await sim.restart(sim.nodes[0], { bootEarlierMs });
+  expect(node.status().startedAt).toBe(startedAt - bootEarlierMs);
+});
+
 test.each([1, 'auto'] as const)('a restore takes only its own home back, with validators: %s', async (validators) => {
   await using sim = await simulateMesh({ nodes: [{}, { home: 'eu' }], validators });
   const [root, eu] = sim.nodes;
@@ -100,6 +108,7 @@ test('mistakes are refused', async () => {
   const added = await sim.add();
   expect(() => sim.slowDisk(added, -1)).toThrow('0 or more');
   expect(() => sim.stepClock(added, Number.NaN)).toThrow('whole milliseconds');
+  await expect(sim.restart(added, { bootEarlierMs: -1 })).rejects.toThrow('0 or more');
   expect(() => sim.backUp(added)).toThrow('not a running validator');
   await expect(sim.restore({ home: '' })).rejects.toThrow('not a backup');
   await expect(sim.add({ home: 'eu' })).rejects.toThrow("validators: 'auto'");

@@ -41,6 +41,21 @@ export async function restart(deployment: Deployment, host: Host, how: Ending, d
   deployment.start(host);
 }
 
+/** Restarts hosts without a battery clock, each `earlierMs` before its last boot. Their clocks are wrong for `forMs`. */
+export async function rebootWithoutClock(
+  deployment: Deployment,
+  hosts: readonly Host[],
+  how: Ending,
+  earlierMs: number,
+  forMs: number,
+): Promise<void> {
+  await endAll(deployment, hosts, how);
+  for (const host of hosts) deployment.start(host, earlierMs);
+  await deployment.sleep(forMs);
+  deployment.does(`correct the clock of ${namesOf(hosts)}`);
+  for (const { machine } of hosts) machine.clockAheadMs = 0;
+}
+
 /** Restarts one process of a host that has several. Another one takes over the host's validator meanwhile. */
 export async function restartProcess(deployment: Deployment, host: Host, index: number, how: Ending, downMs: number) {
   const program = host.programs[index]!;

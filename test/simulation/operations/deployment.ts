@@ -96,10 +96,10 @@ export class Deployment {
     this.load.stir();
   }
 
-  start(host: Host): void {
-    this.does(`start ${host.name}`);
-    host.machine.isOn = true;
-    host.machine.resetConnections();
+  /** With `earlierMs`, the host's clock starts that long before its last boot, and stays behind. */
+  start(host: Host, earlierMs?: number): void {
+    this.does(`start ${host.name}${earlierMs === undefined ? '' : `, ${earlierMs} ms before its last boot`}`);
+    host.machine.boot(earlierMs);
     for (let index = 0; index < host.size; index++) this.startProgram(host, index);
   }
 

@@ -76,6 +76,8 @@ export class Machine {
   sockets: Socket[] = [];
   readonly processes = new Set<OsProcess>();
   #lastPid = 100;
+  /** What its clock showed at the last boot. */
+  #bootedAt = 0;
 
   constructor(world: World, name: string, ip: string) {
     this.world = world;
@@ -91,6 +93,15 @@ export class Machine {
 
   newDisk(): Disk {
     return new Disk(this.world.clock.wallNow);
+  }
+
+  /** With `earlierMs` it has no battery clock: the date is that of its last boot, less so many milliseconds. */
+  boot(earlierMs?: number): void {
+    const now = this.world.clock.wallNow();
+    if (earlierMs !== undefined) this.clockAheadMs = this.#bootedAt - earlierMs - now;
+    this.#bootedAt = now + this.clockAheadMs;
+    this.isOn = true;
+    this.resetConnections();
   }
 
   spawn(): OsProcess {
