@@ -9,7 +9,7 @@ export interface Formats {
   readonly state: number;
 }
 
-export const formats: Formats = { wire: 2, state: 9 };
+export const formats: Formats = { wire: 2, state: 10 };
 
 export const describeFormats = ({ wire, state }: Formats): string => `wire ${wire}, state ${state}`;
 
