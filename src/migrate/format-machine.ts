@@ -27,8 +27,13 @@ const machineFor = (version: number, name = formatMachineName): AnyStateMachine 
 export const formatMachine: AnyStateMachine = machineFor(newestFormat);
 /** The formats that begin once they are declared, even if no slot is free for their machine. Newest first. */
 export const declaredFormats = [newestFormat, 9, 8, 7];
-/** A validator declares these to let its group go on without those that are absent (`declaration.ts`). */
-export const withoutAbsent = [newestFormat, clientFormat].map((format) => machineFor(format, withoutAbsentName));
+/**
+ * A validator declares these to let its group go on without those that are absent (`declaration.ts`). There is one for
+ * each format that clients speak, so that a majority of two releases reaches the newest that both have.
+ */
+export const withoutAbsent = declaredFormats
+  .filter((format) => format >= clientFormat)
+  .map((format) => machineFor(format, withoutAbsentName));
 export const formatMachines = [...declaredFormats, rowsFormat].map((format) => machineFor(format));
 
 /** Returns the machines that a validator declares. */

@@ -5,6 +5,7 @@ import { decodeValue, encodeValue } from '../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { defineStateMachine } from '../../src/index.ts';
+import { formatMachines, withoutAbsent as goingOnToday } from '../../src/migrate/format-machine.ts';
 import { createMachine, wouldDiverge } from '../../src/migrate/machine.ts';
 import { loadMigrations } from '../../src/migrate/reducers.ts';
 import { asStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
@@ -22,9 +23,11 @@ const many = Array.from({ length: 64 }, (_, n) =>
 const upTo6 = [['quorate.format', 6]];
 const upTo7 = [['quorate.format', 7], ...upTo6];
 const upTo8 = [['quorate.format', 8], ...upTo7];
-const today = [['quorate.format', 9], ...upTo8];
+const upTo9 = [['quorate.format', 9], ...upTo8];
+const today = formatMachines.map(({ name, version }) => [name, version]);
 const goingOn = (format: number) => ['quorate.format.without-absent', format];
-const withoutAbsent = [goingOn(9), goingOn(8), ...today];
+const withoutAbsent = [...goingOnToday.map(({ version }) => goingOn(version)), ...today];
+const withoutAbsentIn9 = [goingOn(9), goingOn(8), ...upTo9];
 const withoutAbsentIn8 = [goingOn(8), goingOn(7), ...upTo8];
 const applications = many.map(({ name }) => [name, 1]);
 
@@ -57,33 +60,35 @@ describe('a group without rows', () => {
     declare(1, today);
     expect(machine.format).toBe(5);
     declare(1, withoutAbsent);
-    expect(machine.format).toBe(9);
+    expect(machine.format).toBe(10);
     const diverging = (member: Partial<Member>) =>
       validators.filter((id) => wouldDiverge(id, machine, { get: () => member as Member }));
-    expect(diverging({ formats: { wire: 2, state: 8 } })).toEqual([validators[2]]);
-    expect(diverging({ formats: { wire: 2, state: 9 } })).toEqual([]);
+    expect(diverging({ formats: { wire: 2, state: 9 } })).toEqual([validators[2]]);
+    expect(diverging({ formats: { wire: 2, state: 10 } })).toEqual([]);
   });
 
-  test('goes on to format 8 if that majority has a validator of 9a22271f, and then waits for all', () => {
+  test('goes on to format 9 if that majority has a validator of da49738e, and then waits for all', () => {
     const { machine, declare } = group();
     declare(0, withoutAbsent);
-    declare(1, withoutAbsentIn8);
-    expect(machine.format).toBe(8);
-    declare(1, today);
-    expect(machine.format).toBe(8);
-    declare(2, today);
+    declare(1, withoutAbsentIn9);
     expect(machine.format).toBe(9);
+    declare(1, today);
+    expect(machine.format).toBe(9);
+    declare(2, today);
+    expect(machine.format).toBe(10);
   });
 
   test.each([
-    ['9a22271f', upTo8, [7, 8, 8]],
-    ['ca58568b', upTo7, [7, 7, 9]],
-    ['40d65591', upTo6, [6, 8, 8]],
-    ['bfe389bf', applications, [5, 8, 8]],
+    ['da49738e', upTo9, [7, 8, 9, 9]],
+    ['9a22271f', upTo8, [7, 8, 8, 10]],
+    ['ca58568b', upTo7, [7, 7, 9, 9]],
+    ['40d65591', upTo6, [6, 8, 8, 10]],
+    ['bfe389bf', applications, [5, 8, 8, 10]],
   ])('waits for a validator of %s only while that can be a peer, or clients can work', (_, declared, formats) => {
     const { machine, declare } = group();
     declare(2, declared);
-    const afterEachRelease = [[goingOn(7), ...upTo7], withoutAbsentIn8, withoutAbsent].map((machines) => {
+    const ofEachRelease = [[goingOn(7), ...upTo7], withoutAbsentIn8, withoutAbsentIn9, withoutAbsent];
+    const afterEachRelease = ofEachRelease.map((machines) => {
       for (const at of [0, 1]) declare(at, machines);
       return machine.format;
     });
@@ -93,10 +98,18 @@ describe('a group without rows', () => {
 
 test('a group that is restored from the last release begins in the newest format', () => {
   const { machine, declare } = group();
-  for (const at of [0, 1, 2]) declare(at, upTo8);
+  for (const at of [0, 1, 2]) declare(at, upTo9);
   const former = defineGroup('mesh', validators, 0);
-  expect(machine.format).toBe(8);
+  expect(machine.format).toBe(9);
   continueGroup({ former, machine, founder: createIdentity(), wallMs: 9 }, { executed: 3, time: 3 });
+  expect(machine.format).toBe(10);
+});
+
+test('a log in which the last release has reported a restore replays in its own format', () => {
+  const { machine } = group();
+  const context = { seq: 1, time: 1, client: validators[0] as NodeId, validators: validators.slice(0, 1) };
+  machine.apply(encodeValue({ kind: 'machines.declare', machines: upTo9 }), context);
+  expect(decodeValue(machine.apply(encodeValue({ kind: 'restored' }), context))).toMatchObject({ value: [undefined] });
   expect(machine.format).toBe(9);
 });
 
@@ -106,7 +119,7 @@ test('64 active machines do not keep a group in format 5, which takes no longer 
   for (const at of [0, 1, 2]) declare(at, applications);
   expect(declare(0, all)).toMatchObject({ value: ['INVALID_ARGUMENT', { reason: 'malformed' }] });
   for (const at of [0, 1, 2]) declare(at, all.slice(0, 64));
-  expect([machine.format, declare(0, all)]).toMatchObject([9, { value: [undefined] }]);
+  expect([machine.format, declare(0, all)]).toMatchObject([10, { value: [undefined] }]);
 });
 
 test('a new group with 64 machines has the newest format and runs them all', async () => {

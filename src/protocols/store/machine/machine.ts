@@ -181,6 +181,11 @@ export class CoordinationMachine implements Application {
    * `isComplete`, it has all that the former group confirmed, so the reducers have nothing to make up for.
    */
   skipTo(floor: number, isComplete = false): void {
+    this.#skipTo(floor, isComplete);
+  }
+
+  /** Commands use this form. A subclass lets `skipTo` begin its newest format, which no replay of a log may do. */
+  #skipTo(floor: number, isComplete = false): void {
     const sequencer = this.#sequencer;
     sequencer.token = Math.max(sequencer.token, floor);
     sequencer.revision = Math.max(sequencer.revision, floor);
@@ -300,7 +305,7 @@ export class CoordinationMachine implements Application {
   #onRestored(client: NodeId): Answer {
     const { validators, time, date } = this.#sequencer;
     if (validators.length !== 1 || validators[0] !== client) return refused('NOT_PERMITTED');
-    this.skipTo(Math.floor(Math.max(time, date)) * tokensPerMs);
+    this.#skipTo(Math.floor(Math.max(time, date)) * tokensPerMs);
     return done();
   }
 

@@ -80,21 +80,21 @@ test('a local read needs no quorum, even as the first call', async () => {
 });
 
 test('the group answers a local read for which its replica is too far behind', async () => {
-  const { client, world } = setUp(9);
-  expect(await client.hasFormat(9)).toBe(true);
-  world.replicaFormat = 8;
-  expect(await client.query({ kind: 'a', format: 9 }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
-  expect(await client.query({ kind: 'a', format: 10 }, { consistency: 'local' })).toMatchObject({ ok: false });
+  const { client, world } = setUp(10);
+  expect(await client.hasFormat(10)).toBe(true);
+  world.replicaFormat = 9;
+  expect(await client.query({ kind: 'a', format: 10 }, { consistency: 'local' })).toEqual({ ok: true, value: 'a' });
+  expect(await client.query({ kind: 'a', format: 11 }, { consistency: 'local' })).toMatchObject({ ok: false });
 });
 
-test('a command that needs the newest format fails with advice in format 8', async () => {
-  const { client, world } = setUp(8);
-  expect([await client.hasFormat(8), await client.hasFormat(9)]).toEqual([true, false]);
+test('a command that needs the newest format fails with advice in format 9', async () => {
+  const { client, world } = setUp(9);
+  expect([await client.hasFormat(9), await client.hasFormat(10)]).toEqual([true, false]);
   const refusal = { code: 'WRONG_VERSION', data: { kind: 'a', reason: 'not-upgraded' } };
-  await expect(client.submit({ kind: 'a', format: 9 })).rejects.toMatchObject(refusal);
-  world.group.format = 9;
-  expect(await client.submit({ kind: 'a', format: 9 })).toMatchObject({ ok: true });
-  expect(await client.submit({ kind: 'a', format: 10 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  await expect(client.submit({ kind: 'a', format: 10 })).rejects.toMatchObject(refusal);
+  world.group.format = 10;
+  expect(await client.submit({ kind: 'a', format: 10 })).toMatchObject({ ok: true });
+  expect(await client.submit({ kind: 'a', format: 11 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
 
 test('the question for a feature waits until a new group has its format, which one answer tells', async () => {
