@@ -83,6 +83,16 @@ const more: Readonly<Record<Release, readonly string[]>> = {
     'agents search capabilities=judging',
     'homes list',
   ],
+  da49738e: [
+    'channels list',
+    'channels discard till/a',
+    'links list',
+    'rounds list',
+    'streams subscriptions',
+    'homes unset till',
+    'call --where capabilities=judging --all -- 1',
+    'workflows delete --ended',
+  ],
 };
 
 /** Returns the path of each field, with the type of its value. */

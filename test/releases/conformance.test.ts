@@ -40,6 +40,7 @@ const tooLarge: Readonly<Record<Release, readonly Edit[]>> = {
   '40d65591': [],
   ca58568b: [],
   '9a22271f': [],
+  da49738e: [],
 };
 
 /** Errors travel now, so another value takes their place among those that cannot. */
@@ -64,6 +65,7 @@ const publicNames: Readonly<Record<Release, readonly Declaration[]>> = {
   '40d65591': inLayers,
   ca58568b: inLayers,
   '9a22271f': inLayers,
+  da49738e: inLayers,
 };
 
 /** Loads the suites of a release. The public names that they import from its other files are today's. */

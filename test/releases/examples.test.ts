@@ -39,6 +39,7 @@ const forAnySpeed: Readonly<Record<Release, readonly Edit[]>> = {
   '40d65591': [...racesOfAll, ...racesOfLater],
   ca58568b: [],
   '9a22271f': [],
+  da49738e: [],
 };
 
 /** Returns the text of an example, and of the files that it names. */

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { type Edit, edit } from './sources.ts';
 
 /** Oldest first. Programs written against these commits keep working, and their data opens whole. */
-export const releases = ['d54ad5b0', 'bfe389bf', '40d65591', 'ca58568b', '9a22271f'] as const;
+export const releases = ['d54ad5b0', 'bfe389bf', '40d65591', 'ca58568b', '9a22271f', 'da49738e'] as const;
 export type Release = (typeof releases)[number];
 /** The only release whose running nodes can share a mesh with today's. */
 export const lastRelease = releases.at(-1) as Release;
@@ -26,6 +26,10 @@ interface Shortcuts {
   /** Leaves out the type check and the declarations, which no test reads. */
   readonly withoutTypes: readonly Edit[];
 }
+const withoutDeclarations: readonly Edit[] = [
+  ['scripts/build.ts', "execSync('tsc", '// '],
+  ['scripts/build.ts', 'for (const file of unreachedDeclarations', '// '],
+];
 const shortcuts: Readonly<Record<Release, Shortcuts>> = {
   d54ad5b0: {
     needs: /^(typescript|@types\/node)$/,
@@ -38,13 +42,8 @@ const shortcuts: Readonly<Record<Release, Shortcuts>> = {
   },
   '40d65591': { needs: /^(esbuild|preact)$/, withoutTypes: [['scripts/build.ts', "execSync('tsc", '// ']] },
   ca58568b: { needs: /^(esbuild|preact)$/, withoutTypes: [['scripts/build.ts', "execSync('tsc", '// ']] },
-  '9a22271f': {
-    needs: /^(esbuild|preact)$/,
-    withoutTypes: [
-      ['scripts/build.ts', "execSync('tsc", '// '],
-      ['scripts/build.ts', 'for (const file of unreachedDeclarations', '// '],
-    ],
-  },
+  '9a22271f': { needs: /^(esbuild|preact)$/, withoutTypes: withoutDeclarations },
+  da49738e: { needs: /^(esbuild|preact|highs)$/, withoutTypes: withoutDeclarations },
 };
 
 async function build(checkout: string, { needs, withoutTypes }: Shortcuts): Promise<void> {

@@ -5,14 +5,16 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { gunzipSync, gzipSync } from 'node:zlib';
+import { deserialize } from 'node:v8';
+import { brotliDecompressSync, gunzipSync, gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeState, encodeState, encodeValue } from '../../../src/base/encoding/codec.ts';
+import { decodeState, decodeValue, encodeState, encodeValue } from '../../../src/base/encoding/codec.ts';
 import { encodeReference } from '../../../src/base/encoding/value-reference.ts';
 import { inFormat } from '../../../src/migrate/reducers.ts';
 import { CoordinationMachine, rowsRootOf } from '../../../src/protocols/store/machine/machine.ts';
 import { allReducers, Known, Replica, type Step, steps } from './machine/everything.ts';
+import { digestsOf, type PlayedLog } from './played-log.ts';
 
 const replicaIn = (format: number) =>
   new Replica(
@@ -50,7 +52,7 @@ function renew(format: number, file: string) {
   writeFileSync(file, gzipSync(encodeState([commands, outcomeOf(format, commands)])));
 }
 
-test.each([6, 7, 8])('commands in format %i lead to what they led to', (format) => {
+test.each([6, 7, 8, 9])('commands in format %i lead to what they led to', (format) => {
   const file = join(import.meta.dirname, `stored-log/format-${format}.gz`);
   if (process.env['RENEW_STORED_LOG'] === String(format)) renew(format, file);
   const [commands, outcome] = (decodeState(gunzipSync(readFileSync(file))) as { value: unknown }).value as [
@@ -59,4 +61,16 @@ test.each([6, 7, 8])('commands in format %i lead to what they led to', (format) 
   ];
   expect(commands.length).toBeGreaterThan(1_000);
   expect(outcomeOf(format, commands)).toEqual(outcome);
+});
+
+test.each(['da49738e'])('the logs of the simulations of %s lead to what they led to', (release) => {
+  const file = join(import.meta.dirname, `stored-log/played-${release}.br`);
+  const logs: PlayedLog[] = deserialize(brotliDecompressSync(readFileSync(file)));
+  const firstDifferences = logs.flatMap(({ name, entries, digests }) => {
+    const at = digestsOf(entries).findIndex((digest, index) => digest !== digests[index]);
+    const [command] = entries[at] ?? [];
+    return command === undefined ? [] : [{ name, at, command: decodeValue(command) }];
+  });
+  expect(logs.length).toBeGreaterThan(50);
+  expect(firstDifferences).toEqual([]);
 });
