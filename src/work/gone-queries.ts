@@ -7,17 +7,22 @@ import { maxProbedIds } from './gone.ts';
 
 const idsSchema = v.array(v.string());
 
-/** Resolves with those of a home's agents that are deleted and asleep, or that are guests. */
+/**
+ * Resolves with those of a home's agents that are deleted and asleep, or that are guests. With the date `after`, only
+ * later deletions count, if the home can tell.
+ */
 export async function agentsThatAre(
   what: 'deleted' | 'guests',
   { client }: Store,
   agents: readonly AgentId[],
   options: OrderingOptions,
+  after?: number,
 ): Promise<AgentId[]> {
   const found: AgentId[] = [];
   if (agents.length === 0 || !(await client.supports('gone', options))) return found;
+  const isDated = after !== undefined && (await client.supports('earlierDeletions', options));
   for (let at = 0; at < agents.length; at += maxProbedIds) {
-    const query = { kind: `states.${what}`, ids: agents.slice(at, at + maxProbedIds) };
+    const query = { kind: `states.${what}`, ids: agents.slice(at, at + maxProbedIds), ...(isDated && { after }) };
     found.push(...parseReply(idsSchema, unwrap(await client.query(query, options))));
   }
   return found;

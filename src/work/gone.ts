@@ -2,7 +2,8 @@
  * When a participant is *gone*, so that no round, vote, auction or barrier waits for it.
  *
  * - It is `deleted` while it has a tombstone: from its deletion until it gets an ordinary durable call, saves a state or
- *   is started. A mere wake changes nothing, so being asked cannot revive it.
+ *   is started. A mere wake changes nothing, so being asked cannot revive it. Programs also delete an agent to reset it.
+ *   So a vote, auction or barrier disregards a deletion that came before it, unless the kind has `staysDeleted`.
  * - It is `unknown` if no node has ever hosted its kind. An agent that sleeps, moves or has lost its hosts is not gone.
  *
  * An agent that has stored nothing is not gone either. It answers as a *guest*: no search finds it, and its record ends
@@ -10,7 +11,7 @@
  */
 import { hash } from 'node:crypto';
 import type { RowCommandContext, RowContext, RowDeadline, RowReader } from '../protocols/store/declare.ts';
-import { table } from '../protocols/store/declare.ts';
+import { dateAt, table } from '../protocols/store/declare.ts';
 import { hostRules, kindAbove } from './host-rules.ts';
 
 /** How long a deleted agent counts as gone, unless space runs short. Milliseconds. */
@@ -35,16 +36,26 @@ const expiryOf = (digest: string, at: number): RowDeadline => ({ at, key: digest
 
 export const isDeleted = (rows: RowReader, agent: string): boolean => rows.has(tombstones, [digestOf(agent)]);
 
+/** Without a date, any deletion counts. */
+export function isDeletedAfter(rows: RowReader, agent: string, date = Number.NEGATIVE_INFINITY): boolean {
+  const expiry = rows.get(tombstones, [digestOf(agent)]);
+  return expiry !== undefined && dateAt(rows, expiry - tombstoneMs) > date;
+}
+
 export const isGuest = (rows: RowReader, agent: string): boolean => rows.get(newcomers, [agent]) === true;
 
 export const isOfKnownKind = (rows: RowReader, agent: string): boolean =>
   rows.has(descriptions, [kindAbove(agent)]) || rows.has(hostRules, [kindAbove(agent)]);
 
 /** For the reducer `states`, which passes the tombstone's deadline to `expireTombstone`. */
-export function putTombstone(agent: string, { rows, time, client, schedule, emit }: RowCommandContext): void {
+export function putTombstone(agent: string, context: RowCommandContext): void {
+  const { rows, time, client, features, schedule, unschedule, emit } = context;
   const digest = digestOf(agent);
   emit(deletedTopic, agent);
-  if (rows.has(tombstones, [digest])) return;
+  if (rows.has(tombstones, [digest])) {
+    if (!features.earlierDeletions) return;
+    unschedule(expiryOf(digest, rows.get(tombstones, [digest]) as number));
+  }
   const payer = { node: client, name: kindAbove(agent) };
   rows.put(tombstones, [digest], time + tombstoneMs, payer);
   schedule(expiryOf(digest, time + tombstoneMs), payer);

@@ -128,6 +128,18 @@ export interface AgentKindOptions<State = Value, View = unknown>
    * week, or less once nothing else can make room.
    */
   readonly keepMs?: number;
+  /**
+   * Lets busy agents move to a host that has joined, each between two actions. A move ends what an agent keeps only in
+   * memory, such as its `local`. Without it, an agent reaches a new host when it next wakes. Default: true for a
+   * `defineAgent` without `local`, and otherwise false. Needs `idleMs`.
+   */
+  readonly rebalance?: boolean;
+  /**
+   * Keeps a deleted agent out of later votes, auctions and barriers too, until it gets a durable call or saves a state.
+   * Default false: only those that were open go on without it. In later ones it votes and bids from its default state,
+   * and a barrier waits for it. A round never asks a deleted agent. Needs `idleMs`.
+   */
+  readonly staysDeleted?: boolean;
   /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
   readonly concurrency?: number;
   /** How many messages may wait for each agent. Default: the node's limit. */
@@ -221,6 +233,8 @@ export interface HostOptions
     | 'version'
     | 'custom'
     | 'keepMs'
+    | 'rebalance'
+    | 'staysDeleted'
     | 'timeoutMs'
     | 'startTimeoutMs'
     | 'stopTimeoutMs'

@@ -43,6 +43,8 @@ export const offerSchema = v.variant('type', [
     ...ofAgents,
     idleMs: v.number(),
     keepMs: number,
+    rebalance: flag,
+    staysDeleted: flag,
     home: v.exactOptional(v.picklist(['byKey', 'spread', 'zone'])),
     stateVersion: number,
     patches,

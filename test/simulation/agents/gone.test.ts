@@ -81,13 +81,13 @@ const memberWith = (options?: HostOptions) =>
     answers: { rate: think },
   });
 
-async function office({ hosts, options, validators = 1 }: Placement) {
+async function office({ hosts, options, validators = 1 }: Placement, more?: HostOptions) {
   const logged: string[] = [];
   const log = (text: string) => void logged.push(text);
   const logger = { debug() {}, info() {}, warn: log, error: log };
   const sim = await simulateMesh({ nodes: [{}, ...hosts].map((node) => ({ ...node, logger })), validators });
   const mesh = sim.nodes[0] as Mesh;
-  const member = memberWith(options?.(sim.nodes.map(({ id }) => id)));
+  const member = memberWith({ ...options?.(sim.nodes.map(({ id }) => id)), ...more });
   for (const host of sim.nodes.slice(1)) host.agents.host(member);
   await sim.advance(8_000);
   const get = (id: string) => mesh.agents.get(member, { id });
@@ -122,7 +122,6 @@ type Move = Exclude<keyof ReturnType<typeof scene>, 'cy' | 'open' | 'close'>;
 
 const events: Record<string, { before: Move[]; during: Move[]; ends: string; isFound: boolean }> = {
   'sleeps meanwhile': { before: ['hire'], during: ['answer'], ends: 'with cy', isFound: true },
-  'deleted before': { before: ['hire', 'delete'], during: [], ends: 'without cy', isFound: false },
   'deleted meanwhile': { before: ['hire'], during: ['delete'], ends: 'without cy', isFound: false },
   'deleted in its call': { before: ['hire', 'arrive'], during: ['delete'], ends: 'without cy', isFound: false },
   cancelled: { before: ['hire', 'arrive'], during: ['cancel'], ends: 'without cy', isFound: true },
@@ -154,8 +153,23 @@ describe.each(Object.entries(placements))('with %s', (name, placement) => {
     expect(team.logged).toEqual([]);
   });
 
+  it.each([false, true])('an earlier deletion, with staysDeleted: %s', { tags }, async (staysDeleted) => {
+    await using team = await office(placement, { staysDeleted });
+    const cells = all.map((primitive) => scene(team, primitive, 'reset'));
+    for (const move of ['hire', 'delete'] as const) await Promise.all(cells.map((cell) => cell[move]()));
+    const runs = await Promise.all(cells.map(({ open }) => open()));
+    await Promise.all(cells.map(({ close }) => close()));
+    await team.sim.advance(settleMs);
+    expect(await team.found()).toEqual([]);
+    if (!staysDeleted) await Promise.all(cells.map(({ arrive }) => arrive()));
+    expect(await Promise.all(runs.map((run) => run.result({ timeoutMs: 20_000 })))).toEqual(
+      all.map((primitive) => (staysDeleted || primitive === 'round' ? 'without cy' : 'with cy')),
+    );
+    expect(team.logged).toEqual([]);
+  });
+
   it('being asked neither creates an agent nor revives one that a query has woken', { tags }, async () => {
-    await using team = await office(placement);
+    await using team = await office(placement, { staysDeleted: true });
     const asking = all.filter((primitive) => !isBarrier(primitive));
     for (const primitive of asking) {
       const { open } = scene(team, primitive, 'never stored');
@@ -176,9 +190,38 @@ describe.each(Object.entries(placements))('with %s', (name, placement) => {
   });
 });
 
-it('in one process, no primitive waits for a deleted agent', async () => {
+it('a barrier warns of an earlier deletion, heeds a repeated one, and then goes on without the agent', async () => {
+  await using team = await office(placements.cluster);
+  const meet = () => team.get('member/ada').begin.start(['proceed', ['member/ada', 'member/cy']]);
+  await team.mesh.agents.delete('member/cy');
+  const first = await meet();
+  await team.sim.advance(90_000);
+  expect(await first.status()).toMatchObject({ state: 'running' });
+  expect(team.logged).toEqual([expect.stringContaining('delete it again, or give its kind staysDeleted')]);
+  await team.mesh.agents.delete('member/cy');
+  expect(await first.result({ timeoutMs: settleMs })).toBe('without cy');
+  expect(await (await meet()).result({ timeoutMs: settleMs })).toBe('without cy');
+});
+
+it('a voter that is deleted while it thinks stays missing when the asker is replayed', async () => {
+  await using team = await office(placements.cluster);
+  const { sim, mesh, member } = team;
+  const participants = ['member/ada', 'member/cy', 'member/lucy'];
+  await Promise.all(participants.map((id) => team.get(id).hire()));
+  const planOn = (node: Mesh) =>
+    node.workflows.define('plan', (flow) => flow.propose('plan', { participants, proposal: 1, deadlineMs: 60_000 }));
+  const { id } = await planOn(sim.nodes[1] as Mesh).start();
+  await sim.advance(1_000);
+  await mesh.agents.delete('member/cy');
+  const host = await sim.restart(sim.nodes[1] as Mesh);
+  host.agents.host(member);
+  planOn(host);
+  expect(await mesh.workflows.get(id).result()).toMatchObject({ missing: ['member/cy', 'member/lucy'] });
+});
+
+it('in one process, no primitive waits for an agent that stays deleted', async () => {
   await using mesh = await createMesh();
-  const members = mesh.agents.host(memberWith());
+  const members = mesh.agents.host(memberWith({ staysDeleted: true }));
   await members.get('cy').hire();
   await mesh.agents.delete('member/cy');
   const ends = all.map((primitive) => members.get(primitive).begin([primitive, [`member/${primitive}`, 'member/cy']]));

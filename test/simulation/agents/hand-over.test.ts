@@ -166,6 +166,35 @@ describe.each([undefined, 'zone', 'spread'] as const)('with home: %s', (home) =>
   });
 });
 
+const local = () => ({});
+const settings = (): never => expect.unreachable();
+const job = { name: 'job', queries: { read: () => 1 } };
+
+it.each<[string, boolean, (node: Mesh) => unknown]>([
+  ['agents', true, ({ agents }) => agents.host(defineAgent(job))],
+  ['agents without rebalance', false, ({ agents }) => agents.host(defineAgent(job), { rebalance: false })],
+  ['agents with local', false, ({ agents }) => agents.host(defineAgent({ ...job, local }))],
+  ['those with rebalance', true, ({ agents }) => agents.host(defineAgent({ ...job, local, rebalance: true }))],
+  ['chats', true, ({ agents }) => agents.host(defineChat({ ...job, settings }))],
+  ['chats with local', false, ({ agents }) => agents.host(defineChat({ ...job, settings, local }))],
+  [
+    'factories with rebalance',
+    true,
+    ({ agents }) => agents.define('job', () => job.queries, { idleMs: 30_000, rebalance: true }),
+  ],
+])('busy %s move to a new host: %s', async (_, moves, hostOn) => {
+  await using sim = await simulateMesh({ nodes: 2, validators: 1 });
+  const [first, second] = sim.nodes;
+  const ids = [...'abcdef'].map((key) => `job/${key}`);
+  hostOn(first);
+  for (let round = 0; round < 6; round++) {
+    await Promise.all(ids.map((id) => first.call(id, undefined, { method: 'read' })));
+    if (round === 0) hostOn(second);
+    await sim.advance(2_000);
+  }
+  expect(ids.some((id) => first.registry.lookup(id)?.node === second.id)).toBe(moves);
+});
+
 it('a query that ends its hosts fails after three', async () => {
   await using sim = await simulateMesh({ nodes: 5, validators: 1 });
   const [caller, ...hosts] = sim.nodes;

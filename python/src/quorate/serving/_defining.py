@@ -21,6 +21,8 @@ class AgentOptions(TypedDict, total=False):
     idle: Duration | None
     keep: Duration | None
     home: Literal["byKey", "spread", "zone"] | None
+    rebalance: bool
+    stays_deleted: bool
     initial_state: object
     publish: Sequence[str]
     metadata: Sequence[str]
@@ -80,6 +82,10 @@ def agent(
         keep: How long an ended action and its idempotency key are kept, at least a minute. Default: a week.
         home: Where the agents live. With `"byKey"` it is the home that begins the key, as in `shop-7/3`, and with
             `"spread"` one that is chosen at first use. It is served in the home of the host's node.
+        rebalance: Lets busy agents move to a node that has begun to host them, which loses their attributes.
+            Default: an agent gets there when it next wakes.
+        stays_deleted: Keeps a deleted agent out of later votes, auctions and barriers too, until its next action.
+            Default: it votes and bids from its initial state, and a barrier waits for it.
         initial_state: Default: the defaults of the state's class, or an empty dict.
         publish: The fields of the state that watchers may see.
         metadata: The fields of the state by which searches find the agent, also while it sleeps. Criteria name them
@@ -238,6 +244,8 @@ def _kind_fields(definition: Definition, options: AgentOptions) -> dict[str, Any
         idleMs=milliseconds(30 if idle is None else idle),
         keepMs=milliseconds(options.get("keep")),
         home=options.get("home"),
+        rebalance=options.get("rebalance") or None,
+        staysDeleted=options.get("stays_deleted") or None,
         concurrency=definition.offer.get("concurrency", None if definition.is_durable else 1),
         initialState=None if initial is None else ordered(initial, [*publish, *metadata]),
         patches=_patch_list(options.get("patches")),

@@ -151,13 +151,20 @@ export class AgentRunner {
     };
   }
 
-  #add({ id, input, call, attends, isNew }: Omit<Arrival, 'workflow' | 'stored'>): Promise<RunEnd | undefined> {
+  #add({
+    id,
+    input,
+    call,
+    attends,
+    evenIfDeleted,
+    isNew,
+  }: Omit<Arrival, 'workflow' | 'stored'>): Promise<RunEnd | undefined> {
     const { name, order } = this.#parts.config;
     const workflow = `${name}.${call.method}`;
     const stored = Promise.withResolvers<RunEnd | undefined>();
     this.events += 1;
     this.#intake.add(
-      { id, workflow, input, call, attends, isNew, stored },
+      { id, workflow, input, call, attends, evenIfDeleted, isNew, stored },
       order === 'turns' ? call.subject : undefined,
     );
     return stored.promise;
@@ -179,13 +186,14 @@ export class AgentRunner {
 
   /** Returns undefined unless the call is an invitation. Resolves with the id of its run. */
   acceptInvitation(call: DurableCall): Promise<string> | undefined {
-    const { homes, handler, memory, record } = this.#parts;
+    const { config, homes, handler, memory, record } = this.#parts;
     const { method, trace, beganAt } = call;
     return invitationFor(findMethod(handler, method), call, homes, record.store)?.then(async (run) => {
+      const evenIfDeleted = !config.staysDeleted && (await record.store.client.supports('earlierDeletions'));
       await this.committing;
       const input = encodeInput('An invitation', { ...run.input, state: memory.stored } satisfies InvitedInput);
       const invitation = { method, trace, beganAt, isKeyless: true };
-      await this.#add({ id: run.id, input, call: invitation, attends: run.attends, isNew: false });
+      await this.#add({ id: run.id, input, call: invitation, attends: run.attends, evenIfDeleted, isNew: false });
       return run.id;
     });
   }

@@ -21,6 +21,7 @@ export interface Arrival {
   readonly call: Partial<DurableCall> & Pick<DurableCall, 'method' | 'beganAt'>;
   /** For an invitation: that field of `journal.start`. */
   readonly attends?: Sent | undefined;
+  readonly evenIfDeleted?: boolean | undefined;
   /** Whether neither a run nor an execution has this id. Undefined until the validators have been asked. */
   isNew: boolean | undefined;
   /** Resolves when the call is stored: with its end, if that was stored with it. */
@@ -31,7 +32,7 @@ export interface Arrival {
 export function startOf(
   config: KindConfig,
   { id: agent, token, store }: Pick<FencedStore, 'id' | 'token' | 'store'>,
-  { id, workflow, input, call, attends }: Omit<Arrival, 'isNew' | 'stored'>,
+  { id, workflow, input, call, attends, evenIfDeleted }: Omit<Arrival, 'isNew' | 'stored'>,
   at?: number,
 ): Sent {
   const { trace, subject, hasBegun, isKeyless, cause, dependent, beganAt } = call;
@@ -57,6 +58,7 @@ export function startOf(
     ...(subject !== undefined && config.order === 'turns' && { takesTurns: true }),
     ...(dependent !== undefined && dependentField(store, dependent)),
     ...(attends !== undefined && { attends }),
+    ...(evenIfDeleted && { evenIfDeleted }),
     ...(at !== undefined && { at }),
   };
   return command;

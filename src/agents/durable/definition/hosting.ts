@@ -54,7 +54,7 @@ export const ofKind = <Name extends string>(...names: Name[]) => v.entriesFromLi
 export const hostOptions = {
   ...ofKind('idleMs', 'timeoutMs', 'startTimeoutMs', 'stopTimeoutMs', 'maxFailures'),
   ...ofKind('hosts', 'home', 'placement', 'requires', 'concurrency', 'mailboxSize'),
-  ...ofKind('capabilities', 'version', 'custom', 'keepMs'),
+  ...ofKind('capabilities', 'version', 'custom', 'keepMs', 'rebalance', 'staysDeleted'),
 };
 const hostArguments = v.object({ ...hostOptions, ...ofKind('replace') });
 
@@ -83,6 +83,7 @@ export function kindOptionsOf(defined: Defined, overrides: object = {}): AgentKi
   const chosen = {
     idleMs: defaultIdleMs,
     order: 'turns',
+    rebalance: local === undefined,
     ...withoutUndefined(options),
     ...withoutUndefined(overrides),
   };

@@ -1,6 +1,7 @@
 /**
  * Moves busy agents to new hosts. An agent is placed when it wakes, so one that never sleeps would never reach them.
  * Its host asks the placer again, once for each new host, at a moment when a move interrupts nothing.
+ * A move ends what the agent has in memory, so its kind must have `rebalance`.
  */
 
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -62,7 +63,7 @@ export class Spreading {
   consider(id: AgentId): void {
     const { clock, host, placer, durable, workingHomeOf } = this.#parts;
     const instance = host.instanceOf(id);
-    if (instance === undefined || instance.isStopping || !instance.kind.config.isDefined) return;
+    if (instance === undefined || instance.isStopping || !instance.kind.config.rebalance) return;
     const { name } = instance.kind.config;
     const arrivals = this.#arrivals.get(name) ?? new Map<NodeId, number>();
     const wokeAt = clock.now() - instance.ranMs;

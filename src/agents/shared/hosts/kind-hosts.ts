@@ -49,6 +49,7 @@ export interface KindHost {
   readonly firstCalls?: readonly string[];
   /** The queries that may run again after an unknown outcome. */
   readonly retryQueries?: readonly string[];
+  readonly staysDeleted?: boolean;
   /** A mistake of a caller is an error. */
   readonly isStrict?: boolean;
 }
@@ -193,6 +194,7 @@ const kindSchema = v.object({
   serverOnly: v.optional(v.array(v.string())),
   sharedCalls: v.optional(v.array(v.string())),
   retryQueries: v.optional(v.array(v.string())),
+  staysDeleted: v.optional(v.boolean()),
   isStrict: v.optional(v.boolean()),
   timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
 });

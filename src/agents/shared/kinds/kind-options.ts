@@ -48,6 +48,8 @@ const own = {
   stateVersion: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 1),
   patches: patchList,
   keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 60000, or Infinity')),
+  rebalance: flag,
+  staysDeleted: flag,
   migrate: v.optional(functionOf<NonNullable<AgentKindOptions['migrate']>>()),
   publish: v.optional(functionOf<NonNullable<AgentKindOptions['publish']>>()),
   metadata: v.optional(functionOf<NonNullable<AgentKindOptions['metadata']>>()),
@@ -123,6 +125,7 @@ export function kindConfig(name: string, options: object, newMark: () => number)
           ...(config.home !== undefined && { home: config.home }),
           ...(timeoutMs !== undefined && { timeoutMs }),
           ...(config.initialState && { mayBeDurable: true }),
+          ...(config.staysDeleted && { staysDeleted: true }),
           ...definition,
         }
       : {},
@@ -152,6 +155,10 @@ function problemsOf(given: Readonly<Record<string, unknown>>) {
   for (const option of ['publish', 'metadata', 'patches', 'keepMs', 'hosts', 'home']) {
     if (given[option] !== undefined && given['idleMs'] === undefined)
       problems[option] = 'needs idleMs, so that the validators keep the state';
+  }
+  for (const option of ['rebalance', 'staysDeleted']) {
+    if (given[option] === true && given['idleMs'] === undefined)
+      problems[option] = 'needs idleMs, because it applies only to agents that sleep';
   }
   return given['idleMs'] === undefined ? problems : { ...problems, ...problemsOfSleep(given) };
 }

@@ -193,7 +193,11 @@ export const queries = v.variant('kind', [
     end: whole(),
   }),
   // These two answer with some of their ids (`work/gone.ts`).
-  v.strictObject({ kind: since(9, v.literal('states.deleted')), ids: probedIds }),
+  v.strictObject({
+    kind: since(9, v.literal('states.deleted')),
+    ids: probedIds,
+    after: since(10, v.optional(v.number())),
+  }),
   v.strictObject({ kind: since(9, v.literal('states.guests')), ids: probedIds }),
   v.strictObject({ kind: v.literal('states.count'), of: name }),
   v.strictObject({ kind: v.literal('states.orphans'), of: name, after: v.optional(name) }),

@@ -32,7 +32,7 @@ import { isSuspect } from '../../../protocols/store/store.ts';
 import { deleteAnswers, sweepAnswers } from '../../../work/endings/answers.ts';
 import {
   expireTombstone,
-  isDeleted,
+  isDeletedAfter,
   isGuest,
   isOfKnownKind,
   newcomers,
@@ -177,7 +177,9 @@ export class StatesReducer implements RowReducer<Command | IndexCommand, Query> 
       }
       case 'states.deleted':
         // An agent that is awake again may take part by hand.
-        return done(query.ids.filter((id) => isDeleted(rows, id) && validHoldOf(rows, id) === undefined));
+        return done(
+          query.ids.filter((id) => isDeletedAfter(rows, id, query.after) && validHoldOf(rows, id) === undefined),
+        );
       case 'states.guests':
         return done(query.ids.filter((id) => isGuest(rows, id)));
       case 'states.count':

@@ -138,6 +138,8 @@ export function defineChat<
   const definition = defineAgent({
     ...ofAgent,
     idleMs: options.idleMs ?? 60_000,
+    // Between two turns, a conversation has nothing that is not stored.
+    rebalance: options.rebalance ?? options.local === undefined,
     local(context: LocalContext<ChatState>) {
       conversations.set(context.lists, new Conversation(context, config));
       return options.local?.(context as LocalContext<State>);

@@ -110,6 +110,8 @@ export const featureFormats = {
   links: 9,
   /** A worker without runs can stay registered without a lease. */
   restingWorkers: 9,
+  /** A vote, auction or barrier can disregard a deletion that came before it. */
+  earlierDeletions: 10,
 } as const;
 
 export type Feature = keyof typeof featureFormats;

@@ -252,6 +252,8 @@ export const startCommand = v.strictObject({
   takesTurns: since(8, flag),
   /** For a durable method whose code has begun already: the date that the code was told. */
   at: since(9, v.optional(whole(1))),
+  /** For an invitation: an agent with a tombstone answers it too. */
+  evenIfDeleted: since(10, flag),
   /** For an invitation: the command that checks it, and has the run cancelled once nobody needs its answer. */
   attends: since(
     8,

@@ -133,7 +133,7 @@ export function startCall(
   if (attended?.ok === false) return attended;
   if (attends && change.context.features.gone) {
     noteInvitation(change, run, attends as Attends);
-    if (isDeleted(rows, agent)) dropRun(change, run);
+    if (!command.evenIfDeleted && isDeleted(rows, agent)) dropRun(change, run);
   }
   return run.owner === node ? claimed(run, run.token, run.startedAt) : done();
 }

@@ -8,7 +8,6 @@ import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { kindOfId } from '../../../crdt/registry/record.ts';
 import {
-  type GenerationRef,
   maxReports,
   watchedPerPage,
   watchedTopic,
@@ -25,6 +24,8 @@ const gatherMs = 200;
 /** The intervals of the reads that make up for a lost event: of one barrier, and of the list. Milliseconds. */
 const checkMs = 60_000;
 const listMs = 86_400_000;
+
+type Status = v.InferOutput<typeof statusSchema>;
 
 const pageSchema = v.array(v.string());
 
@@ -119,25 +120,50 @@ class WatchedBarrier {
     signal.throwIfAborted();
     const status = !answer.ok && answer.code === 'NOT_FOUND' ? undefined : parseReply(statusSchema, unwrap(answer));
     if (status === undefined || status.arrivedCount === 0) return this.#onIdle();
-    const { epoch, generation, missing, lost } = status;
+    const { missing, lost } = status;
     const agents = [...new Set(missing).difference(new Set(lost))].filter((one) => !isPerson(one) && kindOfId(one));
     this.#missing = new Set(agents);
     // An absent home must not delay the news from the others.
     const homes = await Promise.all(agents.map((one) => this.#homes.find(one, { signal }).catch(ignoring(isExpected))));
     signal.throwIfAborted();
     const byHome = [...Map.groupBy(agents, (_, at) => homes[at])];
-    await Promise.all(byHome.map(([home, own]) => home && this.#report({ id, epoch, generation }, home, own, signal)));
-    if (this.#store.clock.now() - this.#since >= unknownGraceMs) await this.#warnOfUnknown(agents);
+    await Promise.all(byHome.map(([home, own]) => home && this.#report(status, home, own, signal)));
+    if (this.#hasWaitedLong) await this.#warnOfUnknown(agents);
   }
 
-  async #report(at: GenerationRef, home: Home, agents: readonly AgentId[], signal: AbortSignal): Promise<void> {
+  async #report(status: Status, home: Home, agents: readonly AgentId[], signal: AbortSignal): Promise<void> {
     if (!this.#subscriptions.has(home)) this.#subscriptions.set(home, this.#subscribe(home));
-    const deleted = await agentsThatAre('deleted', home.store, agents, { signal });
-    while (deleted.length > 0) {
-      const command = { kind: 'barrier.report', at, lost: deleted.splice(0, maxReports), areDeleted: true };
+    const at = { id: this.#id, epoch: status.epoch, generation: status.generation };
+    const lost = await this.#lostAmong(status, home, agents, signal);
+    while (lost.length > 0) {
+      const command = { kind: 'barrier.report', at, lost: lost.splice(0, maxReports), areDeleted: true };
       const answer = await this.#store.client.repeat(command, { signal });
       if (!answer.ok && answer.code !== 'NOT_FOUND') unwrap(answer);
     }
+  }
+
+  /** A deletion before the first arrival may have been a reset, unless the last generation has opened without it. */
+  async #lostAmong(
+    { firstArrivalAt, last }: Status,
+    { store }: Home,
+    agents: readonly AgentId[],
+    signal: AbortSignal,
+  ): Promise<AgentId[]> {
+    const deleted = await agentsThatAre('deleted', store, agents, { signal });
+    const meanwhile = await agentsThatAre('deleted', store, deleted, { signal }, firstArrivalAt ?? undefined);
+    const missed = new Set([...meanwhile, ...(last?.opened ? last.missing : [])]);
+    const isLost = (agent: AgentId): boolean => missed.has(agent) || this.#store.sleepers?.staysDeleted(agent) === true;
+    const awaited = deleted.find((agent) => !isLost(agent));
+    if (awaited !== undefined && this.#hasWaitedLong) {
+      this.#store.warn?.(
+        `A barrier waits for an agent of the kind '${kindOfId(awaited)}' that was deleted before the first arrival, because it may begin anew. For onLost to apply, delete it again, or give its kind staysDeleted.`,
+      );
+    }
+    return deleted.filter(isLost);
+  }
+
+  get #hasWaitedLong(): boolean {
+    return this.#store.clock.now() - this.#since >= unknownGraceMs;
   }
 
   #subscribe({ store }: Home): () => void {
