@@ -20,8 +20,61 @@ def url_of(server):
     return f"ws://127.0.0.1:{server.sockets[0].getsockname()[1]}"
 
 
-async def test_leaves_a_hung_node(node):
-    connections = count()
+@pytest.mark.parametrize("end", ["answer", "loss", "fail_fast"])
+async def test_a_node_that_was_left_may_still_answer(node, end):
+    connections, left, closed = count(), asyncio.Event(), asyncio.Event()
+
+    async def answer_late(socket):
+        if next(connections) > 0:
+            return
+        await socket.send(READY)
+        frames = [json.loads(await socket.recv()) for _ in range(4)]
+        await left.wait()
+        if end == "answer":
+            ids = {frame.get("op"): frame.get("id") for frame in frames}
+            await socket.send(json.dumps({"type": "item", "id": ids["agents/stream"], "value": "line"}))
+            await socket.send(json.dumps({"type": "end", "id": ids["agents/stream"]}))
+            await socket.send(json.dumps({"type": "end", "id": ids["agents/call"], "value": {"result": "late"}}))
+        if end != "loss":
+            await socket.wait_closed()
+        closed.set()
+
+    async def lines():
+        return [line async for line in mesh.subscribe("agents/stream", agent="echo")]
+
+    async with (
+        serve(answer_late, "127.0.0.1", 0) as late,
+        quorate.connect([url_of(late), node.url], token=node.token, fail_fast=end == "fail_fast") as mesh,
+    ):
+        calls = asyncio.gather(mesh.call("echo", 1), lines(), return_exceptions=True)
+        assert len(await mesh.agents.find("echo")) == 1
+        left.set()
+        outcomes = [getattr(outcome, "code", outcome) for outcome in await calls]
+        assert outcomes == (["late", ["line"]] if end == "answer" else ["UNKNOWN_OUTCOME"] * 2)
+        await closed.wait()
+
+
+@pytest.mark.parametrize("keeps", ["attribute", "nothing"])
+async def test_a_host_is_anchored_by_what_a_move_would_lose(mesh, name, keeps):
+    is_anchored = mesh._requests.connection._is_anchored
+
+    @quorate.agent(name, rebalance=True, stays_deleted=True)
+    class Browser(quorate.Agent):
+        @quorate.query
+        async def visit(self):
+            if keeps == "attribute":
+                self.session = "signed in"
+            return is_anchored()
+
+    mesh.host(Browser)
+    async with mesh.serving():
+        assert await mesh.call(f"{name}/a", method="visit")
+        assert is_anchored() == (keeps == "attribute")
+    assert not is_anchored()
+
+
+async def test_leaves_a_hung_node_once_it_is_not_anchored(node):
+    connections, beats = count(), count()
 
     async def hang(socket):
         if next(connections) == 0:
@@ -29,7 +82,9 @@ async def test_leaves_a_hung_node(node):
         await socket.wait_closed()
 
     async with serve(hang, "127.0.0.1", 0) as hung, quorate.connect([url_of(hung), node.url], token=node.token) as mesh:
+        mesh._requests.connection.anchors.add(lambda: next(beats) < 50)
         assert len(await mesh.agents.find("echo")) == 1
+        assert next(beats) > 50
 
 
 async def test_leaves_a_node_that_is_cut_off(node):

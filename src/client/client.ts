@@ -56,6 +56,11 @@ export interface ClientOptions {
    */
   readonly keepTrying?: boolean | undefined;
   /**
+   * When the client leaves a silent node, makes the calls that cannot be repeated fail with `UNKNOWN_OUTCOME` at once.
+   * By default they wait for that node, which may only be busy, until it has been silent for two heartbeats (30 s).
+   */
+  readonly failFast?: boolean | undefined;
+  /**
    * How long a request waits for a connection. Loops and `result` outlast any outage. Default 30,000.
    *
    * @remarks

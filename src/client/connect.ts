@@ -36,6 +36,7 @@ function listen(listeners: Set<() => void>, prepare: () => () => void): () => vo
  *
  * @remarks
  * The client leaves a node that hangs within five seconds, if another one answers. That may be behind the same address.
+ * A call that cannot be repeated still gets its answer, if that node goes on within two heartbeats (30 s).
  *
  * The pauses between attempts grow from 0.1 s to about 5 s. Before the first connection, all requests fail once each
  * address was tried five times, so that a wrong address shows early. The client keeps trying.
@@ -46,15 +47,17 @@ function listen(listeners: Set<() => void>, prepare: () => () => void): () => vo
  */
 export function connect(addresses: string | URL | readonly (string | URL)[], options: ClientOptions): Client {
   const urls = [addresses].flat().map(socketUrl);
-  const { token, offlineMs = 30_000, keepTrying = false, ...others } = { ...options };
+  const { token, offlineMs = 30_000, keepTrying = false, failFast = false, ...others } = { ...options };
   const [other] = Object.keys(others);
   if (urls.length === 0) throw invalid('connect needs the address of at least one node.');
-  if (other !== undefined) throw invalid(`connect has no option '${other}'. It has token, offlineMs and keepTrying.`);
+  if (other !== undefined)
+    throw invalid(`connect has no option '${other}'. It has token, offlineMs, keepTrying and failFast.`);
   if (!(offlineMs > 0)) throw invalid('offlineMs must be above 0.');
   if (typeof keepTrying !== 'boolean') throw invalid('keepTrying must be true or false.');
+  if (typeof failFast !== 'boolean') throw invalid('failFast must be true or false.');
   if (typeof token !== 'function' && !isToken(token))
     throw invalid("connect needs a token: the string of 'await mesh.access.grant(…)', or a function that fetches it.");
-  const connection = new Connection(urls, token, keepTrying);
+  const connection = new Connection(urls, token, { keepTrying, failFast });
   const requests = new Requests(connection, offlineMs);
   const close = (): void =>
     connection.close(new QuorateError('STOPPED', 'This client is closed. Create a new one.', { reason: 'closed' }));

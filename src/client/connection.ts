@@ -1,44 +1,14 @@
 /** Keeps one WebSocket open to any of the nodes, with a valid token (docs/protocol/clients.md). */
 import { ignoring } from '../base/catching.ts';
-import { type ErrorCode, type ErrorData, messageOf, QuorateError, readable } from '../base/errors.ts';
+import { messageOf, QuorateError, readable } from '../base/errors.ts';
 import { Backoff } from '../base/runtime/backoff.ts';
 import type { Rng } from '../base/runtime/clock.ts';
-import type { Thrown } from '../base/thrown.ts';
 import type { ClientOptions, ClientPhase, ClientStatus } from './client.ts';
-import { read, revived } from './json.ts';
+import { revived } from './json.ts';
+import { Line, type Problem, type Ready } from './line.ts';
 import { Lookout, type Scout } from './lookout.ts';
 import { claimedBy, isJwt, noToken, otherSubject, Tokens } from './tokens.ts';
-import { Uplink } from './uplink.ts';
 
-interface Problem {
-  readonly status: number;
-  readonly code: ErrorCode | 'INTERNAL';
-  readonly detail: string;
-  readonly data: ErrorData;
-  readonly cause?: Thrown;
-}
-
-export interface Ready {
-  readonly type: 'ready';
-  readonly subject?: string;
-  readonly expiresInMs?: number;
-  readonly heartbeatMs: number;
-  /** A node of 0.3.0 has neither of these. */
-  readonly pulseMs?: number;
-  readonly gateway?: string;
-  readonly keepKeysMs: number;
-  readonly maxBytes: number;
-}
-
-export interface Reply {
-  readonly type: 'item' | 'end' | 'error';
-  readonly id?: number;
-  readonly value?: unknown;
-  readonly credit?: true;
-  readonly error?: Problem;
-}
-
-type Frame = Ready | Reply | { readonly type: 'mark' } | { readonly type: 'heartbeat'; readonly cutOff?: true };
 type Timer = ReturnType<typeof setTimeout> | undefined;
 
 /** The token function gets this long to answer, and the node as long again for its first frame. */
@@ -77,8 +47,11 @@ export class Connection {
   /** These run when the client is shut out, and after each further attempt that has failed. */
   readonly onShutOut = new Set<(error: QuorateError) => void>();
   readonly keepsTrying: boolean;
-  /** The receivers of replies, by request id. Each gets undefined when the connection is lost. */
-  readonly receivers = new Map<number, (reply: Reply | undefined) => void>();
+  /** It takes requests while the phase is `connected`. */
+  line: Line | undefined;
+  /** The lines to nodes that the client has left, on which requests still wait. */
+  readonly #formerLines = new Set<Line>();
+  readonly #failsFast: boolean;
   readonly #urls: readonly string[];
   readonly #tokens: Tokens;
   readonly #backoff = backoff(5_000);
@@ -88,15 +61,12 @@ export class Connection {
   #claimed: unknown;
   /** Until the node has accepted a token that is no JWT, such a string counts as the error text of a route. */
   #isOpaque = false;
-  #socket: WebSocket | undefined;
-  #uplink: Uplink | undefined;
   #lookout: Lookout | undefined;
   /** Counts the connection attempts that have ended, so that their late events can be ignored. */
   #attempt = 0;
   #failures = 0;
   #refusals = 0;
   #steadyAt = Number.POSITIVE_INFINITY;
-  #silentBeats = 0;
   #timer: Timer;
   #renewal: Timer;
   #expiresAt = 0;
@@ -107,10 +77,15 @@ export class Connection {
   /** Resolves when the token that was last sent is answered, or its connection has ended. */
   #answered: Promise<void> | undefined;
 
-  constructor(urls: readonly string[], token: ClientOptions['token'], keepsTrying: boolean) {
+  constructor(
+    urls: readonly string[],
+    token: ClientOptions['token'],
+    { keepTrying, failFast }: Record<'keepTrying' | 'failFast', boolean>,
+  ) {
     this.#urls = urls;
     this.#tokens = new Tokens(token);
-    this.keepsTrying = keepsTrying;
+    this.keepsTrying = keepTrying;
+    this.#failsFast = failFast;
     void this.#dial();
   }
 
@@ -127,13 +102,9 @@ export class Connection {
     return this.terms === undefined && this.#failures >= doubtfulRounds * this.#urls.length;
   }
 
-  send(frame: string): void {
-    if (this.#uplink === undefined) this.#sendNow(frame);
-    else this.#uplink.add(frame);
-  }
-
   close(error: QuorateError): void {
-    this.#uplink?.flush();
+    this.line?.flush();
+    for (const line of this.#formerLines) line.close();
     this.#hangUp();
     // Listeners hear of the status `closed` only once, since they may answer it with a new client.
     if (this.status !== 'closed') this.#tell('closed', error);
@@ -161,7 +132,7 @@ export class Connection {
     if (token === this.#token) return this.#answered;
     if (given === undefined && isJwt(this.#token) && !isJwt(token)) throw noToken('what it returned is not a token');
     if (this.phase === 'connected') {
-      this.#sendNow(JSON.stringify({ type: 'renew', token }));
+      this.line?.sendNow(JSON.stringify({ type: 'renew', token }));
       this.#offer(token);
       this.#planRenewal();
     } else {
@@ -170,10 +141,6 @@ export class Connection {
     }
     await this.#answered;
   }
-
-  readonly #sendNow = (message: string): void => {
-    if (this.#socket?.readyState === 1) this.#socket.send(message);
-  };
 
   #offer(token: string, sentAt = Date.now()): void {
     this.#token = token;
@@ -239,50 +206,37 @@ export class Connection {
   #moveTo({ socket, ready, ahead, openedAt }: Scout, token: string): void {
     const newest = this.#token as string;
     const failures = this.#failures;
+    const { line } = this;
+    if (line !== undefined && !this.#failsFast) {
+      this.line = undefined;
+      this.#formerLines.add(line);
+      line.leave(() => this.#formerLines.delete(line));
+    }
     this.#lose('has gone silent');
     this.#failures = failures + ahead;
     // Requests learn of the loss before the new connection begins.
-    this.#socket = socket;
+    this.#use(socket);
     this.#next(0, () => {
       if (token !== newest || socket.readyState !== 1) {
         this.#hangUp();
         this.#open(newest);
         return;
       }
-      this.#use(socket);
       this.#offer(token, openedAt);
       this.#begin(ready as Ready);
     });
   }
 
   #use(socket: WebSocket): void {
-    const attempt = this.#attempt;
-    this.#socket = socket;
-    const onEnd = (): void => {
-      if (attempt === this.#attempt) this.#lose(this.status === 'connected' ? 'was lost' : 'has failed');
-    };
-    this.#socket.addEventListener('error', onEnd);
-    this.#socket.addEventListener('close', onEnd);
-    let parts = '';
-    this.#socket.addEventListener('message', ({ data }) => {
-      if (attempt !== this.#attempt) return;
-      this.#silentBeats = 0;
-      this.#lookout?.onHeard();
-      parts += /^[+=]/.test(data) ? data.slice(1) : data;
-      if (data[0] === '+') return;
-      const frame = readable(() => read(parts) as Frame);
-      parts = '';
-      this.#receive(frame);
+    this.line = new Line(socket, {
+      onHeard: () => this.#lookout?.onHeard(),
+      onFrame: (frame) => {
+        if (frame.type === 'ready') this.#begin(frame);
+        else if (frame.type === 'heartbeat') this.#lookout?.onHeard(frame.cutOff === true);
+        else if (frame.error) this.#refused(frame.error);
+      },
+      onLost: (how) => this.#lose(how ?? (this.status === 'connected' ? 'was lost' : 'has failed')),
     });
-  }
-
-  #receive(frame: Frame | undefined): void {
-    if (frame?.type === undefined) this.#lose('has another protocol');
-    else if (frame.type === 'ready') this.#begin(frame);
-    else if (frame.type === 'heartbeat') this.#lookout?.onHeard(frame.cutOff === true);
-    else if (frame.type === 'mark') this.#uplink?.onMark();
-    else if (frame.id !== undefined) this.receivers.get(frame.id)?.(frame);
-    else if (frame.error) this.#refused(frame.error);
   }
 
   #refused(problem: Problem): void {
@@ -309,24 +263,20 @@ export class Connection {
     // The answer may have waited behind replies.
     this.#expiresAt = (offer?.sentAt ?? Date.now()) + (terms.expiresInMs ?? 0);
     this.#planRenewal();
+    if (terms.expiresInMs !== undefined)
+      for (const line of this.#formerLines) line.sendNow(JSON.stringify({ type: 'renew', token: this.#token }));
     for (const listener of this.onAccepted) listener();
     if (this.phase === 'connected') return;
-    this.#uplink = new Uplink(this.#sendNow);
+    clearTimeout(this.#timer);
     this.#steadyAt = Date.now() + steadyMs;
-    this.#silentBeats = 0;
     this.#restsSince = undefined;
     this.#lookout?.stop();
     if (terms.pulseMs !== undefined) {
-      this.#sendNow('{"type":"pulse"}');
+      this.line?.sendNow('{"type":"pulse"}');
       this.#watch(terms.pulseMs, terms.gateway);
     }
-    this.#listen(terms.heartbeatMs / 2);
+    this.line?.expectHeartbeats(terms.heartbeatMs);
     this.#tell('connected', undefined);
-  }
-
-  /** Counts beats and not time, so that a page that was frozen first reads what has arrived. */
-  #listen(beatMs: number): void {
-    this.#next(beatMs, () => (++this.#silentBeats > 4 ? this.#lose('has gone silent') : this.#listen(beatMs)));
   }
 
   #planRenewal(): void {
@@ -385,15 +335,12 @@ export class Connection {
     this.#steadyAt = Number.POSITIVE_INFINITY;
     this.#attempt += 1;
     this.#restsSince = undefined;
-    this.#uplink = undefined;
     this.#lookout?.stop();
     for (const offer of this.#unanswered.splice(0)) offer.resolve();
     clearTimeout(this.#timer);
     clearTimeout(this.#renewal);
-    this.#socket?.close(1_000);
-    this.#socket = undefined;
-    for (const receiver of this.receivers.values()) receiver(undefined);
-    this.receivers.clear();
+    this.line?.close();
+    this.line = undefined;
   }
 
   #next(ms: number, run: () => void): void {

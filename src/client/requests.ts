@@ -1,9 +1,10 @@
 /** Carries requests and streams across connections. It decides which are resent, and when a caller stops waiting. */
-import { QuorateError } from '../base/errors.ts';
+import { isQuorateError, QuorateError } from '../base/errors.ts';
 import type { Backoff } from '../base/runtime/backoff.ts';
 import type { ClientCallOptions, RequestOptions } from './client.ts';
-import { after, backoff, type Connection, errorOf, type Ready, type Reply } from './connection.ts';
+import { after, backoff, type Connection, errorOf } from './connection.ts';
 import { read, write } from './json.ts';
+import type { Line, Ready, Reply } from './line.ts';
 import { positions } from './resuming.ts';
 import { hasUserLeft } from './tokens.ts';
 
@@ -11,6 +12,9 @@ const hex = (number: number, digits: number): string => number.toString(16).padS
 
 /** These routes only read, and need no idempotency key. An unlisted read gets a key, which the node ignores. */
 const reads = /\/(get|suggest|search|list|info|status|result|attach|show|steps|input|questions|export)$/;
+
+/** These routes belong to a session on one node, which their callers open again on the next. */
+const ofSessions = /^(documents|serving|breakers)\//;
 
 export class Requests {
   readonly #connection: Connection;
@@ -65,6 +69,8 @@ export class Requests {
         await exchange.recover(reply);
         if (isCall && reply === undefined) fields = write({ ...(read(fields) as object), again: true });
       }
+    } catch (error) {
+      return (await exchange.lateAnswer(error)) as T;
     } finally {
       exchange.end();
     }
@@ -75,7 +81,7 @@ export class Requests {
     const id = ++this.#count;
     const exchange = new Exchange(
       this.#connection,
-      { id, route, isWrite: !position, isPatient: !!position, offlineMs: this.#offlineMs },
+      { id, route, isWrite: !position, isPatient: !!position, isStreamed: true, offlineMs: this.#offlineMs },
       { signal },
     );
     try {
@@ -108,6 +114,7 @@ interface Asked {
   readonly id: number;
   readonly route: string;
   readonly isWrite: boolean;
+  readonly isStreamed?: true;
   /** Whether the request outlasts any outage, once the client has been connected. */
   readonly isPatient: boolean;
   readonly offlineMs: number;
@@ -121,6 +128,10 @@ class Exchange {
   readonly #deadline: ReturnType<typeof after>;
   /** The unread replies, whose number is bounded by credit. Undefined stands for the loss of the connection. */
   readonly #replies: (Reply | undefined)[] = [];
+  #line: Line | undefined;
+  /** The line that the client has left while this write was open, until that has answered or is lost. */
+  #formerLine: Line | undefined;
+  #lateReply: Reply | undefined;
   #failure: { readonly error: unknown } | undefined;
   #resolve: (() => void) | undefined;
   #firstSentAt: number | undefined;
@@ -162,20 +173,40 @@ class Exchange {
     if (this.#firstSentAt === undefined) this.#firstSentAt = Date.now();
     else if (isWrite && Date.now() - this.#firstSentAt > keepKeysMs * 0.9)
       throw unknown(route, 'It is too old to be sent again.');
-    connection.receivers.set(id, (reply) => {
-      if (reply?.type !== 'item') connection.receivers.delete(id);
-      this.#replies.push(reply);
-      this.#wake();
+    const line = connection.line as Line;
+    const mayStay = isWrite && !ofSessions.test(route) && (this.#formerLine ?? this.#lateReply) === undefined;
+    this.#line = line;
+    line.open(id, frame, {
+      onReply: (reply) => this.#receive(line, reply),
+      onLeft: mayStay ? this.#onLeft : undefined,
     });
-    connection.send(frame);
     return true;
+  }
+
+  #receive(line: Line, reply: Reply | undefined): void {
+    if (line === this.#formerLine) {
+      this.#formerLine = undefined;
+      this.#lateReply = reply;
+    } else this.#replies.push(reply);
+    this.#wake();
+  }
+
+  /** If the repeat of a write cannot tell its outcome, the node that was left may. Otherwise this throws `error`. */
+  async lateAnswer(error: unknown): Promise<unknown> {
+    if (!isQuorateError(error, 'UNKNOWN_OUTCOME')) throw error;
+    while (this.#formerLine !== undefined && !this.#failure) await this.#change();
+    const reply = this.#lateReply;
+    if (reply?.type === 'end') return reply.value;
+    // Other errors may say that nothing was done, which need not hold for the repeat.
+    if (reply?.error?.code === 'HANDLER_FAILED') throw errorOf(reply.error);
+    throw this.#failure?.error ?? error;
   }
 
   async next(): Promise<Reply | undefined> {
     while (this.#replies.length === 0 && !this.#failure) await this.#change();
     this.#check();
     const reply = this.#replies.shift();
-    if (reply?.credit) this.#say('credit');
+    if (reply?.credit) this.#line?.say('credit', this.#asked.id);
     if (reply?.type === 'item') this.#lostAt = undefined;
     return reply;
   }
@@ -236,13 +267,7 @@ class Exchange {
     clearTimeout(this.#deadline);
     this.#signal?.removeEventListener('abort', this.#onAbort);
     this.#connection.onShutOut.delete(this.#onShutOut);
-    this.#say('cancel');
-    this.#connection.receivers.delete(this.#asked.id);
-  }
-
-  #say(type: 'cancel' | 'credit'): void {
-    const { id } = this.#asked;
-    if (this.#connection.receivers.has(id)) this.#connection.send(`{"type":"${type}","id":${id}}`);
+    for (const line of [this.#line, this.#formerLine]) line?.say('cancel', this.#asked.id);
   }
 
   /** An error must not say that nothing was done, once a write is on its way. */
@@ -278,6 +303,13 @@ class Exchange {
   }
 
   readonly #wake = (): void => this.#resolve?.();
+  /** A stream just goes on. Any other write is also sent to the next node, as after a loss. */
+  readonly #onLeft = (): void => {
+    if (this.#asked.isStreamed) return;
+    this.#formerLine = this.#line;
+    this.#replies.push(undefined);
+    this.#wake();
+  };
   readonly #onShutOut = (error: QuorateError): void => {
     const { keepsTrying, terms } = this.#connection;
     const waits = this.#asked.isPatient && keepsTrying && terms !== undefined && !hasUserLeft(error);

@@ -37,6 +37,7 @@ export type QuorateProviderProps = { readonly children?: ReactNode } & (
       readonly user?: undefined;
       readonly offlineMs?: undefined;
       readonly keepTrying?: undefined;
+      readonly failFast?: undefined;
     }
 );
 
@@ -54,7 +55,7 @@ const Context = createContext<(() => Client) | undefined>(undefined);
  * <QuorateProvider url="/" token={fetchToken} user={user}><App /></QuorateProvider>
  */
 export function QuorateProvider(props: QuorateProviderProps): ReactElement {
-  const { client, url = [], token, offlineMs, keepTrying = 'user' in props, children } = props;
+  const { client, url = [], token, offlineMs, keepTrying = 'user' in props, failFast, children } = props;
   const user = token === null ? null : 'user' in props ? (props.user ?? null) : undefined;
   const [departures, onDeparture] = useDepartures(user);
   const latest = useRef<Exclude<ClientOptions['token'], string>>(() => '');
@@ -65,9 +66,9 @@ export function QuorateProvider(props: QuorateProviderProps): ReactElement {
   const fixed = typeof token === 'function' ? undefined : (token ?? '');
   const { open, close } = useMemo(() => {
     const source = user === null ? () => null : (fixed ?? (() => latest.current()));
-    const make = (): Client => connect(JSON.parse(urls), { token: source, offlineMs, keepTrying });
+    const make = (): Client => connect(JSON.parse(urls), { token: source, offlineMs, keepTrying, failFast });
     return lazily(client, make, onDeparture);
-  }, [client, urls, fixed, offlineMs, keepTrying, user, departures, onDeparture]);
+  }, [client, urls, fixed, offlineMs, keepTrying, failFast, user, departures, onDeparture]);
   // StrictMode and Activity undo the other kinds of effect, which would fail the calls that are under way.
   useInsertionEffect(() => close, [close]);
   return createElement(Context.Provider, { key: departures, value: open }, children);

@@ -48,12 +48,21 @@ async function balancer(...urls: string[]) {
   };
 }
 
+/** More than a node sends without credit. */
+const lines = Array.from({ length: 300 }, () => 'x'.repeat(4_000));
 const account = defineAgent({
   name: 'account',
   state: { total: 0 },
   actions: { pay: ({ state }) => ++state.total },
-  queries: { name: ({ key }) => key, total: ({ state }) => state.total },
-  clients: ['pay', 'name', 'total'],
+  queries: {
+    name: ({ key }) => key,
+    total: ({ state }) => state.total,
+    fail: (): number => expect.unreachable(),
+    async *lines() {
+      yield* lines;
+    },
+  },
+  clients: ['pay', 'name', 'total', 'fail', 'lines'],
   retryQueries: ['name'],
 });
 
@@ -63,7 +72,7 @@ it.each(['another address', 'the same address'])('leaves a hung node for one at 
   const other = await serve(mesh, options);
   const isSame = where === 'the same address';
   const way = await (isSame ? balancer(url, other.url) : balancer(url));
-  using client = connect(isSame ? way.url : [way.url, other.url], { token });
+  using client = connect(isSame ? way.url : [way.url, other.url], { token, failFast: true });
   const ada = client.agents.get<typeof account>('account', 'ada');
   await ada.pay();
   way.hang();
@@ -74,6 +83,46 @@ it.each(['another address', 'the same address'])('leaves a hung node for one at 
   ]);
   expect(await ada.total()).toBe(2);
   await pollUntil(() => other.gateway.connections === 1);
+});
+
+/** Returns a client whose node has begun to hang, and which knows another. */
+async function atHungNode(heartbeatMs = options.heartbeatMs) {
+  const { mesh, url, token, gateway } = await served({ ...options, heartbeatMs });
+  mesh.agents.host(account);
+  const other = await serve(mesh, options);
+  const way = await balancer(url);
+  const client = connect([way.url, other.url], { token });
+  onTestFinished(client.close);
+  const ada = client.agents.get<typeof account>('account', 'ada');
+  await ada.pay();
+  way.hang();
+  return { client, ada, way, gateway };
+}
+
+it('goes on with another node, and still gets the answers that only the first has', async () => {
+  const { client, ada, way, gateway } = await atHungNode();
+  const long = 'x'.repeat(200_000);
+  const late = Promise.allSettled([
+    ada.fail(),
+    Array.fromAsync(client.stream('account/ada', undefined, { method: 'lines' })),
+    client.call('echo', long),
+  ]);
+  expect(await ada.pay()).toBe(2);
+  expect(await ada.total()).toBe(2);
+  way.recover();
+  expect(await late).toMatchObject([{ reason: { code: 'HANDLER_FAILED' } }, { value: lines }, { value: long }]);
+  await pollUntil(() => gateway.connections === 0);
+  expect(await ada.total()).toBe(2);
+});
+
+it.each(['silence', 'close', 'signal'])('stops waiting for a node that it has left: %s', async (end) => {
+  const { client, ada } = await atHungNode(end === 'silence' ? 600 : undefined);
+  const caller = new AbortController();
+  const failure = client.call('echo', 1, { signal: caller.signal }).catch((error: unknown) => error);
+  await ada.pay();
+  if (end === 'close') client.close();
+  if (end === 'signal') caller.abort();
+  expect(await failure).toMatchObject(end === 'signal' ? { name: 'AbortError' } : { code: 'UNKNOWN_OUTCOME' });
 });
 
 it('leaves a node that is cut off from its quorum', async () => {

@@ -25,6 +25,7 @@ def connect(
     ssl: SSLContext | None = None,
     start: bool = False,
     wait: bool = False,
+    fail_fast: bool = False,
 ) -> "Mesh":
     """Connect to a mesh, with `async with` or `await`.
 
@@ -42,6 +43,9 @@ def connect(
             keeps its data under `QUORATE_STATE_DIR`, and its log in `QUORATE_RUNTIME_DIR`, as `MESH.log`. It stops 30 s
             after its last client has left. After an upgrade, wait that long, or end the process in `MESH.pid` there.
         wait: Whether opening waits for a node that is not there yet, however long. Otherwise it fails in a moment.
+        fail_fast: Give up a silent node within five seconds, if another answers. By default, calls that cannot be
+            repeated wait for it for about 30 s, since it may only be busy. So does the whole connection, while it
+            serves a plain call or an agent with attributes.
     """
     from .mesh import Mesh  # That module exports this function.
 
@@ -57,4 +61,4 @@ def connect(
     )
     if url is not None and token is None:
         raise InvalidArgumentError("An address needs a token. Pass token=, or set QUORATE_TOKEN.")
-    return Mesh(Requests(Connection(dialer, token, waits=wait), seconds(offline_timeout)))
+    return Mesh(Requests(Connection(dialer, token, waits=wait, fails_fast=fail_fast), seconds(offline_timeout)))

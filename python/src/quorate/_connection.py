@@ -10,7 +10,7 @@ import re
 import secrets
 import threading
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from time import monotonic
 from typing import Any, TypeAlias
 
@@ -54,13 +54,16 @@ def _checked(token: str) -> Secret:
 class Connection:
     """One opening of a mesh."""
 
-    def __init__(self, dialer: Dialer, token: Token | None, *, waits: bool = False) -> None:
+    def __init__(self, dialer: Dialer, token: Token | None, *, waits: bool = False, fails_fast: bool = False) -> None:
         self.line: Line | None = None  # The latest, which may be lost.
         self.is_closed = False
         self.key_prefix = ""
         self.offline_since = monotonic()
         self.listeners: set[Callable[[], None]] = set()
         self.greeters: list[Callable[[Line], None]] = []  # Each sends on a new line before any request does.
+        self._fails_fast = fails_fast
+        self.anchors: set[Callable[[], bool]] = set()  # While one returns True, a move to another node would lose work.
+        self._former_lines: dict[asyncio.Task[None], Line] = {}
         self._error: QuorateError = NotDeliveredError(
             "No node has answered yet. Check the address.", {"reason": "offline"}
         )
@@ -107,7 +110,7 @@ class Connection:
         """A new object, so that nothing which was begun before the close goes on."""
         if self._pid == os.getpid() and (self._is_refused or not self.is_closed):
             return self
-        fresh = Connection(self._dialer, self._source or self._token, waits=self._waits)
+        fresh = Connection(self._dialer, self._source or self._token, waits=self._waits, fails_fast=self._fails_fast)
         fresh.greeters = self.greeters
         return fresh
 
@@ -153,8 +156,10 @@ class Connection:
                 raise _no_token("what it returned is not a token")
             self._token = token
             self._recover()
-            if self.line:
+            if self.line and not self.line.is_lost:
                 self.line.offer(token)
+            for line in self._former_lines.values():
+                line.offer(token)
 
     def _recover(self) -> None:
         with self._changing:
@@ -165,8 +170,10 @@ class Connection:
 
     async def _stop(self) -> None:
         if self._task:
-            self._task.cancel()
-            await asyncio.wait([self._task])
+            tasks = [self._task, *self._former_lines]
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
 
     async def _run(self) -> None:
         if self._task or self.is_closed:
@@ -222,11 +229,15 @@ class Connection:
         return await greeted(self._dialer.dial(self._token), self._token)
 
     def _lookout(self, terms: dict[str, Any]) -> Lookout:
-        return Lookout(self._dialer, lambda: self._token, terms)
+        return Lookout(self._dialer, lambda: self._token, terms, self._is_anchored)
+
+    def _is_anchored(self) -> bool:
+        return not self._fails_fast and any(anchor() for anchor in self.anchors.copy())
 
     async def _accept(self, greeting: Greeting) -> dict[str, Any] | Greeting:
         socket, first = greeting.socket, greeting.first
-        try:
+        with ExitStack() as closing:
+            closing.callback(socket.transport.abort)
             if first["type"] != "ready":
                 return dict(first["error"])
             # Each subject has its own keys, so what is sent again would happen twice.
@@ -238,10 +249,18 @@ class Connection:
             line = Line(greeting, self._lookout(first))
             if self._token and self._token != greeting.token:
                 line.offer(self._token)
-            with kept_from_children(socket.transport.get_extra_info("socket")):
-                return await self._use(line)
-        finally:
-            socket.transport.abort()
+            closing.callback(line.close)
+            closing.enter_context(kept_from_children(socket.transport.get_extra_info("socket")))
+            end = await self._use(line)
+            if isinstance(end, Greeting) and not self._fails_fast:
+                self._leave(line, closing.pop_all())
+            return end
+
+    def _leave(self, line: Line, closing: ExitStack) -> None:
+        task = asyncio.create_task(line.linger())
+        self._former_lines[task] = line
+        closing.callback(self._former_lines.pop, task)
+        task.add_done_callback(lambda _: closing.close())
 
     async def _use(self, line: Line) -> dict[str, Any] | Greeting:
         if self.line:

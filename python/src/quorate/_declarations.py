@@ -73,7 +73,7 @@ class Declaration:
             if not sent.reply.done():
                 sent.reply.set_result(frame)
         if frame and frame["type"] == "error":
-            del sent.line.receivers[sent.id]
+            sent.line.forget(sent.id)
             if sent is self._sent:
                 self._on_refusal(sent, from_problem(frame["error"]))
 

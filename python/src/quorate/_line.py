@@ -1,10 +1,10 @@
-"""One WebSocket to one node (docs/protocol/clients.md). `open`, `send` and `receivers` are for any thread."""
+"""One WebSocket to one node (docs/protocol/clients.md). `open`, `send` and `forget` are for any thread."""
 
 import asyncio
 import json
 import re
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from math import inf
 from time import monotonic
@@ -13,11 +13,14 @@ from typing import Any
 from websockets.exceptions import ConnectionClosed
 
 from ._background import post
-from ._lookout import Greeting, Lookout
+from ._lookout import Greeting, Lookout, Result
 from ._uplink import Uplink
 
 Receiver = Callable[[str | None], None]
 """Gets each frame of its request, and None when the line is lost."""
+
+LEFT = "left"
+"""Tells a request that `stays` that the client has left its line for another."""
 
 _REPLY = re.compile(r'\{"type":"(?:item|end|error)","id":(\d+)')
 
@@ -25,8 +28,10 @@ _REPLY = re.compile(r'\{"type":"(?:item|end|error)","id":(\d+)')
 class Line:
     def __init__(self, greeting: Greeting, lookout: Lookout) -> None:
         self.terms = greeting.first
-        self.receivers: dict[int, Receiver] = {}
-        self.is_lost = False
+        self._receivers: dict[int, Receiver] = {}
+        self.is_lost = False  # Or left. It then takes no new request.
+        self._staying: set[int] = set()
+        self._parts: list[str] = []
         self._socket = greeting.socket
         self._lookout = lookout
         self._loop = asyncio.get_running_loop()
@@ -38,14 +43,23 @@ class Line:
         self._accepted_at = greeting.at
         self._silent_beats = 0
 
-    def open(self, id: int, frame: bytes, receiver: Receiver) -> bool:
-        """Send a request, unless the line is lost."""
+    def open(self, id: int, frame: bytes, receiver: Receiver, *, stays: bool = False) -> bool:
+        """Send a request, unless the line is lost. One that `stays` goes on after the client has left the line."""
         # In this order, a loss on the other thread is either seen here or told to the receiver.
-        self.receivers[id] = receiver
+        if stays:
+            self._staying.add(id)
+        self._receivers[id] = receiver
         if self.is_lost:
+            self.forget(id)
             return False
         self.send(frame)
         return True
+
+    def forget(self, id: int) -> None:
+        self._receivers.pop(id, None)
+        self._staying.discard(id)
+        if self.is_lost and not self._staying:
+            post(self._loop, self._socket.transport.abort)
 
     def send(self, frame: bytes) -> None:
         self._outbox.append(frame)
@@ -53,14 +67,13 @@ class Line:
 
     def offer(self, token: str) -> None:
         """Send a new token ahead of the frames that wait."""
-        if not self.is_lost:
-            self._renewals.append((monotonic(), asyncio.Event()))
-            self._urgent.append(json.dumps({"type": "renew", "token": token}).encode())
-            self._has_frames.set()
+        self._renewals.append((monotonic(), asyncio.Event()))
+        self._urgent.append(json.dumps({"type": "renew", "token": token}).encode())
+        self._has_frames.set()
 
     async def answered(self) -> None:
         """Return when the node has taken the newest token, or the line is lost."""
-        if self._renewals:
+        if self._renewals and not self.is_lost:
             await self._renewals[-1][1].wait()
 
     @property
@@ -72,40 +85,60 @@ class Line:
     async def run(self) -> dict[str, Any] | Greeting:
         """Carry frames, and return the problem with which the node ends the line. Raises if it just breaks.
 
-        If the node hangs, return the greeting of another.
+        If the node hangs, return the greeting of another. Then call `linger`, and in the end always `close`.
         """
-        helpers = [asyncio.create_task(self._write()), asyncio.create_task(self._listen())]
         try:
             if "pulseMs" not in self.terms:  # A node of 0.3.0 may be silent for a whole heartbeat.
-                return await self._read()
+                return await self._carry(self._read())
             self._urgent.append(b'{"type":"pulse"}')
-            self._has_frames.set()
-            return await self._lookout.during(self._read())
+            return await self._carry(self._lookout.during(self._read()))
         finally:
-            for helper in helpers:
-                helper.cancel()
             self.is_lost = True
             for _, answer in self._renewals:
                 answer.set()
-            for receiver in self.receivers.copy().values():
+
+    async def linger(self) -> None:
+        """A silent node may only be busy. So carry frames while a request may still get its answer here."""
+        for id, receiver in self._receivers.copy().items():
+            if id in self._staying:
+                receiver(LEFT)
+            else:
+                self.send(f'{{"type":"cancel","id":{id}}}'.encode())
+                self.forget(id)
                 receiver(None)
+        if self._staying:
+            with suppress(ConnectionClosed):  # The requests report it.
+                await self._carry(self._read())
+
+    def close(self) -> None:
+        self._socket.transport.abort()
+        for receiver in self._receivers.copy().values():
+            receiver(None)
+
+    async def _carry(self, reading: Awaitable[Result]) -> Result:
+        helpers = [asyncio.create_task(self._write()), asyncio.create_task(self._listen())]
+        self._has_frames.set()
+        try:
+            return await reading
+        finally:
+            for helper in helpers:
+                helper.cancel()
 
     async def _read(self) -> dict[str, Any]:
-        parts: list[str] = []
         while True:
             text = await self._socket.recv(decode=True)
             self._silent_beats = 0
             self._lookout.on_heard()
             if text.startswith(("+", "=")):
-                parts.append(text[1:])
+                self._parts.append(text[1:])
                 if text[0] == "+":
                     continue
-                text, parts = "".join(parts), []
+                text, self._parts = "".join(self._parts), []
             # Callers decode their own replies, so a value that Python cannot hold fails only its request.
             head = _REPLY.match(text)
             frame: dict[str, Any] = {"id": int(head[1])} if head else json.loads(text)
             if head or ("id" in frame and frame["type"] in ("item", "end", "error")):
-                if receiver := self.receivers.get(frame["id"]):
+                if receiver := self._receivers.get(frame["id"]):
                     receiver(text)
             elif frame["type"] == "ready":
                 self.terms = frame

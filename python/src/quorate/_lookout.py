@@ -54,7 +54,10 @@ async def greeted(dialing: Awaitable[ClientConnection], token: str | None) -> Gr
 
 
 class Lookout:
-    def __init__(self, dialer: Dialer, token: Callable[[], str | None], terms: dict[str, Any]) -> None:
+    def __init__(
+        self, dialer: Dialer, token: Callable[[], str | None], terms: dict[str, Any], is_anchored: Callable[[], bool]
+    ) -> None:
+        self._is_anchored = is_anchored
         self._dialer = dialer
         self._token = token
         self._terms = terms
@@ -88,6 +91,8 @@ class Lookout:
                 await asyncio.wait([task], timeout=self._terms.get("pulseMs", _FIRST_PULSE_MS) / 4000)
                 if task.done():
                     return task.result()
+                if self._is_anchored():
+                    self._recall()
                 self._silent_beats += 1
                 if self._silent_beats >= _LEAVE and self._found:
                     ahead, greeting = self._found.pop()

@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 from ._background import post
 from ._connection import Connection, pauses
 from ._fields import Duration, seconds
-from ._line import Line
+from ._line import LEFT, Line
 from ._resuming import POSITIONS, Fields
 from ._values import dumps, has_hints, loads, strip_hints
 from .errors import (
@@ -34,6 +34,8 @@ from .errors import (
 # A read that is missing here only gets a key, which the node ignores.
 _READS = re.compile(r"/(get|suggest|search|list|info|status|result|attach|show|steps|input|questions)$")
 _STARTS = ("workflows/start", "tasks/add", "agents/call")
+# These routes belong to a session on one node, which their callers open again on the next.
+_OF_SESSIONS = ("documents/", "serving/", "breakers/")
 _ids = itertools.count(1)
 
 step_name: ContextVar[Callable[["Requests"], str | None]] = ContextVar("quorate.step_name")
@@ -161,6 +163,7 @@ class _Exchange:
             refuse()
         self._line: Line | None = None
         self._replies: deque[str | None] = deque()  # Credit bounds their number.
+        self._former: tuple[Line, deque[str | None]] | None = None  # An attempt on a line that the client has left.
         self._waiter: asyncio.Future[None] | None = None
         self._first_sent: float | None = None
         self._limited_since = inf
@@ -173,7 +176,7 @@ class _Exchange:
             while True:
                 is_again = self._was_lost and self._route == "agents/call"
                 await self.send(args[:-1] + ',"again":true}' if is_again else args, key)
-                reply = await self.next()
+                reply = await self.next(moves_on=True)
                 if reply and reply["type"] == "end":
                     return reply.get("value")
                 if reply and reply["type"] == "item":
@@ -186,8 +189,25 @@ class _Exchange:
                     if args != hinted:
                         continue
                 await self.recover(reply)
+        except UnknownOutcomeError:
+            late = await self._late_reply()
+            if late and late["type"] == "end":
+                return late.get("value")
+            # Other errors may say that nothing was done, which need not hold for the repeat.
+            if late and late["type"] == "error" and late["error"]["code"] == "HANDLER_FAILED":
+                raise from_problem(late["error"]) from None
+            raise
         finally:
             self.end()
+
+    async def _late_reply(self) -> Fields | None:
+        """If the repeat of a write cannot tell its outcome, the node that was left may."""
+        if self._former is None:
+            return None
+        self._cancel_attempt()
+        self._line, self._replies = self._former
+        self._former = None
+        return await self.next()
 
     async def connected(self) -> Line:
         connection = self._connection
@@ -234,15 +254,22 @@ class _Exchange:
             replies.append(reply)
             self._notify()
 
-        if line.open(self.id, frame, receive):
+        stays = self._is_write and self._former is None and not self._route.startswith(_OF_SESSIONS)
+        if line.open(self.id, frame, receive, stays=stays):
             self._line = line
             self._first_sent = self._first_sent or time()
 
-    async def next(self) -> Fields | None:
-        """Return the next frame, or None if the line is lost."""
+    async def next(self, *, moves_on: bool = False) -> Fields | None:
+        """Return the next frame, or None if the line is lost. With `moves_on`, also if the client has left it."""
         while not self._replies:
             await self._change()
         text = self._replies.popleft()
+        if text is LEFT and self._line:
+            if not moves_on:
+                return await self.next()
+            self._former = self._line, self._replies
+            self._line = None
+            return None
         reply: Fields | None = None if text is None else loads(text)
         if reply and reply["type"] == "item":
             self._was_lost = False
@@ -276,12 +303,18 @@ class _Exchange:
             await self._change(until)
 
     def end(self) -> None:
+        self._cancel_attempt()
+        if self._former:
+            self._line, _ = self._former
+            self._cancel_attempt()
+
+    def _cancel_attempt(self) -> None:
         self._say("cancel")
         self._leave()
 
     def _leave(self) -> None:
         if self._line:
-            del self._line.receivers[self.id]
+            self._line.forget(self.id)
             self._line = None
 
     def _say(self, word: str) -> None:

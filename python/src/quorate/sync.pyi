@@ -455,4 +455,5 @@ def connect(
     ssl: SSLContext | None = None,
     start: bool = False,
     wait: bool = False,
+    fail_fast: bool = False,
 ) -> Mesh: ...

@@ -19,7 +19,7 @@ export interface GatewayOptions extends Pick<HttpOptions, 'token' | 'admin' | 'o
   readonly heartbeatMs?: number | undefined;
   /**
    * How often a client hears that this node lives. After two of these without a sign, it moves to another node, if one
-   * answers. Default 2,000. Raise it to save a frame for each client, or if your code blocks the process for seconds.
+   * answers. Default 2,000. Raise it to save a frame for each client.
    */
   readonly pulseMs?: number | undefined;
   /** How long the answer to a write is kept, for a client that has lost it. Default: an hour. */

@@ -40,6 +40,11 @@ class Instances:
         elif message["type"] == "sleep":
             self._instances.pop(message["instance"], None)
 
+    @property
+    def have_attributes(self) -> bool:
+        """Whether an agent keeps anything beside its state. Any thread may ask."""
+        return any(getattr(one.agent, "__dict__", None) for one in self._instances.copy().values())
+
     async def run(self, message: Message, flow: Flow) -> object:
         current()._flow = flow
         flow._revives_standard = not self._definition(message).is_lenient

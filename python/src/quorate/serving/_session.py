@@ -33,7 +33,13 @@ class Session:
     def drain(self) -> None:
         self._link.send({"type": "drain"})
 
+    def _has_more_than_jobs(self) -> bool:
+        """Whether the end of this session would lose anything. The connection's thread asks."""
+        return self._instances.have_attributes or any(work._type == "call" for _, work in self._tasks.copy().values())
+
     async def run(self) -> None:
+        anchors = self._requests.connection.anchors
+        anchors.add(self._has_more_than_jobs)
         try:
             async with (
                 asyncio.TaskGroup() as group,
@@ -50,6 +56,7 @@ class Session:
             # The last is that of the stream, if it has one, and says why the session has ended.
             raise errors.exceptions[-1] from errors.exceptions[-1].__cause__
         finally:
+            anchors.discard(self._has_more_than_jobs)
             self._jobs.on_session_lost()
             others = [id for id, (_, work) in self._tasks.items() if not self._jobs.is_running(work)]
             for id in [*others, *self._runs]:
