@@ -82,7 +82,7 @@ export async function assembleOnMachine<Custom>(
   const keys = readEncryptionKeys(options.encryptionKey);
   // A wrong key is refused before the neighbourhood or a lock is written.
   if (options.dataDir !== undefined) await readDirectoryKey(options.dataDir, keys);
-  await requireOwnHome(options);
+  await requireOwnHome(options, keys);
   const state = stateDirectory(options.dataDir);
   // A validator with an in-memory log forgets its votes when it ends, so its identity must not be reused.
   const isForgetful = !options.coordination.durable && options.dataDir === undefined;

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import { hostName } from '../../base/identity/node-name.ts';
+import type { EncryptionKeys } from '../../storage/encryption/keys.ts';
 import { folderOfHome } from '../files/group-directories.ts';
 import type { ResolvedOptions } from '../options.ts';
 import { homesIn } from './home-seats.ts';
@@ -14,15 +15,19 @@ async function homesKeptIn(dataDir: string, mesh: string): Promise<string[]> {
   return groups.flatMap((group) => (group?.name.startsWith(`${mesh}/`) ? group.name.slice(mesh.length + 1) : []));
 }
 
-/** Throws `DATA_DIR_UNUSABLE` if the directory belongs to other homes only. It writes nothing. */
-export async function requireOwnHome({
-  dataDir,
-  mesh,
-  mode,
-  home,
-  link,
-  logger,
-}: Pick<ResolvedOptions, 'dataDir' | 'mesh' | 'mode' | 'home' | 'link' | 'logger'>): Promise<void> {
+/** Throws `DATA_DIR_UNUSABLE` if the directory belongs to other homes only, and has their data. It changes nothing. */
+export async function requireOwnHome(
+  {
+    dataDir,
+    mesh,
+    mode,
+    home,
+    link,
+    logger,
+    coordination,
+  }: Pick<ResolvedOptions, 'dataDir' | 'mesh' | 'mode' | 'home' | 'link' | 'logger' | 'coordination'>,
+  keys: EncryptionKeys | undefined,
+): Promise<void> {
   if (dataDir === undefined || home === undefined) return;
   const homes = await homesKeptIn(dataDir, mesh);
   const [kept] = homes;
@@ -31,6 +36,8 @@ export async function requireOwnHome({
   const remedy = link === undefined ? `${option}: '${kept}'` : `an invitation for '${kept}'`;
   const text = `The data directory ${dataDir} belongs to the home '${kept}', not to '${home}'. A home cannot be renamed. Start this node with ${remedy}, or give it an empty directory.`;
   // The default zone of a hybrid node is its host name, which a container changes at each start.
-  if (mode === 'hybrid' && link === undefined && home === hostName()) logger.warn(text);
-  else throw new QuorateError('DATA_DIR_UNUSABLE', text, { path: dataDir, home: kept });
+  if (mode === 'hybrid' && link === undefined && home === hostName()) return logger.warn(text);
+  const { areHomesBlank } = await import('../backup/blank-homes.ts');
+  if (await areHomesBlank({ source: dataDir, keys, machines: coordination.machines })) return;
+  throw new QuorateError('DATA_DIR_UNUSABLE', text, { path: dataDir, home: kept });
 }

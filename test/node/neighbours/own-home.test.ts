@@ -1,7 +1,8 @@
+import { randomBytes } from 'node:crypto';
 import { cp, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { MeshOptions } from '../../../src/index.ts';
+import type { Mesh, MeshOptions } from '../../../src/index.ts';
 import { directory, node } from '../../mesh/mesh-nodes.ts';
 
 async function usedBy(options: MeshOptions): Promise<string> {
@@ -23,6 +24,24 @@ it.each(['cluster', 'hybrid'] as const)("a %s node's directory refuses another h
   const mesh = await node({ mode, dataDir, home: 'eu', coordination: { zoneValidators: ['self'] } });
   expect((await mesh.coordination.map('stock', { scope: 'zone' }).get('tea'))?.value).toBe(1);
 });
+
+it.each([{}, { encryptionKey: randomBytes(32).toString('hex') }])(
+  'a hybrid node without data takes a zone (%#)',
+  async (more) => {
+    const options = { mode: 'hybrid', dataDir: await directory(), ...more } as const;
+    const stockOf = (mesh: Mesh) => mesh.coordination.map('stock', { scope: 'home' });
+    await using first = await node(options);
+    await first.registry.register('echo', (message) => message);
+    await stockOf(first).get('tea');
+    await first.stop();
+    await using second = await node({ ...options, zone: 'shop' });
+    await stockOf(second).set('tea', 1);
+    await second.stop();
+    await expect(node({ ...options, zone: 'other' })).rejects.toMatchObject({ data: { home: 'shop' } });
+    await using third = await node({ ...options, zone: 'shop' });
+    expect(await stockOf(third).get('tea')).toMatchObject({ value: 1 });
+  },
+);
 
 it('a directory in which a release has left two homes opens for each, and without one', async () => {
   const dataDir = await usedBy({ home: 'eu' });

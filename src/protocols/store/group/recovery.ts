@@ -36,7 +36,7 @@ export interface Recovery {
 
 /** Throws `DATA_DIR_UNUSABLE` for a record that cannot be read, and what the machine throws. */
 export function recoverGroup(parts: RecoveryParts): Recovery {
-  return continueGroup(parts, replay(parts.former, parts.records, parts.machine, parts.founder));
+  return continueGroup(parts, replayLog(parts.former, parts.records, parts.machine, parts.founder));
 }
 
 /** Like `recoverGroup`, for a machine that has executed the former group's batches up to `executed`. */
@@ -65,7 +65,7 @@ export function continueGroup(
 }
 
 /** Executes the whole log. It does not show which of the last batches were decided, so all of them count. */
-function replay(
+export function replayLog(
   { name, founders, parameters }: GroupDefinition,
   records: readonly LogRecord[],
   application: CoordinationMachine,
