@@ -1,6 +1,7 @@
 /** The seats of whole nodes under stops, replacements and slowness, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { seededRng } from '../../src/base/runtime/clock.ts';
+import { status } from '../../src/control/operations/status.ts';
 import { defineAgent, type Mesh } from '../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
 import { costly, seeds } from './seeds.ts';
@@ -169,6 +170,14 @@ test('the quorum of the root stays out of a shard, also across a restart of its 
   await sim.advance(45_000);
   for (const node of sim.nodes.slice(1)) sim.crash(node);
   expect(await longestWait(sim, server, 1)).toBeLessThan(1_000);
+});
+
+test('status says that four machines in three zones tolerate no lying validator', async () => {
+  await using sim = await simulateMesh({ nodes: [...'xyzx'].map((zone) => ({ zone })), validators: 'auto', seed: 1 });
+  await until(sim, () => sim.nodes.every((node) => statusOf(node).forgoesFourthSeat));
+  const mesh = sim.nodes[0]!;
+  const shown = status.text?.({ ...mesh.status(), health: mesh.health(), validators: null } as never, {} as never);
+  expect(shown).toContain('3 validators tolerate no lying one (f = 0)');
 });
 
 test('coordination.f gets four seats in three zones, and keeps them', large, async () => {

@@ -91,7 +91,7 @@ function describeHealth({ ready, findings }: Status['health']): string[] {
 
 /** Formats the storage, the node's pending commands, and any rival validator group. */
 function describeAgreement(
-  { pending, rival, storage, archive, zone }: MeshStatus['coordination'],
+  { pending, rival, storage, archive, zone, forgoesFourthSeat }: MeshStatus['coordination'],
   own: string,
 ): string[] {
   const lines: string[] = [];
@@ -100,6 +100,13 @@ function describeAgreement(
   if (archive !== undefined) lines.push(row('archive', `${describeArchive({ archive })}`));
   if (zone?.archive !== undefined) lines.push(row('archive', `for this ${own}, ${describeArchive(zone)}`));
   if (pending > 0) lines.push(row('agreement', `${plural(pending, 'command')} unanswered`));
+  if (forgoesFourthSeat) {
+    const why = 'with a fourth seat, the outage of one zone or home would stop all writes';
+    lines.push(
+      row('seats', paint.yellow(`3 validators tolerate no lying one (f = 0): ${why}`)),
+      row('', `${paint.dim('→')} Add a machine in a fourth zone, or set coordination.f: 1 (--f 1) on every node.`),
+    );
+  }
   if (rival?.stands === false) {
     lines.push(
       row(

@@ -22,6 +22,11 @@ export interface OrderingStatus {
   readonly quorum: number;
   /** How many malicious validators are tolerated. */
   readonly f: number;
+  /**
+   * True if `f` is 0 although there is a fourth machine, because with its seat the outage of one zone or home would stop
+   * all writes. `coordination.f: 1` adds that seat.
+   */
+  readonly forgoesFourthSeat?: boolean | undefined;
   /** How many times the validators have changed since the group was founded. */
   readonly epoch: number;
   /** The number of this node's commands in flight. */

@@ -18,6 +18,7 @@ import type { GroupOrdering } from './group-ordering.ts';
 import type { Offer, Offers } from './offers.ts';
 import {
   fewest,
+  forgoesFourthSeat,
   isAbsent,
   type Machine,
   nextSeats,
@@ -94,11 +95,17 @@ export class Reconfiguration {
     offers.offer(definition, { hasReturned, isReplacement: vacancies.length > 0 });
   }
 
-  status(): Pick<OrderingStatus, 'awaitsSeat' | 'awaited'> {
+  status(): Pick<OrderingStatus, 'awaitsSeat' | 'awaited' | 'forgoesFourthSeat'> {
     const { ordering, offers } = this.#parts;
     const [only, second] = ordering.group?.validators ?? [];
     const awaited = only === undefined || second !== undefined ? [] : offers.awaitedBy(only);
-    return { awaitsSeat: this.#awaitsSeat(), ...(awaited.length > 0 && { awaited }) };
+    const { group } = ordering;
+    const forgoes = group?.validators.length === fewest && forgoesFourthSeat(this.seating(group));
+    return {
+      awaitsSeat: this.#awaitsSeat(),
+      ...(awaited.length > 0 && { awaited }),
+      ...(forgoes && { forgoesFourthSeat: true }),
+    };
   }
 
   /** Returns what this node sees of the group now. */

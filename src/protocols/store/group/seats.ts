@@ -80,6 +80,16 @@ export function nextSeats(seating: Seating): SeatChange | undefined {
   return next && { validators: next.map(({ id }) => id), f: faultyOf(seating, next.length) };
 }
 
+/** Returns true if a group tolerates no malicious validator only because the seat for that would crowd a zone or home. */
+export function forgoesFourthSeat(seating: Seating): boolean {
+  if (seating.seats.length !== fewest) return false;
+  // Only validators keep these times.
+  const spares = seating.spares.map((spare) => ({ ...spare, aliveMs: Number.POSITIVE_INFINITY }));
+  const growsWith = (askedF: number): boolean =>
+    (improve({ ...seating, askedF, spares, wholeMs: Number.POSITIVE_INFINITY })?.length ?? 0) > fewest;
+  return growsWith(1) && !growsWith(seating.askedF);
+}
+
 export const stays = ({ state }: Seat): boolean => state === 'present' || state === 'joining';
 export const isAbsent = ({ state }: Pick<Seat, 'state'>): boolean => state === 'left' || state === 'missing';
 

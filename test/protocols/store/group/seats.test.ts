@@ -4,7 +4,14 @@ import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { maxFaulty, quorum, resilienceProblem } from '../../../../src/protocols/pbft/group.ts';
 import { maxEpochs } from '../../../../src/protocols/pbft/messages.ts';
 import { PrimaryRecord } from '../../../../src/protocols/store/group/primary-watch.ts';
-import { nextSeats, type Seat, type Seating, type Spare, stays } from '../../../../src/protocols/store/group/seats.ts';
+import {
+  forgoesFourthSeat,
+  nextSeats,
+  type Seat,
+  type Seating,
+  type Spare,
+  stays,
+} from '../../../../src/protocols/store/group/seats.ts';
 
 const longMs = 600_000;
 type Traits = Partial<Seat & Spare>;
@@ -212,4 +219,16 @@ describe('a primary that is timed each second', () => {
   test('is changed ever more rarely if each next one is slow too', () => {
     expect(viewsInTenMinutes(() => 500, 1)).toBe(7);
   });
+});
+
+test.each<[string, string, Partial<Seating>, boolean]>([
+  ['abc+d', 'x', {}, true],
+  ['abc+d', 'w', {}, false],
+  ['abc', 'x', {}, false],
+  ['abcd', 'x', {}, false],
+  ['abc+d', 'x', { askedF: 1 }, false],
+  ['abc+d', 'x', { upTo: 3 }, false],
+])('%s, with d in the zone %s and %o, forgoes a fourth seat: %s', (layout, zone, rest, forgoes) => {
+  const zones = { a: x, b: { zone: 'y' }, c: { zone: 'z' }, d: { zone, aliveMs: 0 } };
+  expect(forgoesFourthSeat(seatingOf(layout, zones, rest))).toBe(forgoes);
 });
