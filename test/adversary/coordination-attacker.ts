@@ -81,11 +81,8 @@ export class BesiegedMesh {
     const { coordination, registry } = this.member.mesh;
     const name = `try-${tries++}`;
     const lock = await coordination.lock(name, { timeoutMs });
-    const taken = await this.honest
-      .node(0)
-      .mesh.coordination.lock(name, { wait: false })
-      .catch(() => 'taken');
-    expect(taken).toBe('taken');
+    const second = this.honest.node(0).mesh.coordination.lock(name, { wait: false, timeoutMs });
+    await expect(second).rejects.toMatchObject({ code: 'TIMED_OUT', details: { holder: this.member.mesh.id } });
     await lock.release();
     const adders = [this.member, ...this.validators].map(({ mesh }) => mesh.coordination.counter(name).add(1));
     await Promise.all(adders);
