@@ -1,21 +1,19 @@
 import { join, relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { inStartingOrder } from './scripts/check/order.ts';
 import { recorder } from './scripts/check/reporter.ts';
-import { recorded, testFiles, tier } from './test/tiers.ts';
+import { testFiles, tier } from './test/tiers.ts';
 
-/** Long files start first, so that no core is idle while one of them ends the run. A file without a record may be long. */
-class LongestFirst extends BaseSequencer {
+class Sequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const seconds = ({ moduleId }: TestSpecification): number =>
-      recorded[relative(import.meta.dirname, moduleId).replaceAll('\\', '/')]?.wall ?? 60;
-    return files.toSorted((a, b) => seconds(b) - seconds(a) || a.moduleId.localeCompare(b.moduleId));
+    return inStartingOrder(files, ({ moduleId }) => relative(import.meta.dirname, moduleId).replaceAll('\\', '/'));
   }
 }
 
 const check = process.env['QUORATE_CHECK'];
 /** Only a test that hangs reaches this limit, even on a slow and busy machine. */
-const timeout = { quick: 120_000, fast: 300_000, slow: 300_000, release: 1_800_000 }[tier ?? 'slow'];
+const timeout = { quick: 120_000, fast: 300_000, slow: 600_000, release: 1_800_000 }[tier ?? 'fast'];
 
 export default defineConfig({
   test: {
@@ -33,8 +31,8 @@ export default defineConfig({
       MASTRA_OFFLINE: '1',
     },
     include: testFiles(tier),
-    tags: [{ name: 'large', description: 'Takes more than a second, and is left to npm run test:release.' }],
-    sequence: { sequencer: LongestFirst },
+    tags: [{ name: 'large', description: 'A full size, or an older release. Only npm run test:release runs it.' }],
+    sequence: { sequencer: Sequencer },
     setupFiles: ['test/setup.ts'],
     ...(check && { reporters: ['default', recorder(check)] }),
     testTimeout: timeout,

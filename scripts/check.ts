@@ -7,14 +7,14 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { testFiles } from '../test/tiers.ts';
 import { type Check, checks, partOf, types, withNeeds } from './check/checks.ts';
-import { adoptTimes } from './check/records.ts';
+import { costliestFiles } from './check/records.ts';
 import { describeOutcome, hasPassed, runAll } from './check/run.ts';
 import { changedFiles, fingerprint, testsOf } from './touched.ts';
 
 const root = join(import.meta.dirname, '..');
 const flag = { type: 'boolean' } as const;
 const { values, positionals } = parseArgs({
-  options: { fast: flag, slow: flag, release: flag, resume: flag, list: flag, times: flag, part: { type: 'string' } },
+  options: { fast: flag, slow: flag, release: flag, resume: flag, list: flag, part: { type: 'string' } },
   allowPositionals: true,
 });
 const tier = values.release ? 'release' : values.slow ? 'slow' : 'quick';
@@ -49,7 +49,6 @@ async function checksOfChange(): Promise<Check[]> {
 
 async function choose(): Promise<readonly Check[]> {
   if (values.fast) return checksOfChange();
-  if (values.times) return positionals.length > 0 ? [{ ...testsIn(positionals), needs: [named('build')] }] : [];
   const all = positionals.length > 0 ? positionals.map(named) : checks[tier];
   const [n = 0, count = 0] =
     /^(\d+)\/(\d+)$/
@@ -58,6 +57,14 @@ async function choose(): Promise<readonly Check[]> {
       .map(Number) ?? [];
   if (n < 1 || n > count) refuse(`There is no part '${values.part}'. For the second of three, write --part 2/3.`);
   return partOf(all, n, count);
+}
+
+function printCostliestFiles(names: readonly string[]): void {
+  const files = costliestFiles(names, tier === 'quick' ? 5 : 25);
+  if (files.length === 0) return;
+  const width = Math.max(...files.map(([file]) => file.length));
+  console.log('\nThe costliest test files (node_modules/.cache/checks has all):');
+  for (const [file, outcome] of files) console.log(`  ${describeOutcome(file.padEnd(width), outcome)}`);
 }
 
 if (values.resume && !values.release) refuse('Only the release tier resumes: npm run test:release -- --resume');
@@ -73,6 +80,7 @@ if (values.list) {
   console.log(`Node ${process.version}\n`);
   if (done.length > 0) console.log(`Passed before on these sources: ${done.map(({ name }) => name).join(', ')}\n`);
   const outcomes = await runAll(due, sources);
+  printCostliestFiles([...outcomes.keys()]);
   console.log(`\nIn ${process.uptime().toFixed(0)} s:`);
   for (const [name, outcome] of outcomes) {
     console.log(`  ${describeOutcome(name, outcome)}`);
@@ -81,8 +89,4 @@ if (values.list) {
   const failed = [...outcomes.values()].filter(({ passed }) => !passed).length;
   console.log(`\nchecks: ${outcomes.size - failed} passed, ${failed} failed`);
   process.exitCode = failed === 0 ? 0 : 1;
-  if (values.times) {
-    adoptTimes(due.length > 0 ? due.map(({ name }) => name) : ['tests', 'slow-tests']);
-    console.log('Wrote test/times.json.');
-  }
 }

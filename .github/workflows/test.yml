@@ -15,7 +15,7 @@ concurrency:
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     # .ci/run installs Debian's packages. The tests make network namespaces and mount small disks.
     container:
       image: node:24-bookworm

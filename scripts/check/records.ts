@@ -1,9 +1,12 @@
 /** Keeps the last outcome and the times of each check and test file, in `node_modules/.cache/checks`. */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { recorded, type Times, testFiles } from '../../test/tiers.ts';
 
-export interface Outcome extends Times {
+export interface Outcome {
+  /** Processor seconds, with those of child processes. */
+  readonly cpu: number;
+  /** Seconds on the clock. */
+  readonly wall: number;
   readonly passed: boolean;
   /** One line for each failed test. */
   readonly failures: readonly string[];
@@ -37,13 +40,10 @@ export const writeCheck = (check: string, record: CheckRecord): void => write(ch
 export const readFiles = (check: string): FileRecords => read(`${check}.files`) ?? {};
 export const writeFiles = (check: string, records: FileRecords): void => write(`${check}.files`, records);
 
-/** Copies the times of the files that last passed in these checks to `test/times.json`, and drops deleted files. */
-export function adoptTimes(checks: readonly string[]): void {
-  const measured = new Map(checks.flatMap((check) => Object.entries(readFiles(check))).filter(([, one]) => one.passed));
-  const round = (seconds: number): number => Number(seconds.toFixed(2));
-  const lines = testFiles().flatMap((file) => {
-    const times = measured.get(file) ?? recorded[file];
-    return times === undefined ? [] : `  "${file}": { "cpu": ${round(times.cpu)}, "wall": ${round(times.wall)} }`;
-  });
-  writeFileSync(join(root, 'test/times.json'), `{\n${lines.join(',\n')}\n}\n`);
+/** Returns the test files that took the most processor time in the last runs of these checks. */
+export function costliestFiles(checks: readonly string[], count: number): [file: string, outcome: Outcome][] {
+  return checks
+    .flatMap((check) => Object.entries(readFiles(check)))
+    .sort(([, a], [, b]) => b.cpu - a.cpu)
+    .slice(0, count);
 }

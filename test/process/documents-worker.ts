@@ -1,5 +1,5 @@
 /** A node that opens a document, prints its entries, and then adds entries for ever. It prints each once it is saved. */
-import { createMesh } from '../../src/index.ts';
+import { createMesh } from 'quorate';
 
 const { options, writes } = JSON.parse(process.argv[2] as string);
 const mesh = await createMesh({ mode: 'cluster', logLevel: 'silent', ...options });

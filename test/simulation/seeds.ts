@@ -2,7 +2,7 @@ import { tier } from '../tiers.ts';
 
 const isFull = process.env['QUORATE_ALL_SEEDS'] === '1';
 const isSoak = process.env['QUORATE_SEEDS'] !== undefined;
-/** Whether this run has a budget. The quick and the slow tier try the same cases, so one record of times serves both. */
+/** The quick and the slow tier leave further seeds and cases to a release. */
 const isBrief = tier !== undefined && !isFull;
 
 /**

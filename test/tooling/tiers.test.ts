@@ -2,37 +2,34 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { inStartingOrder } from '../../scripts/check/order.ts';
 import { testsOf } from '../../scripts/touched.ts';
-import { cheapest, find, pinned, testFiles } from '../tiers.ts';
+import { testFiles, tierOf } from '../tiers.ts';
 
 const root = join(import.meta.dirname, '../..');
 
 describe('the tiers', () => {
-  const [quick, slow] = [testFiles('quick'), testFiles('slow')];
-
-  it('have every file in a release, and none twice in continuous integration', () => {
-    expect(testFiles('release')).toEqual(find(['test/**/*.test.ts']).sort());
-    expect(new Set([...quick, ...slow]).size).toBe(quick.length + slow.length);
+  it.each([
+    ['test/work/new.test.ts', 'quick'],
+    ['test/work/new.slow.test.ts', 'slow'],
+    ['test/work/new.property.test.ts', 'slow'],
+    ['test/new/new.test.ts', 'slow'],
+    ['test/releases/new.test.ts', 'slow'],
+    ['test/releases/older/new.slow.test.ts', 'release'],
+    ['test/work/new.release.test.ts', 'release'],
+  ])('put %s in the %s tier', (file, expected) => {
+    expect(tierOf(file)).toBe(expected);
   });
 
-  it('pin only files that exist', () => {
-    expect([...pinned.quick, ...pinned.slow].filter((pattern) => find([pattern]).length === 0)).toEqual([]);
+  it('run each file once in continuous integration, unless its path leaves it to a release', () => {
+    const due = testFiles('release').filter((file) => !/\.release\.|\/older\//.test(file));
+    expect([...testFiles('quick'), ...testFiles('slow')].sort()).toEqual(due);
+    expect(due).toContain('test/tooling/tiers.test.ts');
   });
 
-  it('have a quick test of every area of the source', () => {
-    const mirrors = find(['src/*', 'src/protocols/*']).map((area) => `${area.replace('src', 'test')}/`);
-    const tested = testFiles().filter((file) => !file.endsWith('.slow.test.ts'));
-    const areasOf = (files: string[]) => mirrors.filter((area) => files.some((file) => file.startsWith(area)));
-    expect(areasOf(quick)).toEqual(areasOf(tested));
-    expect(areasOf(quick)).toContain('test/protocols/pbft/');
-  });
-
-  it('spend a budget on the cheapest files, counting waits and new files', () => {
-    const times = { busy: { cpu: 5, wall: 5 }, waits: { cpu: 0, wall: 40 }, cheap: { cpu: 1, wall: 1 } };
-    const within = (seconds: number) => cheapest(['busy', 'waits', 'new', 'cheap'], { seconds, assumed: 2 }, times);
-    expect(within(7)).toEqual(['cheap', 'new']);
-    expect(within(8)).toEqual(['cheap', 'new', 'busy']);
-    expect(within(18)).toEqual(['cheap', 'new', 'busy', 'waits']);
+  it('mix the kinds of files, and end with short ones', () => {
+    const order = ['test/cli/a', 'test/releases/a', 'test/releases/b', 'test/cli/b'];
+    expect(inStartingOrder(order.toReversed(), String)).toEqual(order);
   });
 
   it('give property tests the same cases in every run', () => {
@@ -66,9 +63,7 @@ describe('the tiers', () => {
 describe('the tests of a change', () => {
   it('are the quick ones that import it, however indirectly', async () => {
     const tests = await testsOf(root, ['src/node/mesh.ts']);
-    expect(tests).toEqual(
-      expect.arrayContaining(['test/contract/agents.test.ts', 'test/simulation/agents/mistakes.test.ts']),
-    );
+    expect(tests).toContain('test/work/workflows/takeover.test.ts');
     expect(tests).not.toContain('test/base/runtime/backoff.test.ts');
     expect(tests).not.toContain('test/mesh/hybrid.test.ts');
   });

@@ -6,23 +6,11 @@ import { clausesOf, differences } from './differences.ts';
 import { perform } from './perform.ts';
 import { placements } from './placements.ts';
 
-/** Every tier runs these. The other pairs are large. */
-const usual = [
-  'process sleep',
-  'cluster blackout',
-  'zone sleep',
-  'zone crash',
-  'link crash',
-  'spread restart',
-  'hosts crash',
-];
-
 describe.each(Object.entries(placements))('%s', (name, placement) => {
   // A single process keeps everything in memory, so only its code can be replaced.
   const faults = name.startsWith('process') ? ['restart'] : ['restart', 'crash', 'cut', 'blackout'];
   for (const interlude of ['nothing', 'sleep', ...faults]) {
-    const tags = usual.includes(`${name} ${interlude}`) ? [] : ['large'];
-    test(`keeps the contract across ${interlude}`, { tags }, async () => {
+    test(`keeps the contract across ${interlude}`, async () => {
       expect(await perform({ placement, interlude })).toEqual({});
     });
   }

@@ -1,4 +1,4 @@
-"""`connect(start=True)` on Windows. platforms.slow.test.ts runs these tests under Wine."""
+"""`connect(start=True)` on Windows. platforms.release.test.ts runs these tests under Wine."""
 
 import asyncio
 import os

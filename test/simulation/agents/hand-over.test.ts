@@ -74,7 +74,6 @@ async function meshIn(home: Home) {
 }
 
 describe.each([undefined, 'zone', 'spread'] as const)('with home: %s', (home) => {
-  const tags = home === undefined ? [] : ['large'];
 
   it('a draining agent answers queries, and its actions run once and in order', async () => {
     await using all = await meshIn(home);
@@ -94,7 +93,7 @@ describe.each([undefined, 'zone', 'spread'] as const)('with home: %s', (home) =>
     expect(all.steps.map(({ node }) => node.id)).toEqual([first.id, ...Array(9).fill(second.id)]);
   });
 
-  it('a query that calls an action of its own agent does not hold up the move', { tags }, async () => {
+  it('a query that calls an action of its own agent does not hold up the move', async () => {
     await using all = await meshIn(home);
     const ada = all.job('ada');
     await ada.work.start(3_000);
@@ -104,7 +103,7 @@ describe.each([undefined, 'zone', 'spread'] as const)('with home: %s', (home) =>
     await drained;
   });
 
-  it('only a query in retryQueries outlives its host', { tags }, async () => {
+  it('only a query in retryQueries outlives its host', async () => {
     await using all = await meshIn(home);
     const ada = all.job('ada');
     await ada.work(1);
@@ -114,7 +113,7 @@ describe.each([undefined, 'zone', 'spread'] as const)('with home: %s', (home) =>
     expect(await asked).toMatchObject([{ value: all.second.id }, { reason: { code: 'UNKNOWN_OUTCOME' } }]);
   });
 
-  it('Stop ends the turns of a draining chat, whose last hook runs on the next host', { tags }, async () => {
+  it('Stop ends the turns of a draining chat, whose last hook runs on the next host', async () => {
     await using all = await meshIn(home);
     const { sim, caller, first, second } = all;
     const signals: AbortSignal[] = [];
@@ -145,7 +144,7 @@ describe.each([undefined, 'zone', 'spread'] as const)('with home: %s', (home) =>
     await stopped;
   });
 
-  it('busy agents spread to new hosts between actions, and then stay', { tags }, async () => {
+  it('busy agents spread to new hosts between actions, and then stay', async () => {
     await using all = await meshIn(home);
     const { sim, first, second, third, steps } = all;
     const jobs = Array.from({ length: 12 }, (_, key) => all.job(`${key}`));

@@ -3,7 +3,6 @@ import { expect, it } from 'vitest';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
 import type { Rating } from '../../../../../src/protocols/variables/learning/sums/events.ts';
 import { Ledger } from '../../../../../src/protocols/variables/learning/sums/ledger.ts';
-import { tier } from '../../../../tiers.ts';
 import { rating, Store, totalOf } from './world.ts';
 
 /** Rates trials, saves after every `batch` of them, and returns what another node then reads. */
@@ -74,17 +73,13 @@ it('keeps every trial of 1,000 choices, and stays readable with more and longer 
   expect(totalOf(tooMany.cells().filter(({ point }) => point[''] === '0'.padEnd(256))).rated).toBe(1_000);
 });
 
-it.runIf(tier === 'release')(
-  'stores as much for 1,000,000 trials as for 100,000, within a fifth',
-  () => {
-    const rng = seededRng(1);
-    const [small, large] = [new Store(), new Store()];
-    const make = (at: number): Rating =>
-      rating(2 ** 50 + at, { point: { '': `p${rng.below(20)}` }, score: rng.below(2) });
-    stored(100_000, 5_000, make, small);
-    expect(totalOf(stored(1_000_000, 5_000, make, large).cells()).rated).toBe(1_000_000);
-    expect(large.bytes).toBeLessThan(1.2 * small.bytes);
-    expect(large.base?.length).toBeLessThan(1.2 * (small.base?.length ?? 0));
-  },
-  120_000,
-);
+it('stores as much for 1,000,000 trials as for 100,000, within a fifth', { tags: ['large'] }, () => {
+  const rng = seededRng(1);
+  const [small, large] = [new Store(), new Store()];
+  const make = (at: number): Rating =>
+    rating(2 ** 50 + at, { point: { '': `p${rng.below(20)}` }, score: rng.below(2) });
+  stored(100_000, 5_000, make, small);
+  expect(totalOf(stored(1_000_000, 5_000, make, large).cells()).rated).toBe(1_000_000);
+  expect(large.bytes).toBeLessThan(1.2 * small.bytes);
+  expect(large.base?.length).toBeLessThan(1.2 * (small.base?.length ?? 0));
+});

@@ -1,0 +1,55 @@
+/** The main test of each guarantee in `docs/guide/guarantees.md`. */
+
+/** A file below `test`, without `.test.ts`, and words from the title of a test in it. */
+type MainTest = readonly [file: string, title: string];
+
+const contract: MainTest = ['contract/agent/contract', 'keeps the contract across'];
+
+/** Each key quotes the page. */
+export const mainTests: Readonly<Record<string, MainTest>> = {
+  'it is on the disks of a quorum': ['simulation/operations/operations', 'seed %i'],
+  'Writes happen in one order': ['process/linearizability', 'are linearizable'],
+  'new work is refused': ['work/workflows/no-room', 'a run ends in the reserve'],
+  'Idempotency keys are dropped last': ['simulation/agents/retention', 'health warns before the first key goes'],
+  'it can run without a quorum': ['simulation/agents/partition', 'a node that was cut off gives way'],
+
+  'at most once for each call': ['simulation/messaging/outcomes', 'seed %i'],
+  'changes the state exactly once': ['simulation/agents/durable', 'are applied once after'],
+  'once for each message': ['simulation/operations/payments', 'seed %i'],
+  'with one recorded result': ['process/workflows', 'has the effect of each step once'],
+  'a task or': ['protocols/coordination/primitives/tasks/reducer.property', 'loses no task'],
+  'an alarm | at least once': ['simulation/agents/alarms', 'a handler that is killed runs again'],
+  'its reply wait until it is stored': ['simulation/agents/lookahead', 'others hear only of results'],
+  'gives up some of this for speed': ['simulation/workflows/optimistic', 'tells others only what its history keeps'],
+
+  'is stored before it leaves': ['simulation/messages/sends', 'send commits with the state or not at all'],
+  'to one agent run in order': ['simulation/links/exactly-once', 'seed %i'],
+  'delivered automatically later': ['simulation/messages/receiving', 'a message waits for its kind'],
+  'waits at its sender': ['simulation/links/messages', 'arrives once the grant is corrected'],
+
+  'a replay neither repeats it': ['simulation/agents/teamwork', 'at any point changes no outcome'],
+  'its locks are freed': contract,
+  'takes one answer from each': ['simulation/rounds/endurance', 'its hosts are killed at any point'],
+  'shows none before its end': ['simulation/rounds/reading', 'nobody is shown an answer before the end'],
+  'never count a failure as a vote': ['work/workflows/rounds/rules', 'count a failure for neither side'],
+  'it awards none twice': ['simulation/operations/allocations', 'no lot is awarded twice'],
+
+  'An agent behaves the same': contract,
+
+  'A process is killed': ['process/mesh', 'others take its place'],
+  'are tried again': ['simulation/agents/hand-over', 'only a query in retryQueries outlives its host'],
+  'keeps crashing its process': ['simulation/workflows/poison', 'a run that ends its process'],
+  'A process hangs, or is cut off': ['simulation/agents/sleep', 'a paused host answers nothing after its lease'],
+  'the validators refuse its writes': ['simulation/workflows/workflows', 'is stopped by its token'],
+  'That work stops before any effect': ['simulation/agents/rollbacks', 'until a host has code that fits'],
+  'only for the question that was shown': ['work/workflows/changed-code', 'if that is %s'],
+  'There is no quorum': ['process/agreement', 'without a quorum nothing is promised'],
+  'Every machine loses power': ['process/dark', 'has all that was acknowledged'],
+  'Every disk is lost': ['simulation/archive/archive', 'faults of validators and of the store'],
+
+  'only what its token grants': ['access/isolation', 'shows and changes nothing of others'],
+  'within [its limits]': ['access/subjects', 'stores nothing if it does not fit'],
+  'names other hosts': ['simulation/agents/organisations', 'no agent with named hosts is changed'],
+  'they also agree correctly': ['simulation/pbft/simulation', 'holds against %s'],
+  'when one of them lies': ['adversary/coordination-lies', 'no waiter is told anything false'],
+};
