@@ -1,20 +1,12 @@
-/** Saved states of agents pass between releases: in a mesh with the last release, and on disk from bfe389bf. */
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
+/** Saved states of agents pass between the last release and today's code, in one mesh. */
 import { describe, expect, it } from 'vitest';
-import type { AgentContext, AgentKindOptions, createMesh, Mesh, MeshOptions } from '../../src/index.ts';
+import type { AgentContext, Mesh } from '../../src/index.ts';
 import { add, hostCounters } from '../mesh/counters.ts';
-import { addressOf, directory, meet, node, quiet, stopAfterTest } from '../mesh/mesh-nodes.ts';
+import { addressOf, directory, meet, node } from '../mesh/mesh-nodes.ts';
 import { noise, same } from '../protocols/store/values/samples.ts';
-import { lastRelease, type Release, releasedPackage } from './releases.ts';
-
-async function released(options: MeshOptions, release: Release = lastRelease): Promise<Mesh> {
-  const entry = pathToFileURL(join(await releasedPackage(release), 'dist/index.js'));
-  const create: typeof createMesh = (await import(entry.href)).createMesh;
-  const mesh = await create({ mode: 'cluster', logger: quiet, ...options });
-  stopAfterTest(mesh);
-  return mesh;
-}
+import { released } from './released-mesh.ts';
+import { lastRelease } from './releases.ts';
+import { addTally, hostTallies } from './tallies.ts';
 
 it('an agent moves between the versions, and goes on when its node stops', async () => {
   const old = hostCounters(await released({}));
@@ -24,23 +16,6 @@ it('an agent moves between the versions, and goes on when its node stops', async
   expect(await add(old)).toBe(2);
   await present.stop();
   expect(await add(old)).toBe(3);
-});
-
-it.each(['bfe389bf', '40d65591'] as const)('the disks of %s show which node stopped last', async (release) => {
-  const [early, late] = [{ dataDir: await directory() }, { dataDir: await directory() }];
-  let first = hostCounters(await released(early, release));
-  expect(await add(first)).toBe(1);
-  let last = hostCounters(await released({ ...late, bootstrap: [addressOf(first)] }, release));
-  await meet(first, last);
-  await last.agents.move('counter/x', { to: last.id });
-  await first.stop();
-  expect(await add(last)).toBe(2);
-  await last.stop();
-
-  first = hostCounters(await node(early));
-  await expect(add(first, 500)).rejects.toThrow('until it has heard from');
-  last = hostCounters(await node({ ...late, bootstrap: [addressOf(first)] }));
-  expect(await add(first)).toBe(3);
 });
 
 type Notes = { set(length: number): Promise<void>; length(): number };
@@ -56,19 +31,6 @@ function hostNotes(mesh: Mesh): Mesh {
   return mesh;
 }
 
-function hostTallies(mesh: Mesh, options: Pick<AgentKindOptions, 'idleMs' | 'consistency'>): Mesh {
-  const tally = ({ state = 0, save }: AgentContext<number>) => ({
-    async add() {
-      const sum = ++state;
-      await save(sum);
-      return sum;
-    },
-  });
-  mesh.agents.define('tally', tally, options);
-  return mesh;
-}
-
-const addTally = ({ agents }: Mesh) => agents.get<{ add(): number }>('tally', 'x').add();
 const isAwake = ({ registry }: Mesh) => registry.lookup('tally/x') !== undefined;
 
 describe.each([
@@ -140,25 +102,6 @@ describe.each([
     expect(await addTally(other)).toBe(3);
   });
 });
-
-it.each([
-  [{ consistency: 'strong' }, { consistency: 'strong' }],
-  [{}, { idleMs: 20 }],
-] as const)(
-  'an agent of bfe389bf with %o goes on with %o, and the validators keep its state',
-  async (before, after) => {
-    const options: MeshOptions = { dataDir: await directory(), coordination: { validators: ['self'] } };
-    const old = hostTallies(await released(options, 'bfe389bf'), before);
-    expect(await addTally(old)).toBe(1);
-    await old.stop();
-    const upgraded = hostTallies(await node(options), after);
-    expect(await addTally(upgraded)).toBe(2);
-    await upgraded.stop();
-    const again = hostTallies(await node(options), after);
-    expect(await addTally(again)).toBe(3);
-    expect((await Array.fromAsync(again.agents.saved())).map(({ id }) => id)).toEqual(['tally/x']);
-  },
-);
 
 it.each(['validator', 'host'])(
   'alarms ring and are deleted while their %s is still of the last release',

@@ -1,10 +1,8 @@
-/** Calls, streams, errors and users' values between a node of release the last release and one of today. */
+/** Calls, streams, errors and users' values between a node of the last release and one of today. */
 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import * as v from 'valibot';
 import { beforeAll, expect, it } from 'vitest';
-import { callKeyOf, generatedKey, withoutMark } from '../../src/base/access/owned-ids.ts';
 import * as today from '../../src/index.ts';
 import { addressOf, directory, meet, quiet, stopAfterTest } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
@@ -105,54 +103,42 @@ each(
   120_000,
 );
 
-each("a client's generated key names the same run at the %s host, whichever node sends it", async (version) => {
+each('the %s host takes a message and the question of a round from the other version', async (version) => {
   const { host, caller } = await mixed(version, { coordination: { validators: ['self'], durable: false } });
-  const till = versions[version].defineAgent({
+  const counter = versions[version].defineAgent({
+    name: 'counter',
+    state: { sum: 0 },
+    actions: { add: ({ state }, more: number) => (state.sum += more) },
+    answers: { total: ({ state }) => state.sum },
+  });
+  await host.agents.host(counter).get('a').add(1);
+  const asking = caller.workflows.define('asking', async (flow) => {
+    await flow.send<typeof counter>('counter', 'a').add(10);
+    const sum = await flow.call<typeof counter>('counter', 'a').add(100);
+    return { sum, answers: (await flow.ask('total', { participants: ['counter/a'] })).answers };
+  });
+  expect(await (await asking.start()).result()).toMatchObject({ sum: 111, answers: [{ value: 111 }] });
+});
+
+each('the %s hub takes the messages of a site of the other version', async (version) => {
+  const hub = await start(version, {
+    dataDir: await directory(),
+    coordination: { validators: ['self'] },
+    acceptLinks: ['127.0.0.1:0'],
+  });
+  const echo = versions[version].defineAgent({
+    name: 'echo',
+    actions: { say: (_, text: string) => text },
+    clients: ['say'],
+  });
+  hub.agents.host(echo);
+  const link = await hub.links.invite('shop', { grant: { agents: ['echo/a'] } });
+  const other = version === 'present' ? 'released' : 'present';
+  const site = await start(other, { mode: 'hybrid', link, dataDir: await directory() });
+  const till = versions[other].defineAgent({
     name: 'till',
-    state: { sold: 0 },
-    actions: { sell: ({ state }) => ++state.sold },
+    home: 'zone',
+    actions: { sell: ({ flow }) => flow.call<typeof echo>('echo', 'a').say('sold') },
   });
-  host.agents.host(till);
-  const marked = callKeyOf('ada', generatedKey('7'.repeat(32)));
-  const sell = ({ agents }: today.Mesh, idempotencyKey: string) =>
-    agents.get(till, 'a').sell(undefined, { idempotencyKey });
-  const [present, released] = version === 'present' ? [host, caller] : [caller, host];
-  expect([await sell(present, marked), await sell(released, withoutMark(marked))]).toEqual([1, 1]);
-});
-
-it('a released host leaves a message to an upgraded one, and goes on with plain calls', async () => {
-  const { host: present, caller: released } = await mixed('present', {
-    coordination: { validators: ['self'], durable: false },
-  });
-  const counterOf = (version: Version) =>
-    versions[version].defineAgent({
-      name: 'counter',
-      state: { sum: 0 },
-      actions: { add: ({ state }, more: number) => (state.sum += more) },
-      methods: { add: { input: v.pipe(v.number(), v.transform(Math.abs)) } },
-    });
-  const counter = counterOf('present');
-  const old = released.agents.host(counterOf('released')).get('a');
-  await old.add(1);
-  present.workflows.define('adding', (flow) => flow.call(counter, 'a').add(-10));
-  const run = await present.workflows.start('adding', undefined);
-  await expect.poll(() => present.workflows.list({ state: 'stuck' }), { timeout: 30_000 }).toHaveLength(1);
-  expect(await old.add(1)).toBe(2);
-  present.agents.host(counter);
-  expect(await run.result()).toBe(12);
-});
-
-it('a released host leaves the question of a round to an upgraded one', async () => {
-  const { host: present, caller: released } = await mixed('present', {
-    coordination: { validators: ['self'], durable: false },
-  });
-  const common = { name: 'judge', actions: { rank: () => 'action' } };
-  const old = released.agents.host(versions.released.defineAgent(common)).get('a');
-  await old.rank();
-  present.workflows.define('asking', async (flow) => (await flow.ask('rank', { participants: ['judge/a'] })).answers);
-  const run = await present.workflows.start('asking', undefined);
-  await expect.poll(() => present.workflows.list({ state: 'stuck' }), { timeout: 30_000 }).toHaveLength(1);
-  expect(await old.rank()).toBe('action');
-  present.agents.host(today.defineAgent({ ...common, answers: { rank: () => 'answer' } }));
-  expect(await run.result()).toMatchObject([{ value: 'answer' }]);
+  expect(await site.agents.host(till).get('shop').sell()).toBe('sold');
 });

@@ -5,7 +5,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import * as today from '../../src/conformance.ts';
 import { type AgentHandler, createMesh, type Mesh } from '../../src/index.ts';
 import { quiet } from '../mesh/mesh-nodes.ts';
-import { type Release, releases } from './releases.ts';
+import { type Release, releases, tierFor } from './releases.ts';
 import { type Edit, edit, root, sourcesOf } from './sources.ts';
 
 type Suites = Readonly<Record<string, (options: object) => void>> & Pick<typeof today, 'conformanceMachines'>;
@@ -149,9 +149,12 @@ function run(from: string, suites: Suites, names: readonly string[], subjects: S
 const namesIn = (suites: Suites): string[] =>
   Object.keys(suites).filter((name) => name.endsWith('Conformance') && name !== 'namesConformance');
 
-describe.each(releases)('%s', async (release) => {
-  const suites = await suitesOf(release);
-  test('has suites', () => expect(namesIn(suites).length).toBeGreaterThan(10));
-  describe('its suites', () => run(release, suites, namesIn(suites), release === 'd54ad5b0' ? firstForm : presentForm));
-  if (release === 'd54ad5b0') describe('its subjects', () => run('today', today as never, namesIn(suites), firstForm));
-});
+for (const release of releases)
+  describe(release, tierFor(release), async () => {
+    const suites = await suitesOf(release);
+    test('has suites', () => expect(namesIn(suites).length).toBeGreaterThan(10));
+    describe('its suites', () =>
+      run(release, suites, namesIn(suites), release === 'd54ad5b0' ? firstForm : presentForm));
+    if (release === 'd54ad5b0')
+      describe('its subjects', () => run('today', today as never, namesIn(suites), firstForm));
+  });

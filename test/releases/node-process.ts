@@ -2,13 +2,22 @@
 import { flushCompileCache } from 'node:module';
 import { contentSteps, defineLedger } from './contents.ts';
 import { holdingSteps } from './holdings.ts';
+import { mailSteps } from './mail-work.ts';
 import { callSteps } from './open-calls.ts';
 import { shopSteps } from './shop-work.ts';
 import { teamSteps } from './team-work.ts';
 import { workloadSteps } from './workload.ts';
 
 /** What a test can ask a node to do. */
-const steps = { ...contentSteps, ...holdingSteps, ...workloadSteps, ...callSteps, ...teamSteps, ...shopSteps };
+const steps = {
+  ...contentSteps,
+  ...holdingSteps,
+  ...workloadSteps,
+  ...callSteps,
+  ...teamSteps,
+  ...shopSteps,
+  ...mailSteps,
+};
 export type Steps = typeof steps;
 
 const { entry, options, now } = JSON.parse(process.argv[2] ?? '');

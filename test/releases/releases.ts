@@ -11,6 +11,8 @@ export const releases = ['d54ad5b0', 'bfe389bf', '40d65591', 'ca58568b', '9a2227
 export type Release = (typeof releases)[number];
 /** The only release whose running nodes can share a mesh with today's. */
 export const lastRelease = releases.at(-1) as Release;
+/** The options of a suite that runs the programs of a release. Those of older ones wait for the release tier. */
+export const tierFor = (release: Release) => ({ tags: release === lastRelease ? [] : ['large'] });
 
 const root = join(import.meta.dirname, '../..');
 const cache = join(root, 'node_modules/.cache/releases');

@@ -71,6 +71,7 @@ async function releasedMesh() {
   async function upgrade(name: Name, end: 'stop' | 'kill'): Promise<void> {
     await nodes[name][end]();
     nodes[name] = start(name);
+    await nodes[name].call('hostMail');
     await load(name);
     await Promise.all([allProgress(), allAgree()]);
   }
@@ -101,7 +102,9 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   await using mesh = await releasedMesh();
   const { nodes, idOf } = mesh;
   const waitedFor = async () => (await nodes.first.call('notUpgraded')).sort();
+  await Promise.all(names.map((name) => nodes[name].call('hostMail')));
   await nodes.first.call('fillWork');
+  await nodes.first.call('openMail', 'old');
   await nodes.second.call('fillRows', 50);
   await nodes.third.call('fillValue', coldBytes);
   const ofOldMesh = await nodes.late.call('openCalls', 'old');
@@ -119,7 +122,7 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
     Promise.all([nodes.early.call('checkHolder', ofOldClient), nodes.late.call('checkHolder', ofNewClient)]);
   const announced = async (at: Name, of: Name) => (await nodes[at].call('members')).find(({ id }) => id === idOf(of));
   expect(await announced('late', 'early')).toMatchObject({ state: 'alive', version });
-  expect(await announced('early', 'late')).toMatchObject({ state: 'alive', version: '0.3.0' });
+  expect(await announced('early', 'late')).toMatchObject({ state: 'alive', version: '0.4.0' });
 
   await mesh.upgrade('first', 'kill');
   await expect.poll(waitedFor).toEqual([idOf('second'), idOf('third')].sort());
@@ -128,6 +131,10 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   await expect.poll(waitedFor).toEqual([idOf('third')]);
   await checkHolders();
   const ofMixedMesh = await nodes.early.call('openCalls', 'mixed');
+  await nodes.early.call('openMail', 'mixed');
+  // Validators of both releases must compute the same for a rerun and the end of a round.
+  await nodes.early.call('finishMail', 'old');
+  await mesh.allAgree();
 
   // With the last validator, the group moves to the newest format, which that release cannot run.
   await mesh.upgrade('third', 'kill');
@@ -141,6 +148,7 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   await nodes.first.call('checkWork');
   await nodes.first.call('checkValue', coldBytes);
   await Promise.all([nodes.early.call('finishCalls', ofOldMesh), nodes.late.call('finishCalls', ofMixedMesh)]);
+  await nodes.late.call('finishMail', 'mixed');
   const afterSwitch = await nodes.late.call('hold', { tag: 'after', leaseMs: 10_000 });
   await nodes.second.call('contend', afterSwitch);
   await leasesOver;

@@ -1,6 +1,6 @@
 /**
  * Directories of single nodes, as releases leave them, and what a later version must find in each. They are kept
- * in `stored/` (`node scripts/store-releases.ts`), and `stored.test.ts` writes those of the newest release anew.
+ * in `stored/` (`node scripts/store-releases.ts`).
  */
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -98,14 +98,21 @@ export const withHoldings = {
   },
 } as const satisfies Stored;
 
+const adminOf = ({ from = '' }: Setup) => import(pathToFileURL(join(from, 'dist/admin.js')).href);
+
+async function replaceByBackup(setup: Setup): Promise<string> {
+  const backup = join(setup.folder, 'backup');
+  await (await adminOf(setup)).backupDataDir(join(setup.folder, 'state/default/node-1'), backup);
+  rmSync(join(setup.folder, 'state'), { recursive: true });
+  return backup;
+}
+
 /** The same directory, carried over in a backup that its release has made. */
 const backupOf = ({ release, write, read }: Stored): Stored => ({
   release,
   async write(setup) {
     const written = await write(setup);
-    const { backupDataDir } = await import(pathToFileURL(join(setup.from ?? '', 'dist/admin.js')).href);
-    await backupDataDir(join(setup.folder, 'state/default/node-1'), join(setup.folder, 'backup'));
-    rmSync(join(setup.folder, 'state'), { recursive: true });
+    await replaceByBackup(setup);
     return written;
   },
   async read(setup, written) {
@@ -181,6 +188,74 @@ const teamInHome: Stored = {
     }),
 };
 
+const withMail: Stored = {
+  release: 'da49738e',
+  async write(setup) {
+    await using node = start(setup);
+    await node.call('hostMail');
+    await node.call('openMail', 'early');
+    await node.call('count', 128);
+    await node.call('openMail', 'late');
+    return ['early', 'late'];
+  },
+  async read({ now = Date.now(), ...setup }, tags: string[]) {
+    await using node = start({ ...setup, now });
+    await node.call('hostMail');
+    for (const tag of tags) await node.call('finishMail', tag);
+    await node.stop();
+    await using later = start({ ...setup, now: now + 2 * hourMs });
+    await later.call('hostMail');
+    for (const tag of tags) await later.call('expectItems', [tag, 'first', 'waiting', 'failed', 'delayed']);
+  },
+};
+
+/** A site stores the address of its hub. So the port is fixed, below those that the system gives out. */
+const startHub = (setup: Setup) => start(setup, { acceptLinks: ['127.0.0.1:24710'] });
+const startSite = (setup: Setup, link: string) =>
+  start({ ...setup, folder: join(setup.folder, 'site') }, { mode: 'hybrid', link });
+
+const siteWithBacklog: Stored = {
+  release: 'da49738e',
+  async write(setup) {
+    await using hub = startHub(setup);
+    await hub.call('hostMail');
+    const link = await hub.call('inviteKiosk');
+    await using site = startSite(setup, link);
+    await site.call('hostKiosk');
+    await site.call('sellAtKiosk', 'tea');
+    await hub.call('expectItems', ['sales', 'tea']);
+    await hub.kill();
+    for (const item of ['coffee', 'cake']) await site.call('sellAtKiosk', item);
+    return link;
+  },
+  async read(setup, link: string) {
+    await using hub = startHub(setup);
+    await hub.call('hostMail');
+    await using site = startSite(setup, link);
+    await site.call('hostKiosk');
+    await site.call('sellAtKiosk', 'bun');
+    await hub.call('expectItems', ['sales', 'tea', 'coffee', 'cake', 'bun']);
+  },
+};
+
+/** A lone validator that its release has restored, so the log has the command `restored`. */
+const restoredAlone: Stored = {
+  release: 'da49738e',
+  async write(setup) {
+    await using first = start(setup);
+    await first.call('count', 1);
+    await first.kill();
+    const backup = await replaceByBackup(setup);
+    const dataDir = join(setup.folder, 'restored');
+    await (await adminOf(setup)).restoreDataDir(backup, dataDir, { validator: 'alone' });
+    rmSync(backup, { recursive: true });
+    await using node = start({ ...setup, dataDir });
+    await node.call('hostMail');
+    await node.call('openMail', 'restored');
+  },
+  read: (setup) => withMail.read({ ...setup, dataDir: join(setup.folder, 'restored') }, ['restored'] as never),
+};
+
 export const stored: Readonly<Record<string, Stored>> = {
   'd54ad5b0-killed': {
     release: 'd54ad5b0',
@@ -252,4 +327,12 @@ export const stored: Readonly<Record<string, Stored>> = {
   '9a22271f-encrypted': { ...archived('both', { encryptionKey }), release: '9a22271f' },
   '9a22271f-archive': { ...archived('archive', {}), release: '9a22271f' },
   '9a22271f-home': teamInHome,
+  'da49738e-killed': { ...withHoldings, release: 'da49738e' },
+  'da49738e-backup': backupOf({ ...withHoldings, release: 'da49738e' }),
+  'da49738e-encrypted': { ...archived('both', { encryptionKey }), release: 'da49738e' },
+  'da49738e-archive': { ...archived('archive', {}), release: 'da49738e' },
+  'da49738e-home': { ...teamInHome, release: 'da49738e' },
+  'da49738e-mail': withMail,
+  'da49738e-site': siteWithBacklog,
+  'da49738e-restored': restoredAlone,
 };

@@ -1,6 +1,6 @@
 /**
  * Locks up to format 6: part of the snapshot, with limits of their own. Today's rules run on private rows in memory.
- * `test/releases/locks.test.ts` holds them to what release 40d65591 computes.
+ * `test/releases/older/locks.test.ts` holds them to what release 40d65591 computes.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../base/identity/node-id.ts';

@@ -1,4 +1,4 @@
-/** The machine that migrates format 1. `test/releases/format-1.test.ts` compares it with the machine of that release. */
+/** The machine that migrates format 1. `test/releases/older/format-1.test.ts` compares it with the machine of that release. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeValue, encodePayload } from '../../../src/base/encoding/codec.ts';

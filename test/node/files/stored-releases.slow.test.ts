@@ -1,4 +1,4 @@
-/** Directories that released commits have written open whole. `test/releases` has the same with the newest one running. */
+/** Directories that released commits have written open whole. */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,12 +10,17 @@ import { checkStoredFiles } from '../../../src/node/backup/stored-files.ts';
 import { readLog } from '../../../src/protocols/pbft/driver/log-frames.ts';
 import { defineLedger, type Filled } from '../../releases/contents.ts';
 import { temporaryFolder, unpackCopy } from '../../releases/folders.ts';
+import { releases } from '../../releases/releases.ts';
 import { stored } from '../../releases/stored.ts';
 
 test.each(Object.entries(stored))('%s opens whole', async (name, { read }) => {
   using place = temporaryFolder();
   const { written, now } = unpackCopy(name, place.folder);
   await expect(read({ ...place, now }, written)).resolves.toBeUndefined();
+});
+
+test('every release has stored something', () => {
+  expect(new Set(Object.values(stored).map(({ release }) => release))).toEqual(new Set(releases));
 });
 
 describe.each(['d54ad5b0-killed', 'd54ad5b0-before-a-checkpoint'])('the files of %s', (name) => {

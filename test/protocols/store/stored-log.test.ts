@@ -98,7 +98,7 @@ async function renew(): Promise<void> {
 }
 
 it('is read, and leads to the state that it led to', async () => {
-  if (process.env['RENEW_STORED_LOG'] !== undefined) await renew();
+  if (process.env['RENEW_STORED_LOG'] === '1') await renew();
   const records = await recordsIn(await readFile(logFile));
   expect([...new Set(records.map(({ kind }) => kind))].sort()).toEqual([
     'checkpoint',

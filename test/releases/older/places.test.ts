@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { QuorateProcess } from '../process/quorate-process.ts';
-import { cli } from '../programs.ts';
-import { temporaryFolder } from './folders.ts';
-import { releasedPackage } from './releases.ts';
-import { root } from './sources.ts';
+import { QuorateProcess } from '../../process/quorate-process.ts';
+import { cli } from '../../programs.ts';
+import { temporaryFolder } from '../folders.ts';
+import { releasedPackage } from '../releases.ts';
+import { root } from '../sources.ts';
 
 test('meshes and zones open whole, whatever their names', { timeout: 600_000 }, async () => {
   const old = join(await releasedPackage('bfe389bf'), 'dist/index.js');

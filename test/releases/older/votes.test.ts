@@ -2,14 +2,14 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { encodeValue } from '../../src/base/encoding/codec.ts';
-import { MemoryBarriers } from '../../src/migrate/format-6/barriers.ts';
-import { MemoryProposals } from '../../src/migrate/format-6/proposals.ts';
-import { CoordinationMachine } from '../../src/protocols/store/machine/machine.ts';
-import { outcomeOf, type Step, traffic, verify } from '../migrate/format-6/vote-traffic.ts';
-import { node, openCommand } from '../protocols/coordination/primitives/proposals/table.ts';
-import { costly, seeds } from '../simulation/seeds.ts';
-import { sourcesOf } from './sources.ts';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import { MemoryBarriers } from '../../../src/migrate/format-6/barriers.ts';
+import { MemoryProposals } from '../../../src/migrate/format-6/proposals.ts';
+import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
+import { outcomeOf, type Step, traffic, verify } from '../../migrate/format-6/vote-traffic.ts';
+import { node, openCommand } from '../../protocols/coordination/primitives/proposals/table.ts';
+import { costly, seeds } from '../../simulation/seeds.ts';
+import { sourcesOf } from '../sources.ts';
 
 const sources = sourcesOf('40d65591', 'src', 'package.json');
 afterAll(() => sources[Symbol.dispose]());

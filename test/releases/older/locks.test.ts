@@ -2,16 +2,19 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { encodePayload } from '../../src/base/encoding/codec.ts';
-import type { NodeId } from '../../src/base/identity/node-id.ts';
-import { MemoryLockReducer } from '../../src/migrate/format-6/locks.ts';
-import { MemoryNumberReducer } from '../../src/migrate/format-6/numbers.ts';
-import { CounterReducer, SequenceReducer } from '../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
-import { CoordinationMachine } from '../../src/protocols/store/machine/machine.ts';
-import { idOf } from '../protocols/coordination/primitives/locks/log.ts';
-import { outcomeOf, type Step, traffic } from '../protocols/coordination/primitives/locks/traffic.ts';
-import { seeds } from '../simulation/seeds.ts';
-import { sourcesOf } from './sources.ts';
+import { encodePayload } from '../../../src/base/encoding/codec.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { MemoryLockReducer } from '../../../src/migrate/format-6/locks.ts';
+import { MemoryNumberReducer } from '../../../src/migrate/format-6/numbers.ts';
+import {
+  CounterReducer,
+  SequenceReducer,
+} from '../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
+import { CoordinationMachine } from '../../../src/protocols/store/machine/machine.ts';
+import { idOf } from '../../protocols/coordination/primitives/locks/log.ts';
+import { outcomeOf, type Step, traffic } from '../../protocols/coordination/primitives/locks/traffic.ts';
+import { seeds } from '../../simulation/seeds.ts';
+import { sourcesOf } from '../sources.ts';
 
 const sources = sourcesOf('40d65591', 'src', 'package.json');
 afterAll(() => sources[Symbol.dispose]());

@@ -1,26 +1,11 @@
-/** A release runs here and now, and today's code goes on with what it has stored. Copies stand in for older ones. */
+/** The first release and today's code take turns in one directory. */
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { temporaryFolder } from './folders.ts';
-import { lastRelease, releasedPackage, releases } from './releases.ts';
-import { RemoteNode } from './remote-node.ts';
-import { ownDirectory, stored } from './stored.ts';
-
-/** `rolling-upgrade.test.ts` lets the release write an encrypted directory and an archive. */
-const ofNewest = Object.entries(stored).filter(
-  ([name, { release }]) => release === lastRelease && /killed|backup/.test(name),
-);
-
-test.each(ofNewest)('%s opens whole', async (_, { release, write, read }) => {
-  using place = temporaryFolder();
-  const written = await write({ ...place, from: await releasedPackage(release) });
-  await expect(read(place, written as never)).resolves.toBeUndefined();
-});
-
-test('every release has stored something', () => {
-  expect(new Set(Object.values(stored).map(({ release }) => release))).toEqual(new Set(releases));
-});
+import { temporaryFolder } from '../folders.ts';
+import { releasedPackage } from '../releases.ts';
+import { RemoteNode } from '../remote-node.ts';
+import { ownDirectory } from '../stored.ts';
 
 test('the directory of a running node of d54ad5b0 is left alone, and that node can go back to its log', async () => {
   using place = temporaryFolder();

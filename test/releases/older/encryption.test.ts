@@ -1,11 +1,11 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { hashOf } from '../../src/storage/chunk-store.ts';
-import { filesIn, filesWith } from '../node/files/plain-text.ts';
-import { temporaryFolder, unpackCopy } from './folders.ts';
-import { releasedPackage, releases } from './releases.ts';
-import { RemoteNode } from './remote-node.ts';
-import { ownDirectory, type Stored, stored } from './stored.ts';
+import { hashOf } from '../../../src/storage/chunk-store.ts';
+import { filesIn, filesWith } from '../../node/files/plain-text.ts';
+import { temporaryFolder, unpackCopy } from '../folders.ts';
+import { releasedPackage, releases } from '../releases.ts';
+import { RemoteNode } from '../remote-node.ts';
+import { ownDirectory, type Stored, stored } from '../stored.ts';
 
 test.each(releases)('a directory of %s is encrypted whole, and that release then leaves it alone', async (release) => {
   using place = temporaryFolder();

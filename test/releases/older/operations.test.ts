@@ -1,6 +1,6 @@
 /** The simulation of operations can fail: it finds the faults that release bfe389bf is known to have. */
 import { afterAll, expect, test } from 'vitest';
-import { Simulator, sourcesOf } from '../simulation/operations/simulator.ts';
+import { Simulator, sourcesOf } from '../../simulation/operations/simulator.ts';
 
 const sources = sourcesOf('bfe389bf');
 const simulator = new Simulator(sources.path);

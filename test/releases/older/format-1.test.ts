@@ -3,18 +3,18 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import fc from 'fast-check';
 import { beforeEach, expect, test, vi } from 'vitest';
-import { createReducers } from '../../src/agents/reducers.ts';
-import { decodePayload, decodeValue } from '../../src/base/encoding/codec.ts';
-import type { Value } from '../../src/base/value.ts';
-import { defineStateMachine } from '../../src/index.ts';
-import { MigratingMachine } from '../../src/migrate/format-1/machine.ts';
-import { fromFormat1 } from '../../src/migrate/format-1/state.ts';
-import { asStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
-import { digestOf } from '../../src/protocols/variables/definition.ts';
-import type { Facts } from '../../src/protocols/variables/kinds/kind.ts';
-import { Known, Replica, type Step, steps } from '../protocols/store/machine/everything.ts';
-import { anyValue } from '../values.ts';
-import { releasedPackage } from './releases.ts';
+import { createReducers } from '../../../src/agents/reducers.ts';
+import { decodePayload, decodeValue } from '../../../src/base/encoding/codec.ts';
+import type { Value } from '../../../src/base/value.ts';
+import { defineStateMachine } from '../../../src/index.ts';
+import { MigratingMachine } from '../../../src/migrate/format-1/machine.ts';
+import { fromFormat1 } from '../../../src/migrate/format-1/state.ts';
+import { asStateMachine } from '../../../src/protocols/coordination/primitives/state-machines/define.ts';
+import { digestOf } from '../../../src/protocols/variables/definition.ts';
+import type { Facts } from '../../../src/protocols/variables/kinds/kind.ts';
+import { Known, Replica, type Step, steps } from '../../protocols/store/machine/everything.ts';
+import { anyValue } from '../../values.ts';
+import { releasedPackage } from '../releases.ts';
 
 const notes = {
   name: 'notes',

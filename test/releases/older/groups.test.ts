@@ -2,11 +2,11 @@
 import { readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { frameBytes, groupOfLog, headerBytes, readLog } from '../../src/protocols/pbft/driver/log-frames.ts';
-import { unpackCopy } from './folders.ts';
-import { changedValidators, hosts } from './hosts.ts';
-import { lastRelease, releasedPackage } from './releases.ts';
-import type { RemoteNode } from './remote-node.ts';
+import { frameBytes, groupOfLog, headerBytes, readLog } from '../../../src/protocols/pbft/driver/log-frames.ts';
+import { unpackCopy } from '../folders.ts';
+import { changedValidators, hosts } from '../hosts.ts';
+import { lastRelease, releasedPackage } from '../releases.ts';
+import type { RemoteNode } from '../remote-node.ts';
 
 const answersBy = (node: RemoteNode, more: number) =>
   expect.poll(() => node.answers.length).toBeGreaterThanOrEqual(node.answers.length + more);
@@ -157,7 +157,7 @@ test.each(['stop', 'kill'] as const)(
   },
 );
 
-test.each(['bfe389bf', '40d65591', 'ca58568b'] as const)(
+test.each(['bfe389bf', '40d65591', 'ca58568b', '9a22271f'] as const)(
   'validators of %s go on without one that comes back later',
   async (release) => {
     const from = await releasedPackage(release);

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { tool } from 'ai';
 import { expect, it, onTestFinished } from 'vitest';
 import * as z from 'zod';
-import { chatsOf, defineChat, stepOf } from '../../src/ai-sdk.ts';
-import { createMesh } from '../../src/index.ts';
-import { shown } from '../integrations/ai-sdk/chat-world.ts';
-import { says, scripted } from '../integrations/ai-sdk/scripted.ts';
-import { directory, quiet } from '../mesh/mesh-nodes.ts';
-import { nextMessage } from '../next-message.ts';
-import { releasedPackage, releases } from './releases.ts';
+import { chatsOf, defineChat, stepOf } from '../../../src/ai-sdk.ts';
+import { createMesh } from '../../../src/index.ts';
+import { shown } from '../../integrations/ai-sdk/chat-world.ts';
+import { says, scripted } from '../../integrations/ai-sdk/scripted.ts';
+import { directory, quiet } from '../../mesh/mesh-nodes.ts';
+import { nextMessage } from '../../next-message.ts';
+import { releasedPackage, releases } from '../releases.ts';
 
 const withChats = releases.slice(releases.indexOf('ca58568b'));
 
