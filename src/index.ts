@@ -33,6 +33,7 @@ export type {
   AgentError,
   AgentKind,
   Agents,
+  DelayedMessage,
   DeleteAgentOptions,
   FailedAgent,
   InspectOptions,
@@ -74,6 +75,7 @@ export type {
 export type { Access, Ban } from './base/access/access-control.ts';
 export type { IdentityProvider, TokenClaims, TokenVerifier, VerifiedClaims } from './base/access/identity-provider.ts';
 export type {
+  BanOptions,
   EndWorkOptions,
   Erasure,
   ExportedItem,

@@ -4,6 +4,7 @@ import type { VerifySignature } from '../protocols/coordination/primitives/barri
 import type { AnyStateMachine } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { primitiveReducers } from '../protocols/coordination/primitives.ts';
 import type { Reducers, RowReader, Voice } from '../protocols/store/declare.ts';
+import { hasSentToItself } from '../work/channels/by-agent.ts';
 import { ChannelsReducer } from '../work/channels/reducer.ts';
 import { MeshMaps } from '../work/endings/mesh-maps.ts';
 import { EndingsReducer } from '../work/endings/reducer.ts';
@@ -48,6 +49,7 @@ const ownsRows: OwnsRows = (rows, id) =>
   hasNameWith(rows, schedules, alarmsOf(id)) ||
   hasNameWith(rows, heads, `${id}/`) ||
   hasDocument(rows, id) ||
+  hasSentToItself(rows, id) ||
   hasSubscriptions(rows, id);
 
 /** While no kind has a rule, no run lives in a home. */

@@ -197,6 +197,7 @@ const runFields = {
   continued: whole,
   rerunOf: maybeText,
   rerunAs: maybeText,
+  isOwed: v.optional(v.boolean()),
   caller: maybeText,
   topic: maybeText,
   sent: v.optional(list(text)),

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { byteSize } from '../base/reporting/byte-size.ts';
-import type { AgentPage, AlarmRow, Excerpt, KeyedRow, StreamRow } from '../control/overview/details.ts';
+import type { AgentPage, AlarmRow, DelayedRow, Excerpt, KeyedRow, StreamRow } from '../control/overview/details.ts';
 import type { KindRow } from '../control/overview/overview.ts';
 import { kindInWords, toneOf } from '../control/overview/words.ts';
 import { Text } from './excerpts.tsx';
@@ -92,7 +92,7 @@ export function KeyedSheet({ id }: { readonly id: string }) {
 }
 
 function Details(agent: AgentPage) {
-  const { id, kind, node, bytes, savedAt, stateVersion, lastError, alarms, runs, streams, more } = agent;
+  const { id, kind, node, bytes, savedAt, stateVersion, lastError, alarms, delayed, runs, streams, more } = agent;
   const mailbox = useMesh().mesh.calls.mailboxes.find((one) => one.agent === id);
   const lists = Object.entries(agent.lists).map(([name, length]) => [name, plural(length, 'item')]);
   return (
@@ -132,6 +132,13 @@ function Details(agent: AgentPage) {
           {(some) => <ul class="rows">{some.map(alarmItem)}</ul>}
         </Few>
       </Part>
+      {delayed !== undefined && (
+        <Part title={delayed.hasMore ? 'The first delayed messages' : 'Delayed messages'} of={delayed.messages}>
+          <Few of={delayed.messages} most={6}>
+            {(some) => <ul class="rows">{some.map(delayedItem)}</ul>}
+          </Few>
+        </Part>
+      )}
       <Part title="Streams" of={streams} more={more.streams}>
         <Few of={streams} most={6}>
           {(some) => <ul class="rows">{some.map(streamItem)}</ul>}
@@ -178,6 +185,16 @@ const alarmItem = ({ name, method, when, next, error }: AlarmRow) => (
       <b>{name}</b> <small>{`calls ${method} ${when}`}</small>
       {next !== undefined && <p>next on {new Date(next).toLocaleString()}</p>}
       {error !== undefined && <p>{error}</p>}
+    </div>
+  </li>
+);
+
+const delayedItem = ({ id, from = 'a workflow', to, action, at }: DelayedRow) => (
+  <li key={id}>
+    <Dot tone="good" />
+    <div>
+      <b>{action}</b> <small>{`from ${from} to ${to}`}</small>
+      <p>due on {new Date(at).toLocaleString()}</p>
     </div>
   </li>
 );

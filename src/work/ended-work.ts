@@ -25,7 +25,17 @@ export interface Ending extends Point {
   dueAt: number;
 }
 
-export const endings = table<[subject: string, scope: 'unstored' | 'open' | 'all'], Ending>('endings.ending');
+/**
+ * How much of a subject's work ends. Each scope includes the one before it.
+ * - `unstored`: the actions of `defineAgent` that are on their way to the validators.
+ * - `open`: all calls, runs, tasks and messages. One-way messages stay owed.
+ * - `ban`: its alarms are suspended, for as long as it is banned.
+ * - `alarms`: its alarms are deleted, and their calls cancelled.
+ * - `all`: nothing stays owed, because the subject is erased.
+ */
+export type Scope = 'unstored' | 'open' | 'ban' | 'alarms' | 'all';
+
+export const endings = table<[subject: string, scope: Scope], Ending>('endings.ending');
 /** `bannedAt` is that of the ledger's entry, and tells a new ban from a second copy of this one. */
 export const bans = table<[subject: string], Point & { readonly bannedAt: number }>('endings.ban');
 
@@ -36,9 +46,18 @@ export const precedes = (
 ): boolean => (run.parent ?? run.number) < token;
 
 /** Returns whether a subject's work that began at this date, in any home, has been ended in this one. */
-export function isOfEndedWork(context: RowContext, subject: string, since: number | undefined): boolean {
-  if (since === undefined) return false;
+export function isOfEndedWork(context: RowContext, subject: string | undefined, since: number | undefined): boolean {
+  if (subject === undefined || since === undefined) return false;
   const { rows } = context;
-  const points = [rows.get(bans, [subject]), rows.get(endings, [subject, 'open']), rows.get(endings, [subject, 'all'])];
-  return points.some((point) => point !== undefined && timeOfDate(since, context) <= point.at);
+  const points = rows.range(endings, [subject]).flatMap(([[, scope], one]) => (scope === 'unstored' ? [] : [one]));
+  return [rows.get(bans, [subject]), ...points].some((point) => isUpTo(context, since, point));
 }
+
+/** Like `isOfEndedWork`, for an erasure alone. */
+export function isOfErasedWork(context: RowContext, subject: string | undefined, since: number | undefined): boolean {
+  if (subject === undefined || since === undefined) return false;
+  return isUpTo(context, since, context.rows.get(endings, [subject, 'all']));
+}
+
+const isUpTo = (context: RowContext, date: number, point: Point | undefined): boolean =>
+  point !== undefined && timeOfDate(date, context) <= point.at;

@@ -70,7 +70,7 @@ it('invite a site, show it on both sides, change its grant and replace it', asyn
   expect(await out('access ban shop-7')).toContain("whose subject is 'link:shop-7'");
   expect(await out('access ban link:shop7')).toContain("there is no link 'shop7'");
   expect(await out('access banned')).toContain('Nobody is banned');
-  expect(await out('access ban shop-7 --user')).toBe('banned\n');
+  expect(await out('access ban shop-7 --user')).toMatch(/^banned\n.*list --owed --subject shop-7/);
 
   const backup = join(await directory(), 'shop.backup');
   expect((await run('backup', backup, '--node', 'shop-7')).out).toContain('It has the state of shop-7.');

@@ -139,14 +139,28 @@ class Access:
         """End one token, or all that a subject has got so far. Without `work`, only queued actions are cancelled."""
         await self._requests.ask("access/revoke", given(subject=subject, token=token, work=work), repeat="freely")
 
-    async def ban(self, subject: str, *, work: Literal["cancel", "keep"] = "cancel") -> None:
-        """End all tokens of a subject, and refuse new ones until `unban`."""
-        if work not in ("cancel", "keep"):
+    async def ban(
+        self,
+        subject: str,
+        *,
+        work: Literal["cancel", "keep"] | None = None,
+        alarms: Literal["suspend", "delete"] = "suspend",
+    ) -> None:
+        """End all tokens of a subject, and refuse new ones until `unban`.
+
+        By default, the work of a user is cancelled, and that of a link is kept.
+        """
+        if work not in ("cancel", "keep", None):
             raise ValueError(f"work cannot be {work!r}. Pass 'cancel' or 'keep'.")
-        await self._requests.ask("access/ban", {"subject": subject, "keepWork": work == "keep"})
+        if alarms not in ("suspend", "delete"):
+            raise ValueError(f"alarms cannot be {alarms!r}. Pass 'suspend' or 'delete'.")
+        # A node of 0.4.0 refuses these fields, so each is sent only where it matters.
+        cancels_link = work == "cancel" and subject.startswith("link:")
+        flags = given(cancelWork=cancels_link or None, deleteAlarms=alarms == "delete" or None)
+        await self._requests.ask("access/ban", {"subject": subject, "keepWork": work == "keep", **flags})
 
     async def unban(self, subject: str) -> None:
-        """Let a subject have tokens again. Those from before the ban stay revoked."""
+        """Let a subject have tokens again, and resume its alarms. Tokens from before the ban stay revoked."""
         await self._requests.ask("access/unban", {"subject": subject})
 
     async def banned(self) -> list[Ban]:

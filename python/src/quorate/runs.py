@@ -53,6 +53,8 @@ class RunStatus:
     caller: str | None = None
     sent: tuple[str, ...] = ()
     topic: str | None = None
+    rerun_as: str | None = None
+    is_owed: bool = False
 
 
 def _delay_of(delay: dict[str, Any]) -> Delay:
@@ -65,6 +67,7 @@ def _status_of(run: dict[str, Any]) -> RunStatus:
     started, ended = moment(run["startedAt"]), moment(run["endedAt"]) if run.get("endedAt") else None
     reason, delay = run.get("reason"), _delay_of(run["delay"]) if run.get("delay") else None
     links: dict[str, Any] = {"caller": run.get("caller"), "sent": tuple(run.get("sent", ())), "topic": run.get("topic")}
+    links |= {"rerun_as": run.get("rerunAs"), "is_owed": bool(run.get("isOwed"))}
     return RunStatus(
         run["id"], run["workflow"], run["state"], reason, run["steps"], waits, started, ended, delay, **links
     )
@@ -177,21 +180,26 @@ class Workflows:
         *,
         agent: str | None = None,
         state: RunState | None = None,
+        owed: bool | None = None,
+        subject: str | None = None,
         limit: int | None = None,
         without: Sequence[str] | None = None,
     ) -> list[RunStatus]:
         """Return the runs of a workflow, or the durable calls of an agent.
 
+        `owed` lists the messages that have failed or that a ban has ended, and `subject` those of one user.
         Raises `NO_QUORUM` with `data["absent"]` if a home does not answer, unless `without` names it.
         """
         homes = None if without is None else [*without]
-        runs = await self._requests.ask(
-            "workflows/list",
-            given(workflow=workflow and name_of(workflow), agent=agent, state=state, limit=limit, without=homes),
-        )
+        wanted = given(workflow=workflow and name_of(workflow), agent=agent, state=state, owed=owed, subject=subject)
+        runs = await self._requests.ask("workflows/list", wanted | given(limit=limit, without=homes))
         return [_status_of(run) for run in runs]
 
-    async def delete_ended(self, workflow: Named) -> int:
-        """Delete the ended runs of a workflow that no open parent needs, and return their number."""
-        reply = await self._requests.ask("workflows/delete", {"ended": True, "workflow": name_of(workflow)})
+    async def delete_ended(self, workflow: Named, *, keep_keys: bool = False, include_owed: bool = False) -> int:
+        """Delete the ended runs of a workflow that no open work needs, and return their number.
+
+        This frees their idempotency keys, unless `keep_keys` spares those runs. Owed messages need `include_owed`.
+        """
+        flags = given(keepKeys=keep_keys or None, includeOwed=include_owed or None)
+        reply = await self._requests.ask("workflows/delete", {"ended": True, "workflow": name_of(workflow), **flags})
         return int(reply["deleted"])

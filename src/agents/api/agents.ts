@@ -101,6 +101,22 @@ export interface AgentDetails extends Pick<KeyedAgent, 'id' | 'node' | 'bytes' |
   readonly lists: Readonly<Record<string, number>>;
   /** What its factory or a plain method last threw, while that host runs. A failed durable call is a failed run. */
   readonly lastError: AgentError | undefined;
+  /**
+   * The first 50 delayed messages that it has sent, or that wait for it in its own home, if there are any. A message
+   * from another home or site shows only at its sender.
+   */
+  readonly delayed?: { readonly messages: readonly DelayedMessage[]; readonly hasMore: boolean };
+}
+
+export interface DelayedMessage {
+  /** The id that its run will have, unless it crosses a link. */
+  readonly id: string;
+  /** The agent that has sent it. Undefined for a workflow that no agent has started. */
+  readonly from?: string | undefined;
+  readonly to: string;
+  readonly action: string;
+  /** When it is due, in milliseconds since 1970. */
+  readonly at: number;
 }
 
 export interface InspectOptions extends Pick<StartOptions, 'signal' | 'timeoutMs'> {

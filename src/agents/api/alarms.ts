@@ -79,6 +79,6 @@ export interface AgentAlarms {
   set(name: string, alarm: AlarmOptions, options?: OrderingOptions): Promise<void>;
   /** Resolves with false if there was no such alarm. Its method does not begin afterwards; one that has begun goes on. */
   delete(name: string, options?: OrderingOptions): Promise<boolean>;
-  /** Resolves with the alarms that have yet to ring, by name. */
+  /** Resolves with the alarms that have yet to ring, by name. Those that a ban has suspended are left out. */
   list(options?: OrderingOptions): Promise<AlarmStatus[]>;
 }

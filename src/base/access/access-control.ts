@@ -1,7 +1,7 @@
 /** `mesh.access`: decides who is a client, and who is a member. */
 import type { AccessGrant, Gate, Principal } from './access.ts';
 import type { IdentityProvider, TokenVerifier, VerifiedClaims } from './identity-provider.ts';
-import type { EndWorkOptions, Subjects } from './subjects.ts';
+import type { BanOptions, EndWorkOptions, Subjects } from './subjects.ts';
 
 export interface Ban {
   readonly subject: string;
@@ -66,11 +66,14 @@ export interface Access extends Subjects {
    * @remarks
    * It reaches a home as `revoke` does.
    *
-   * Unless `work` is `keep`, it cancels the subject's open work and deletes its alarms. New calls, runs and tasks with
-   * that subject are then refused with the same error, except those that an undo starts.
+   * Unless `work` is `keep`, it cancels the subject's open work and suspends its alarms. New calls, runs and tasks with
+   * that subject are then refused with the same error, except those that an undo starts. Its one-way messages stay owed:
+   * `workflows.list({ owed: true, subject })` lists them.
+   *
+   * For a link, `work` is `keep` by default, because the other side has been told that its messages are delivered.
    */
-  ban(subject: string, options?: EndWorkOptions): Promise<void>;
-  /** Lets a subject have tokens and start work again. What the ban has ended stays ended. */
+  ban(subject: string, options?: BanOptions): Promise<void>;
+  /** Lets a subject have tokens and start work again, and resumes its alarms. Cancelled work needs a `rerun`. */
   unban(subject: string): Promise<void>;
   /** Lists the bans of the whole mesh, oldest first. */
   banned(): Promise<Ban[]>;

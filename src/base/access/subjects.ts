@@ -65,6 +65,14 @@ export interface EndWorkOptions {
   readonly work?: 'cancel' | 'keep' | undefined;
 }
 
+export interface BanOptions extends EndWorkOptions {
+  /**
+   * `suspend`, the default, keeps the subject's alarms from ringing until `unban`. `delete` ends them for good, and
+   * cancels the calls of those that have rung. A ban that keeps the subject's work refuses this option.
+   */
+  readonly alarms?: 'suspend' | 'delete' | undefined;
+}
+
 /** What a release before 0.3.0 has stored counts for nobody. */
 export interface Subjects {
   /**

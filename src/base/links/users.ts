@@ -10,10 +10,12 @@ const maxUserBytes = 160;
 
 /** Returns the subject under which this side stores the work of a peer. */
 export function subjectFrom(peer: string, user: string | undefined): string {
-  if (user === undefined) return subjectOfLink(peer);
-  const isShort = Buffer.byteLength(user) <= maxUserBytes;
-  return `${subjectOfLink(peer)}/${isShort ? user : `~${hash('sha256', user, 'hex')}`}`;
+  return user === undefined ? subjectOfLink(peer) : `${subjectOfLink(peer)}/${shortNameOf(user)}`;
 }
+
+/** Returns a user's name as such a subject has it. */
+export const shortNameOf = (user: string): string =>
+  Buffer.byteLength(user) <= maxUserBytes ? user : `~${hash('sha256', user, 'hex')}`;
 
 /** Returns the peer whose work has this subject, if any. */
 export const peerIn = (subject: string | undefined): string | undefined => /^link:([^/]+)/.exec(subject ?? '')?.[1];
@@ -28,4 +30,10 @@ export function linkIn(links: Pick<Links, 'has' | 'isForgotten'>, subject: strin
 export function userIn(subject: string | undefined): string | undefined {
   const peer = peerIn(subject);
   return peer === undefined ? subject : subject?.slice(subjectOfLink(peer).length + 1) || undefined;
+}
+
+/** Returns the short names of all for whom work with this subject is done: itself, and its user and link if it has one. */
+export function principalsOf(subject: string): string[] {
+  const peer = peerIn(subject);
+  return (peer === undefined ? [subject] : [subject, userIn(subject) ?? subject, subjectOfLink(peer)]).map(shortNameOf);
 }

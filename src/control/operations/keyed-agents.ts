@@ -60,8 +60,8 @@ export const keyedAgents: readonly Operation[] = [
   operation({
     name: 'inspect',
     help: `
-Shows the agent's state, lists, alarms, runs, streams and last error. A state
-is cut off after 40,000 characters, except with --json.`,
+Shows the agent's state, lists, alarms, delayed messages, runs, streams and last
+error. A state is cut off after 40,000 characters, except with --json.`,
     access: 'administration',
     route: 'agents inspect',
     isReading: true,
@@ -116,6 +116,13 @@ function describeAgent(agent: AgentPage, { nameOf }: Reader): string {
   const alarms = agent.alarms.map(({ name, method = '', when, next, error = '' }) => {
     return [name, method, when, next === undefined ? '' : until(next), error];
   });
+  const delayed = (agent.delayed?.messages ?? []).map(({ action, from = 'a workflow', to, at }) => [
+    action,
+    from,
+    to,
+    until(at),
+  ]);
+  if (agent.delayed?.hasMore) delayed.push(['… and more', '', '', '']);
   const runs = agent.runs.map(({ id: run, state, startedAt, error, reason, waitsFor }) => {
     const waits = waitsFor.map(({ kind, name }) => `waits for the ${kind} ${name}`).join(', ');
     return [run, paintState(state), since(startedAt), error ?? reason ?? waits];
@@ -130,6 +137,7 @@ function describeAgent(agent: AgentPage, { nameOf }: Reader): string {
     state && `${paint.dim('STATE')}\n${state.lines.join('\n')}\n${part([], [], state.whole?.command)}`,
     part(['LIST', 'ITEMS'], lists),
     part(['ALARM', 'METHOD', 'WHEN', 'NEXT IN', 'ERROR'], alarms, more.alarms),
+    part(['DELAYED MESSAGE', 'FROM', 'TO', 'DUE IN'], delayed),
     part(['RUN', 'STATE', 'BEGAN', 'DETAILS'], runs, more.runs),
     part(['STREAM', 'STATE', 'ITEMS', 'SIZE', 'ERROR'], streams, more.streams),
     lastError &&

@@ -80,6 +80,7 @@ export function describeRun(status: Status & { readonly error?: Thrown | undefin
     continued > 0 && `continued as new ${plural(continued, 'time')}`,
     rerunOf && `rerun of ${rerunOf}`,
     rerunAs && `run again as ${rerunAs}`,
+    status.isOwed && 'owed until it is run again or deleted',
   ].filter(Boolean);
   const lines = [
     `${paint.bold(run)} (${nameOfWorkflow(workflow)}) is ${paintState(shownState(status))}${where}, ${plural(steps, 'step')} done`,

@@ -12,6 +12,7 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, option, text, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
+import { act } from '../overview/actions.ts';
 import { paint, plural, table } from '../text.ts';
 import { lacking, without } from './listing.ts';
 
@@ -25,6 +26,13 @@ const reasons = { shared: 'it may have the data of others', open: 'it is still i
 const notErased =
   "A linked site erases when it is back, unless 'quorate homes forget' gives it up. For another home, repeat this later.";
 const nameOf = ({ name, key }: SubjectItem): string => printable(key === undefined ? name : `${name} ${key}`);
+
+const isLink = (name: string): boolean => name === subjectOfLink(peerIn(name) ?? '');
+
+function whereOwed(user: string): string {
+  const { command } = act('List', 'workflows list', {}, { flags: { owed: true, subject: user } });
+  return `Any message that the ban has ended is kept for a rerun: ${command}\n`;
+}
 
 /** A ban of the wrong subject would succeed, and leave a stolen device connected. */
 async function refuseMisnamedLink({ links }: Mesh, user: string): Promise<void> {
@@ -60,27 +68,42 @@ export const users: readonly Operation[] = [
   }),
   operation({
     name: 'access ban',
+    help: `
+A user's alarms are suspended until 'access unban'. Her cancelled messages stay
+owed, and can be run again then. A link is disconnected, and the work that it
+has delivered goes on, unless you add --cancel-work.`,
     access: 'administration',
     summary: "refuse all present and future tokens of a user, and cancel the user's work",
     input: {
       subject,
       keepWork: option('--keep-work', 'let open calls, runs and tasks go on', flag),
+      cancelWork: option('--cancel-work', 'for a link: also cancel the work that it has delivered', flag),
+      deleteAlarms: option('--delete-alarms', 'delete the alarms, instead of suspending them', flag),
       user: option('--user', 'the subject is a user, although it looks like a link', flag),
     },
-    async run(mesh, { subject: banned, keepWork, user: isUser }) {
-      if (!isUser && mesh.status().links !== undefined) await refuseMisnamedLink(mesh, banned);
-      await mesh.access.ban(banned, { work: keepWork ? 'keep' : 'cancel' });
+    check({ keepWork, cancelWork, deleteAlarms }) {
+      if (keepWork && (cancelWork || deleteAlarms))
+        throw new QuorateError('INVALID_ARGUMENT', '--keep-work goes with neither --cancel-work nor --delete-alarms.');
     },
-    text: () => 'banned\n',
+    async run(mesh, { subject: banned, keepWork, cancelWork, deleteAlarms, user: isUser }) {
+      const mayBeLink = !isUser && mesh.status().links !== undefined;
+      if (mayBeLink) await refuseMisnamedLink(mesh, banned);
+      const keeps = keepWork || (mayBeLink && isLink(banned) && !cancelWork);
+      await mesh.access.ban(banned, { work: keeps ? 'keep' : 'cancel', alarms: deleteAlarms ? 'delete' : undefined });
+    },
+    text(_answer, _reader, { subject: banned, keepWork, cancelWork, user: isUser }) {
+      const keeps = keepWork || (!isUser && isLink(banned) && !cancelWork);
+      return keeps ? 'banned\n' : `banned\n${whereOwed(banned)}`;
+    },
   }),
   operation({
     name: 'access unban',
     access: 'administration',
-    summary: 'lift the ban of a user',
+    summary: "lift the ban of a user or link, and resume the user's alarms",
     input: { subject },
     run: ({ access }, { subject: user }) => access.unban(user),
     text: (_answer, _reader, { subject: user }) =>
-      `The ban is lifted. ${user.startsWith(subjectOfLink('')) ? 'The site connects at its next attempt' : 'The user needs a new token'}.\n`,
+      `The ban is lifted. ${isLink(user) ? 'The site connects at its next attempt' : 'The user needs a new token'}.\n${whereOwed(user)}`,
   }),
   operation({
     name: 'access banned',

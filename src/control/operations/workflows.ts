@@ -4,19 +4,20 @@ import { userInfo } from 'node:os';
 import * as v from 'valibot';
 import { attempt, isSystemError } from '../../base/catching.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { hiddenWorkflow, nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { visibleCalls } from '../access/guard.ts';
 import { listingRuns, onRun, rerunning, startingRun } from '../access/owned-work.ts';
-import { argument, flag, json, oneOf, option, overHttp, text, timeout, wholeFrom, words } from '../field.ts';
+import { argument, flag, json, oneOf, option, overHttp, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue, preview } from '../json.ts';
-import { needs, type Operation, operation, type Reader } from '../operation.ts';
+import { type Operation, operation, type Reader } from '../operation.ts';
 import { delayOf, failureOf, queuedBehind, type Status, shownState, type WaitOptions } from '../overview/runs.ts';
 import * as replies from '../replies.ts';
 import { stepField, withinStep } from '../serving/open-steps.ts';
-import { ago, paint, paintState, plural, table } from '../text.ts';
+import { ago, paint, paintState, table } from '../text.ts';
+import { deleteRuns } from './delete-runs.ts';
 import { lacking, omitted, without } from './listing.ts';
 import { runPage } from './run-page.ts';
 import { describeEvent, describeRun, describeStep, describeSteps, id, oneStep, withCommands } from './runs.ts';
@@ -64,6 +65,12 @@ A durable call that is shown as 'queued' counts as 'waiting' for --state and
       workflow: option('--workflow <name>', 'only runs of this workflow', text),
       agent: option('--agent <id>', 'only the durable calls of this agent: KIND/KEY', text),
       open: option('--open', 'only runs that have not ended', flag),
+      owed: option('--owed', 'only messages that have failed or that a ban has ended, and were not run again', flag),
+      subject: option(
+        '--subject <id>',
+        "only the workflows that this user has started; with --owed, the user's messages",
+        text,
+      ),
       state: option(
         '--state <state>',
         'only waiting, running, paused, stuck, undoing, done, failed or cancelled',
@@ -221,6 +228,8 @@ input', 'workflows result' or 'workflows steps --step'.`,
   runCommand('cancel', 'cancel a run, and undo its finished steps'),
   operation({
     name: 'workflows rerun',
+    help: `
+A message takes effect once: repeating this command shows its first rerun.`,
     access: { ...rerunning, help: '`manage` on `runs` for `id`, and `start` for `as` if that is given' },
     reply: replies.run,
     summary: 'start a new run that reuses the early steps of one that has ended or is stuck',
@@ -244,29 +253,7 @@ input', 'workflows result' or 'workflows steps --step'.`,
     },
     text: describeRun,
   }),
-  operation({
-    name: 'workflows delete',
-    access: needs('manage', 'runs', 'ids'),
-    reply: v.object({ deleted: replies.whole, kept: replies.whole }),
-    summary: 'delete runs that have ended, and free their space',
-    input: {
-      ids: argument('[ids...]', 'the ids of the runs', words),
-      ended: option('--ended', 'all runs that have ended', flag),
-      workflow: option('--workflow <name>', 'with --ended: only runs of this workflow', text),
-      timeoutMs,
-    },
-    check({ ids = [], ended = false, workflow }) {
-      if (ended ? ids.length === 0 : ids.length > 0 && workflow === undefined) return;
-      throw new QuorateError('INVALID_ARGUMENT', 'Give either the ids of runs, or --ended and perhaps --workflow.');
-    },
-    async run({ workflows: all }, { ids = [], ended, workflow, ...options }, { signal }) {
-      if (ended) return deleteEnded(all, workflow, { ...options, signal });
-      for (const one of ids) await all.get(one).delete({ ...options, signal });
-      return { deleted: ids.length, kept: 0 };
-    },
-    text: ({ deleted, kept }) =>
-      `${plural(deleted, 'run')} deleted${kept === 0 ? '' : `; kept for open parents: ${plural(kept, 'run')}`}\n`,
-  }),
+  deleteRuns,
   operation({
     name: 'workflows signal',
     access: onRun('signal'),
@@ -336,36 +323,10 @@ async function listRuns(all: Mesh['workflows'], options: Listing): Promise<reado
   return runs.length > 0 || workflow === options.workflow ? runs : all.list({ ...options, workflow });
 }
 
-const deletedAtOnce = 200;
-
-/** Deletes the ended runs, but for the children whose parents still need them. */
-async function deleteEnded(
-  all: Mesh['workflows'],
-  workflow: string | undefined,
-  waitOptions: WaitOptions,
-): Promise<{ readonly deleted: number; readonly kept: number }> {
-  const kept = new Set<string>();
-  let deleted = 0;
-  const deleteOne = async ({ id: run }: Status): Promise<void> => {
-    try {
-      await all.get(run).delete(waitOptions);
-      deleted += 1;
-    } catch (error) {
-      if (isQuorateError(error, 'NOT_PERMITTED')) kept.add(run);
-      // Otherwise its retention has ended meanwhile.
-      else if (!isQuorateError(error, 'NOT_FOUND')) throw error;
-    }
-  };
-  for (;;) {
-    const limit = kept.size + deletedAtOnce;
-    const runs = await listRuns(all, { workflow, open: false, limit, ...waitOptions });
-    await Promise.all(runs.filter((run) => !kept.has(run.id)).map(deleteOne));
-    if (runs.length < limit) return { deleted, kept: kept.size };
-  }
-}
-
 /** The reasons of runs that need repair are too long for a cell, and follow the table. */
 function describeDelay(run: Status): string {
+  if (run.rerunAs !== undefined) return `nothing: run again as ${run.rerunAs}`;
+  if (run.isOwed) return 'a rerun, or its deletion';
   const awaited = run.delay?.kind === 'call' || run.delay?.kind === 'lock' ? run.delay.run : undefined;
   const inWords = run.delay?.needsRepair === false ? delayOf(run) : awaited;
   const all = [run.waitsFor.map(describeWait).join(', '), inWords && printable(preview(inWords, 120))];

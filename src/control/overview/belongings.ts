@@ -49,8 +49,11 @@ async function firstOf<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   return first;
 }
 
-function alarmRow(name: string, { definition, next: [next], recent: [last], problem }: Schedule): AlarmRow {
-  const error = problem?.message ?? last?.error;
+function alarmRow(
+  name: string,
+  { definition, next: [next], recent: [last], problem, isSuspended }: Schedule,
+): AlarmRow {
+  const error = isSuspended ? 'suspended while its user is banned' : (problem?.message ?? last?.error);
   return { name, method: definition.method, when: timingOf(definition), next, error: error && short(error) };
 }
 

@@ -99,6 +99,7 @@ export interface AgentPage extends Omit<KeyedRow, 'key' | 'state'> {
   readonly lists: Readonly<Record<string, number>>;
   readonly lastError: { readonly at: number; readonly where: string; readonly message: string } | undefined;
   readonly alarms: readonly AlarmRow[];
+  readonly delayed?: { readonly messages: readonly DelayedRow[]; readonly hasMore: boolean };
   readonly runs: readonly RunRow[];
   readonly streams: readonly StreamRow[];
   /** For each part that may have more: the command that lists it. */
@@ -112,6 +113,14 @@ export interface AlarmRow {
   readonly when: string;
   readonly next: number | undefined;
   readonly error: string | undefined;
+}
+
+export interface DelayedRow {
+  readonly id: string;
+  readonly from?: string | undefined;
+  readonly to: string;
+  readonly action: string;
+  readonly at: number;
 }
 
 export interface StreamRow {

@@ -6,6 +6,8 @@ import type { EndWorkOptions } from '../../base/access/subjects.ts';
 import { ignoring, reportUnless } from '../../base/catching.ts';
 import { checkCall, checked, invalid, oneOf } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { subjectOfLink } from '../../base/links/links.ts';
+import { linkIn } from '../../base/links/users.ts';
 import { delay } from '../../base/runtime/clock.ts';
 import { accessMap } from '../../protocols/coordination/primitives/atoms/map-reducer.ts';
 import { isExpected } from '../../protocols/store/client/client.ts';
@@ -31,6 +33,7 @@ async function noMembers(): Promise<never> {
 const lookForBansMs = 60_000;
 
 const workArgument = v.object({ work: v.optional(oneOf('cancel', 'keep')) });
+const banArguments = v.object({ ...workArgument.entries, alarms: v.optional(oneOf('suspend', 'delete')) });
 
 interface AccessParts extends AuthorityParts {
   readonly member?: MemberParts | undefined;
@@ -103,10 +106,15 @@ export function accessOver(parts: AccessParts): Access {
       await (await authority()).passToMirrors(whose.subject);
     },
     async ban(subject, given) {
-      const { work } = checkCall('ban', workArgument, given);
+      const peer = linkIn(parts.links, subject);
+      const isLink = peer !== undefined && subject === subjectOfLink(peer);
+      const { work = isLink ? 'keep' : undefined, alarms } = checkCall('ban', banArguments, given);
+      if (work === 'keep' && alarms !== undefined)
+        throw invalid('Nobody was banned', { alarms: "needs work: 'cancel'" });
+      const scope = alarms === 'delete' ? 'alarms' : 'ban';
       const tokens = await authority();
       await tokens.ban(subject, work !== 'keep');
-      await endWork(ofSubjects, subject, { work, scope: 'all', prepare: (home) => tokens.passBan(subject, home) });
+      await endWork(ofSubjects, subject, { work, scope, prepare: (home) => tokens.passBan(subject, home) });
       await tokens.passToMirrors(subject);
     },
     async unban(subject) {

@@ -23,8 +23,9 @@ const fewValuesBytes = 256 << 20;
 
 const raise = 'give every validator a larger disk, or a larger coordination.quotaBytes (--quota)';
 const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>> = {
-  queue: (name) => `Let tasks finish or cancel them, and delete the ended ones: quorate tasks delete ${name} --ended`,
-  workflow: (name) => `Let runs end, and delete them: quorate workflows delete --workflow ${name} --ended`,
+  queue: (name) => `Let tasks finish, or cancel those that are not needed ('quorate tasks list ${name}' shows them)`,
+  workflow: (name) =>
+    `Let runs end, and delete their history: quorate workflows delete --workflow ${name} --ended --keep-keys`,
   map: (name) => `Delete entries: quorate map delete ${name} KEY`,
   agents: () => "Delete states that are no longer needed ('quorate agents saved' lists them): quorate agents delete ID",
   schedules: () => 'Delete schedules that are no longer needed: quorate schedules delete NAME',

@@ -1,5 +1,5 @@
 /**
- * Finds the runs that cannot go on, failed messages and the agents that cannot wake, for health, and logs each cause once.
+ * Finds the runs that cannot go on, owed messages and the agents that cannot wake, for health, and logs each cause once.
  *
  * Only a validator looks for runs. It reads its own copy of the state, and only if that has changed. It asks other nodes
  * only to follow a wait that leads there. Every node knows the agents from the shared entries.
@@ -30,7 +30,7 @@ export interface StuckWorkParts extends Pick<Store, 'self' | 'onError'> {
   readonly clock: Clock;
   readonly logger: Pick<Logger, 'warn' | 'info'>;
   readonly status: () => Pick<OrderingStatus, 'validators' | 'replica'>;
-  readonly runs: Pick<RunReader, 'list' | 'failedMessages'>;
+  readonly runs: Pick<RunReader, 'list' | 'owedMessages'>;
   readonly firstGap: () => Promise<Gap | undefined>;
   readonly sweep: Sweep | undefined;
   readonly unwakeable: () => Unwakeable;
@@ -49,7 +49,8 @@ export class StuckWork {
   /** When each run was first seen in need of repair. */
   #seenAt = new Map<string, number>();
   #runs: readonly WorkflowStatus[] = [];
-  #failed: FailedMessages;
+  /** The findings about owed messages, by their state. */
+  readonly #owed = new Map<string, Finding>();
   #gap: Gap | undefined;
   /** The replica's progress at the last look, if that found no run without an owner. */
   #clearAt: number | undefined;
@@ -80,7 +81,7 @@ export class StuckWork {
       const advice = `Deploy code that can run it, or delete the agent. The last error: ${agent.why}`;
       findings.push(warn('wakes', `${someOf('agent', agent.id, count)} cannot wake`, printable(advice)));
     }
-    if (this.#failed !== undefined) findings.push(ofFailedMessages(this.#failed));
+    findings.push(...this.#owed.values());
     if (this.#gap !== undefined) findings.push(ofGap(this.#gap));
     return findings;
   }
@@ -106,7 +107,7 @@ export class StuckWork {
   }
 
   async #readRuns(): Promise<void> {
-    const { self, clock, logger, status, runs } = this.#parts;
+    const { self, clock, status, runs } = this.#parts;
     const { validators, replica } = status();
     if (replica !== undefined && replica.executed === this.#clearAt) return;
     const list = (state: keyof typeof reportedAfterMs) => runs.list({ state, limit: maxRuns, consistency: 'local' });
@@ -114,12 +115,8 @@ export class StuckWork {
     const halted = validators.includes(self)
       ? [...(await list('stuck')).reverse(), ...(await list('waiting')).reverse()]
       : [];
-    const hadFailed = this.#failed !== undefined;
-    this.#failed = validators.includes(self) ? await runs.failedMessages({ consistency: 'local' }) : undefined;
-    if (this.#failed !== undefined && !hadFailed) {
-      const { found, advice } = ofFailedMessages(this.#failed);
-      logger.warn(`The ${found}. ${advice}`);
-    }
+    if (validators.includes(self)) await this.#readOwed();
+    else this.#owed.clear();
     this.#gap = validators.includes(self) ? await this.#parts.firstGap() : undefined;
     const broken = halted.filter(({ delay }) => delay?.needsRepair);
     const now = clock.now();
@@ -128,6 +125,19 @@ export class StuckWork {
     this.#runs = broken.filter((run) => now - (seenAt.get(run.id) ?? now) >= afterMs(run));
     this.#seenAt = seenAt;
     this.#clearAt = halted.length === 0 ? replica?.executed : undefined;
+  }
+
+  async #readOwed(): Promise<void> {
+    const { logger, runs } = this.#parts;
+    for (const state of ['failed', 'cancelled'] as const) {
+      const owed = await runs.owedMessages(state, { consistency: 'local' });
+      if (owed === undefined) this.#owed.delete(state);
+      else {
+        const finding = ofOwedMessages(state, owed);
+        if (!this.#owed.has(state)) logger.warn(`The ${finding.found}. ${finding.advice}`);
+        this.#owed.set(state, finding);
+      }
+    }
   }
 
   /** Logs a line when the first run of a workflow or the first agent of a kind is in trouble, and one when none is. */
@@ -152,9 +162,16 @@ export class StuckWork {
   }
 }
 
-function ofFailedMessages({ id, error, count, hasMore }: NonNullable<FailedMessages>): Finding {
+function ofOwedMessages(
+  state: 'failed' | 'cancelled',
+  { id, error, count, hasMore }: NonNullable<FailedMessages>,
+): Finding {
   const others = count > 1 ? ` and ${hasMore ? 'at least ' : ''}${count - 1} more have` : ' has';
-  const commands = `Run it again with 'quorate workflows rerun ${asWord(id)}', or dismiss it with 'quorate workflows delete ${asWord(id)}'.`;
+  const commands = `Run it again with 'quorate workflows rerun ${asWord(id)}', or dismiss it with 'quorate workflows delete ${asWord(id)}'.${count > 1 ? " 'quorate workflows list --owed' lists those that are left." : ''}`;
+  if (state === 'cancelled') {
+    const found = `message '${id}'${others} been ended by a ban or revocation`;
+    return warn('bans', printable(found), printable(`${commands} A rerun is refused until the ban is lifted.`));
+  }
   const why = failureIn(error).message.slice(0, maxErrorLength).toWellFormed();
   return warn('messages', printable(`message '${id}'${others} failed`), printable(`${commands} Its error: ${why}`));
 }

@@ -5,7 +5,8 @@ import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { notAHost, unwrap, useSchema } from '../../protocols/store/store.ts';
-import { progressSchema, type Scope } from '../../work/endings/commands.ts';
+import type { Scope } from '../../work/ended-work.ts';
+import { progressSchema } from '../../work/endings/commands.ts';
 import { type Found, Inventory, type InventoryOptions } from './inventory.ts';
 import { groupsOf, type SubjectParts } from './parts.ts';
 
@@ -42,7 +43,10 @@ function withdrawCalls(inventory: Inventory, isMeant: (agent: string) => boolean
  */
 export async function cancelWork(inventory: Inventory, scope: Scope): Promise<void> {
   const { parts, home, options } = inventory;
-  if (await home.store.client.supports('endings', options)) await endInOrder(inventory, scope);
+  const { client } = home.store;
+  // Validators of 0.4.0 know only one scope for a ban.
+  const isTooNew = (scope === 'ban' || scope === 'alarms') && !(await client.supports('debts', options));
+  if (await client.supports('endings', options)) await endInOrder(inventory, isTooNew ? 'all' : scope);
   else if (scope !== 'unstored') await cancelEach(inventory);
   if (scope === 'unstored') await withdrawCalls(inventory, (agent) => parts.definitions?.isStrict(agent) === true);
 }

@@ -14,7 +14,7 @@ import {
   unwrap,
   useSchema,
 } from '../../protocols/store/store.ts';
-import type { Scope } from '../../work/endings/commands.ts';
+import type { Scope } from '../../work/ended-work.ts';
 import type { Home } from '../../work/homes/homes.ts';
 import { acrossHomes, askEach, reportAbsent } from '../../work/homes/listing.ts';
 import type { AcrossHomes } from '../../work/homes/listing-options.ts';

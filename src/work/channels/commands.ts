@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { refusalReasons } from '../../base/reporting/link-refusals.ts';
 import type { Value } from '../../base/value.ts';
-import { name, whole } from '../../protocols/store/declare.ts';
+import { name, since, whole } from '../../protocols/store/declare.ts';
 import { defineRefusals } from '../../protocols/store/store.ts';
 import { rootName } from '../homes/names.ts';
 
@@ -105,7 +105,13 @@ export const commands = v.variant('kind', [
     delayMs: v.optional(whole()),
     /** Until `stopAwaiting` gets this key, the message comes back if its receiver is lost, even after its delivery. */
     awaited: v.optional(v.string()),
+    /** The agent that sends the message. */
+    sender: since(10, v.optional(name)),
   }),
+  /** Drops the messages that this agent has sent to itself so far. Only reducers can send it. */
+  v.strictObject({ kind: since(10, v.literal('channels.dropOwn')), agent: name }),
+  /** Replaces the message of a parcel, and ends its delay. Only reducers can send it. */
+  v.strictObject({ kind: since(10, v.literal('channels.amend')), parcel: whole(), message: envelope.entries.message }),
   /** Passes on messages that are held back, to this group itself if `to` is `from`. Answers whether more are left. */
   v.strictObject({ kind: v.literal('channels.route'), unit: name, from: home, to: home }),
   /** Gives up messages that are held back, or with `to`, those that this home has refused. Answers with their number. */
@@ -146,12 +152,21 @@ export const queries = v.variant('kind', [
   v.strictObject({ kind: v.literal('channels.held') }),
   /** A page of the messages that are delayed beyond this date. */
   v.strictObject({ kind: v.literal('channels.delayed'), date: whole(), after: v.optional(whole()) }),
+  /** The first delayed messages from and to an agent. */
+  v.strictObject({ kind: since(10, v.literal('channels.delayedOf')), agent: name }),
   /** Whether `channels.return` would find a call at this date. */
   v.strictObject({ kind: v.literal('channels.overdue'), unit: name, date: whole() }),
   v.strictObject({ kind: v.literal('channels.units'), after: v.optional(name) }),
   v.strictObject({ kind: v.literal('channels.losses'), after: v.optional(v.strictTuple([home, lossKind])) }),
 ]);
 export type ChannelQuery = v.InferOutput<typeof queries>;
+
+export const delayedOfAgent = v.object({
+  messages: v.array(
+    v.object({ id: v.string(), from: v.optional(v.string()), to: v.string(), action: v.string(), at: v.number() }),
+  ),
+  hasMore: v.boolean(),
+});
 
 export const channelState = v.object({
   ...asRead,

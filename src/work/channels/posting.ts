@@ -10,6 +10,7 @@ import {
   timeOfDate,
 } from '../../protocols/store/declare.ts';
 import { kindAbove } from '../host-rules.ts';
+import { isDropped, listByAgent } from './by-agent.ts';
 import { batchSize, type CommandOf, channelsTopic, type Envelope, refused } from './commands.ts';
 import { bounce } from './losses.ts';
 import { takeAside } from './refused.ts';
@@ -27,12 +28,15 @@ import {
   stopAwaiting,
   takeParcel,
   unitOfReceiver,
+  unlistDelayed,
+  unlistToSelf,
+  writeParcel,
 } from './rows.ts';
 import { append } from './sending.ts';
 
 export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>, 'kind'>): void {
   const { rows, date, client } = context;
-  const { lane, receiver, subject, message, to, delayMs = 0, awaited: key } = command;
+  const { lane, receiver, subject, message, to, delayMs = 0, awaited: key, sender } = command;
   const parcel: Parcel = {
     lane,
     receiver,
@@ -40,9 +44,11 @@ export function post(context: RowCommandContext, command: Omit<CommandOf<'post'>
     node: client,
     ...(subject !== undefined && { subject }),
     ...(key !== undefined && { awaited: key }),
+    ...(sender !== undefined && (delayMs > 0 || to === undefined) && { sender }),
     ...(delayMs > 0 && { delay: [date, Math.min(date + delayMs, Number.MAX_SAFE_INTEGER)] }),
   };
   const id = putParcel(context, parcel);
+  if (context.features.delayIndex) listByAgent(rows, id, parcel);
   if (key !== undefined) {
     stopAwaiting(rows, key);
     rows.put(awaited, [key], [id], payerOf(parcel));
@@ -61,7 +67,18 @@ export function checkDelay(context: RowContext, id: number): void {
   else context.schedule({ at, key: id, kind: 'timer' }, payerOf(parcel));
 }
 
+export function amend(context: RowContext, { parcel: id, message }: CommandOf<'amend'>): void {
+  const { rows } = context;
+  const stored = rows.get(parcels, [id]) as Parcel;
+  const wasDelayed = unlistDelayed(rows, id, stored);
+  // A timer ignores a parcel without a delay.
+  const parcel = { ...stored, message, ...(wasDelayed && { delay: undefined }) };
+  writeParcel(rows, id, parcel);
+  if (wasDelayed) hold(context, id, parcel);
+}
+
 function hold({ rows, date, emit, nextToken }: RowContext, id: number, parcel: Parcel): void {
+  unlistDelayed(rows, id, parcel);
   const unit = unitOfReceiver(parcel.receiver);
   if (!isHeldBack(rows, unit)) emit(channelsTopic, unit);
   const turn = nextToken();
@@ -97,11 +114,14 @@ export function route(context: RowCommandContext, { unit, from, to }: CommandOf<
   const local: Parcel[] = [];
   for (const id of takeHeld(rows, unit)) {
     const parcel = rows.get(parcels, [id]);
-    if (parcel === undefined) continue;
+    if (parcel === undefined || isDropped(rows, id, parcel)) continue;
     if (to === from) {
       takeParcel(rows, id);
       local.push(parcel);
-    } else append(context, to, id, parcel);
+    } else {
+      unlistToSelf(rows, id, parcel);
+      append(context, to, id, parcel);
+    }
   }
   const answer = handOver(context, from, local);
   return answer.ok ? done(isHeldBack(rows, unit)) : answer;

@@ -3,6 +3,7 @@ import { encodeValue } from '../../base/encoding/codec.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import type { Value } from '../../base/value.ts';
 import { type RowReader, referencesIn } from '../../protocols/store/declare.ts';
+import { delayedOf } from './by-agent.ts';
 import {
   batchBytes,
   batchSize,
@@ -37,6 +38,8 @@ export function answerTo(query: ChannelQuery, rows: RowReader): Value {
     }
     case 'channels.delayed':
       return pageOfDelayed(rows, query);
+    case 'channels.delayedOf':
+      return delayedOf(rows, query.agent);
     case 'channels.overdue':
       return overdueCalls(rows, query.unit, query.date).length > 0;
     case 'channels.units':
@@ -89,7 +92,6 @@ function read(rows: RowReader, query: ChannelQuery & { kind: 'channels.read' }):
 const envelopeOf = ({ receiver, subject, message }: Parcel, withheld: Envelope['withheld']): Envelope =>
   withheld === undefined ? { receiver, subject, message } : { receiver, message: null, withheld };
 
-/** Only the check of a deploy asks this, so delayed messages have no index. */
 function pageOfDelayed(rows: RowReader, { date, after = 0 }: ChannelQuery & { kind: 'channels.delayed' }): Value {
   const messages: Value[] = [];
   let room = batchBytes;

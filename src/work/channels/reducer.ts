@@ -12,6 +12,7 @@
 import {
   type Answer,
   done,
+  type Features,
   type QuotaClass,
   type RowCommandContext,
   type RowContext,
@@ -21,6 +22,7 @@ import {
   type Rows,
   since,
 } from '../../protocols/store/declare.ts';
+import { dropOwn, listStored, type Sweep, sweep } from './by-agent.ts';
 import {
   type ChannelCommand,
   type ChannelQuery,
@@ -34,7 +36,7 @@ import {
 import { admit, withCallers } from './from-link.ts';
 import { beginning, isSameMark } from './history.ts';
 import { failCallsBefore, type Gap } from './losses.ts';
-import { checkDelay, discard, handOver, post, route } from './posting.ts';
+import { amend, checkDelay, discard, handOver, post, route } from './posting.ts';
 import { answerTo, stateOf } from './queries.ts';
 import { cursors, heads, losses, mustBeHeld, ofGroup } from './rows.ts';
 import { abandon, acknowledge, appendRefused, beginEpochs, type Kept, open, replace, skip, trim } from './sending.ts';
@@ -55,6 +57,12 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
     switch (command.kind) {
       case 'channels.post':
         post(context, command);
+        return done();
+      case 'channels.amend':
+        amend(context, command);
+        return done();
+      case 'channels.dropOwn':
+        dropOwn(context, command.agent);
         return done();
       case 'channels.deliver':
         return deliver(command, context);
@@ -83,15 +91,20 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
   expire({ key }: RowDeadline, context: RowContext): void {
     if (typeof key === 'number') checkDelay(context, key);
     else {
-      const job = JSON.parse(key) as Kept | Gap;
+      const job = JSON.parse(key) as Kept | Gap | Sweep;
       if ('digest' in job) trim(context, job);
-      else failCallsBefore(context, job);
+      else if ('until' in job) failCallsBefore(context, job);
+      else sweep(context, job);
     }
   }
 
   redate(deadline: RowDeadline, context: RowContext): void {
     context.unschedule(deadline);
     this.expire(deadline, context);
+  }
+
+  upgraded(before: Features, context: RowContext): void {
+    if (context.features.delayIndex && !before.delayIndex) listStored(context, 0);
   }
 
   recovered(context: RowContext): void {

@@ -18,6 +18,8 @@ export interface Parcel extends Envelope {
   /** The node that pays for the rows. */
   readonly node: NodeId;
   readonly awaited?: string | undefined;
+  /** The agent that has sent it. */
+  readonly sender?: string | undefined;
   /** The id that it had when it was first refused. It keeps that place however often it is set aside. */
   readonly turn?: number | undefined;
   /** The dates between which the message is delayed. */
@@ -81,6 +83,24 @@ export const held = table<[unit: string, turn: number], number>('channels.held')
 export const heldByAge = table<[turn: number], readonly [unit: string, since: number]>('channels.heldByAge');
 export const heldCount = table<[], number>('channels.heldCount');
 
+/** The parcels that wait for their date, under their sender and under their receiver. */
+export const delayed = table<[agent: string, parcel: number]>('channels.delayed');
+/** The parcels that an agent has sent to itself, until they arrive. */
+export const toSelf = table<[agent: string, parcel: number]>('channels.toSelf');
+
+export const agentsOf = ({ sender, receiver }: Parcel): string[] => [...new Set([receiver, sender ?? receiver])];
+
+/** Returns whether the parcel was listed as delayed. */
+export function unlistDelayed(rows: Rows, id: number, parcel: Parcel): boolean {
+  if (parcel.delay === undefined || !rows.has(delayed, [parcel.receiver, id])) return false;
+  for (const agent of agentsOf(parcel)) rows.delete(delayed, [agent, id]);
+  return true;
+}
+
+export function unlistToSelf(rows: Rows, id: number, { sender, receiver }: Parcel): void {
+  if (sender === receiver) rows.delete(toSelf, [receiver, id]);
+}
+
 /** The parcels for which a sender waits. Such a parcel outlives its row, so that it can still come back. */
 export const awaited = table<[key: string], readonly [parcel: number, row?: RowKey]>('channels.awaited');
 export const awaitedRows = table<RowKey, readonly [parcel: number, date: number]>('channels.awaitedRow');
@@ -119,8 +139,12 @@ export function withdraw(rows: Rows, key: string): boolean {
 /** Stores a parcel, and returns its id. */
 export function putParcel({ rows, nextToken }: RowContext, parcel: Parcel): number {
   const id = nextToken();
-  rows.put(parcels, [id], parcel, { ...payerOf(parcel), share: shareOf(parcel.subject, 'message', String(id)) });
+  writeParcel(rows, id, parcel);
   return id;
+}
+
+export function writeParcel(rows: Rows, id: number, parcel: Parcel): void {
+  rows.put(parcels, [id], parcel, { ...payerOf(parcel), share: shareOf(parcel.subject, 'message', String(id)) });
 }
 
 /** Deletes a parcel and returns it. The rows that still name it count as empty. */
@@ -130,6 +154,10 @@ export function takeParcel(rows: Rows, id: number): Parcel | undefined {
   // A later parcel may have taken over the key.
   if (key !== undefined && rows.get(awaited, [key])?.[0] === id) stopAwaiting(rows, key);
   rows.delete(parcels, [id]);
+  if (parcel !== undefined) {
+    unlistDelayed(rows, id, parcel);
+    unlistToSelf(rows, id, parcel);
+  }
   return parcel;
 }
 

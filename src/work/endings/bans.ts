@@ -1,10 +1,12 @@
 /** A ban is an entry in a home's ledger of tokens. The command that writes the entry also puts it in force for work. */
 import * as v from 'valibot';
 import { decodeValue } from '../../base/encoding/codec.ts';
+import { shortNameOf } from '../../base/links/users.ts';
 import { decodedAs, name, type RowCommandContext } from '../../protocols/store/declare.ts';
 import { bans } from '../ended-work.ts';
 import { followBanOfPeer } from '../links/reducer.ts';
-import { bansTopic, type EndCommand } from './commands.ts';
+import { suspensions } from '../schedules/alarm-subjects.ts';
+import { bansTopic, type Command } from './commands.ts';
 
 export const banPrefix = 'ban/';
 
@@ -33,11 +35,19 @@ export function followBan(
   if (subject !== undefined) followBanOfPeer(subject, banned !== undefined, context);
   const former = banIn(before);
   const ban = banIn(now);
-  if (former !== undefined && former.banned !== ban?.banned) rows.delete(bans, [former.banned]);
+  if (former !== undefined && former.banned !== ban?.banned) lift(former.banned, context);
   if (ban === undefined || rows.get(bans, [ban.banned])?.bannedAt === ban.at) return;
   const row = { token: context.nextToken(), at: time, bannedAt: ban.at };
   rows.put(bans, [ban.banned], row, { node: client, name: 'bans' });
-  const command: EndCommand = { kind: 'endings.end', of: ban.banned, scope: 'all' };
+  const { debts } = context.features;
+  if (debts) rows.put(suspensions, [shortNameOf(ban.banned)], true, { node: client, name: 'bans' });
+  const command: Command = { kind: 'endings.end', of: ban.banned, scope: debts ? 'ban' : 'all' };
   context.forward(command, client);
   context.emit(bansTopic, true);
+}
+
+function lift(subject: string, { rows, features, client, forward }: RowCommandContext): void {
+  rows.delete(bans, [subject]);
+  const command: Command = { kind: 'endings.lift', of: shortNameOf(subject) };
+  if (features.debts && rows.delete(suspensions, [command.of])) forward(command, client);
 }

@@ -1,19 +1,12 @@
 /** The requests that end the work of a subject in one home. */
 import * as v from 'valibot';
-import { bytes, name } from '../../protocols/store/declare.ts';
+import { bytes, name, since } from '../../protocols/store/declare.ts';
 
-/**
- * How much of a subject's work ends. Each scope includes the one before it.
- * - `unstored`: the actions of `defineAgent` that are on their way to the validators.
- * - `open`: all calls, runs, tasks and messages.
- * - `all`: its alarms too.
- */
-const scope = v.picklist(['unstored', 'open', 'all']);
-export type Scope = v.InferOutput<typeof scope>;
+/** See `Scope`. */
+const scope = v.union([v.picklist(['unstored', 'open', 'all']), since(10, v.picklist(['ban', 'alarms']))]);
 
 const endCommand = v.strictObject({ kind: v.literal('endings.end'), of: name, scope });
 const progressQuery = v.strictObject({ kind: v.literal('endings.progress'), of: name, scope });
-export type EndCommand = v.InferOutput<typeof endCommand>;
 
 /** `id` is the name of one of the subject's shares of the sort `message`. */
 const ofMessage = {
@@ -27,6 +20,9 @@ const ofMessage = {
 export const commands = v.variant('kind', [
   endCommand,
   v.strictObject({ kind: v.literal('endings.erase'), ...ofMessage }),
+  v.strictObject({ kind: since(10, v.literal('endings.cancel')), ...ofMessage }),
+  /** Resumes the alarms of a subject, unless it is banned. */
+  v.strictObject({ kind: since(10, v.literal('endings.lift')), of: name }),
 ]);
 export const queries = v.variant('kind', [
   progressQuery,

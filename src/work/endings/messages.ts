@@ -1,5 +1,12 @@
 /** The messages of a subject that the channels hold: delayed, on their way, or kept in case of a restore. */
-import { type Answer, done, type RowCommandContext, type RowReader, refused } from '../../protocols/store/declare.ts';
+import {
+  type Answer,
+  done,
+  endOfDelay,
+  type RowCommandContext,
+  type RowReader,
+  refused,
+} from '../../protocols/store/declare.ts';
 import { eraseMessage, parcels, stopAwaiting } from '../channels/rows.ts';
 import { hostsOfKind, kindAbove } from '../host-rules.ts';
 import type { Message } from '../workflows/journal/rows/message.ts';
@@ -28,15 +35,36 @@ function endsOf(message: Message): readonly string[] {
   return message.kind === 'item' ? [message.topic, message.agent] : [];
 }
 
-/** Only its hosts may erase the messages from and to a kind that names them. */
-export function erase({ rows, client }: RowCommandContext, subject: string, id: string): Answer {
-  const message = messageOf(rows, subject, id);
-  if (message === undefined) return done();
+/** Only its hosts may end the messages from and to a kind that names them. */
+function refusalOfHosts({ rows, client }: RowCommandContext, message: Message): Answer | undefined {
   const kind = endsOf(message)
     .map(kindAbove)
     .find((one) => hostsOfKind(rows, one)?.includes(client) === false);
-  if (kind !== undefined) return refused('NOT_PERMITTED', { reason: 'not-a-host', kind });
+  return kind === undefined ? undefined : refused('NOT_PERMITTED', { reason: 'not-a-host', kind });
+}
+
+export function erase(context: RowCommandContext, subject: string, id: string): Answer {
+  const { rows } = context;
+  const message = messageOf(rows, subject, id);
+  if (message === undefined) return done();
+  const refusal = refusalOfHosts(context, message);
+  if (refusal !== undefined) return refusal;
   if (message.kind === 'call') stopAwaiting(rows, message.id);
   eraseMessage(rows, id);
   return done();
+}
+
+/**
+ * Marks a message as ended, and lets it leave at once. Only its receiver knows whether it has arrived before, so only
+ * there can it be listed as owed.
+ */
+export function cancelMessage(context: RowCommandContext, subject: string, id: string): Answer {
+  const { rows, date, client, forward } = context;
+  const message = messageOf(rows, subject, id);
+  if (message?.kind !== 'call' || message.ended !== undefined) return done();
+  const parcel = Number(id);
+  const delay = rows.get(parcels, [parcel])?.delay;
+  const delayMs = delay === undefined ? 0 : Math.max(0, Math.floor(endOfDelay(...delay, context) - date));
+  const command = { kind: 'channels.amend', parcel, message: { ...message, ended: { delayMs } } };
+  return refusalOfHosts(context, message) ?? forward(command, client);
 }

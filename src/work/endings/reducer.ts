@@ -3,6 +3,7 @@
  * `refusal.ts` keeps out what arrives later.
  */
 
+import { noNode } from '../../base/identity/node-id.ts';
 import { numbers as taskNumbers } from '../../protocols/coordination/primitives/tasks/task.ts';
 import {
   type Answer,
@@ -17,12 +18,21 @@ import {
   since,
 } from '../../protocols/store/declare.ts';
 import type { Sent } from '../../protocols/store/store.ts';
-import { bans, type Ending, endings, isOfEndedWork, type Piece, precedes } from '../ended-work.ts';
-import { isOnlyFor, nextAlarm, ringOf } from '../schedules/alarm-subjects.ts';
-import { schedules } from '../schedules/store.ts';
+import {
+  bans,
+  type Ending,
+  endings,
+  isOfEndedWork,
+  isOfErasedWork,
+  type Piece,
+  precedes,
+  type Scope,
+} from '../ended-work.ts';
+import { isOnlyFor, nextAlarm, ringOf, suspensions } from '../schedules/alarm-subjects.ts';
+import { schedules, suspended } from '../schedules/store.ts';
 import { findRun, type Run } from '../workflows/journal/rows/run.ts';
-import { type Command, commands, type Query, queries, type Scope } from './commands.ts';
-import { contentOf, erase, messageOf } from './messages.ts';
+import { type Command, commands, type Query, queries } from './commands.ts';
+import { cancelMessage, contentOf, erase, messageOf } from './messages.ts';
 
 const piecesAtOnce = 32;
 /** The pause before a piece is tried again that could not end yet. */
@@ -38,11 +48,20 @@ interface Pass {
 
 const cancel = (id: string): Sent => ({ kind: 'journal.tell', id, what: 'cancel' });
 
-const ofAlarms: Pass = {
+const followBan = (name: string): Sent => ({ kind: 'schedules.followBan', name });
+
+const suspendingAlarms: Pass = {
+  next: nextAlarm,
+  commandsFor: (_, [name, ring]) => (ring === '' ? [followBan(name)] : []),
+};
+
+const deletingAlarms: Pass = {
   next: nextAlarm,
   commandsFor({ rows }, [name, id], { token }, subject) {
-    if (!isOnlyFor(rows, name, subject) || (ringOf(rows, id)?.token ?? 0) > token) return [];
     const alarm = rows.get(schedules, [name]);
+    // The calls that showed whose alarm it is may have expired during a long ban.
+    const isOwn = alarm?.suspendedBy !== undefined || isOnlyFor(rows, name, subject);
+    if (!isOwn || (ringOf(rows, id)?.token ?? 0) > token) return [];
     const isReplaced = alarm !== undefined && alarm.subject !== subject;
     const deletion = isReplaced ? [] : [{ kind: 'schedules.delete', name, recalls: true }];
     return id === '' ? deletion : [...deletion, cancel(id)];
@@ -51,11 +70,12 @@ const ofAlarms: Pass = {
 
 const ofRuns = (isMeant: (run: Run) => boolean): Pass => ({
   next: (rows, subject, after) => nextThing(rows, subject, 'openRun', after),
-  commandsFor({ rows }, [id], ending) {
+  commandsFor({ rows, features }, [id], ending) {
     const run = findRun(rows, id);
     if (run === undefined || run.undoing !== undefined || !isMeant(run)) return [];
     // A run that continues as new between two portions gets a later number.
-    return precedes(run, ending) || run.continued > 0 ? [cancel(id)] : [];
+    if (!precedes(run, ending) && run.continued === 0) return [];
+    return [{ ...cancel(id), ...(features.debts && { withSubject: true }) }];
   },
 });
 
@@ -70,11 +90,10 @@ const ofMessages: Pass = {
   next: (rows, subject, after) => nextThing(rows, subject, 'message', after),
   commandsFor(context, [id], _, subject) {
     const message = messageOf(context.rows, subject, id);
-    const isOver =
-      message?.kind === 'call' &&
-      message.sender.call === undefined &&
-      isOfEndedWork(context, subject, message.sender.since);
-    return isOver ? [{ kind: 'endings.erase', of: subject, id }] : [];
+    if (message?.kind !== 'call' || message.sender.call !== undefined) return [];
+    if (!isOfEndedWork(context, subject, message.sender.since)) return [];
+    const staysOwed = context.features.debts && !isOfErasedWork(context, subject, message.sender.since);
+    return [{ kind: staysOwed ? 'endings.cancel' : 'endings.erase', of: subject, id }];
   },
 };
 
@@ -84,7 +103,9 @@ const ofOthers = ofRuns(() => true);
 const passes: Record<Scope, readonly Pass[]> = {
   unstored: [],
   open: [ofQueued, ofOthers, ofTasks, ofMessages],
-  all: [ofQueued, ofAlarms, ofOthers, ofTasks, ofMessages],
+  ban: [ofQueued, suspendingAlarms, ofOthers, ofTasks, ofMessages],
+  alarms: [ofQueued, deletingAlarms, ofOthers, ofTasks, ofMessages],
+  all: [ofQueued, deletingAlarms, ofOthers, ofTasks, ofMessages],
 };
 
 type Guard = NonNullable<RowReducer['guard']>;
@@ -106,12 +127,17 @@ export class EndingsReducer implements RowReducer<Command, Query> {
 
   apply(command: Command, context: RowCommandContext): Answer {
     if (command.kind === 'endings.erase') return erase(context, command.of, command.id);
+    if (command.kind === 'endings.cancel') return cancelMessage(context, command.of, command.id);
+    if (command.kind === 'endings.lift') {
+      resumeSome(context, command.of);
+      return done();
+    }
     const { of: subject, scope } = command;
     const { rows, time, client: by } = context;
     const former = rows.get(endings, [subject, scope]);
     if (former !== undefined) context.unschedule(deadlineOf(subject, scope, former));
     // What has begun since a ban belongs to undos, and must go on.
-    const ban = scope === 'all' ? rows.get(bans, [subject]) : undefined;
+    const ban = scope === 'unstored' || scope === 'open' ? undefined : rows.get(bans, [subject]);
     const { token, at } = ban ?? { token: context.nextToken(), at: time };
     save(context, subject, scope, { token, at, by, pass: 0, after: undefined, sparedKind: undefined, dueAt: time });
     return done();
@@ -126,7 +152,11 @@ export class EndingsReducer implements RowReducer<Command, Query> {
   }
 
   expire({ key }: RowDeadline, context: RowContext): void {
-    const [scope, subject] = JSON.parse(String(key)) as [Scope, string];
+    const [scope, subject] = JSON.parse(String(key)) as [Scope | 'lift', string];
+    if (scope === 'lift') {
+      resumeSome(context, subject);
+      return;
+    }
     const ending = context.rows.get(endings, [subject, scope]) as Ending;
     if (isDone(scope, ending)) context.rows.delete(endings, [subject, scope]);
     else {
@@ -156,6 +186,15 @@ export class EndingsReducer implements RowReducer<Command, Query> {
     if (answer.data['reason'] === 'not-a-host') ending.sparedKind = String(answer.data['kind']);
     return answer.data['reason'] !== 'copying';
   }
+}
+
+/** Resumes a portion of the alarms that a lifted ban has suspended. */
+function resumeSome({ rows, time, forward, schedule }: RowContext, ban: string): void {
+  if (rows.has(suspensions, [ban])) return;
+  const portion = rows.range(suspended, [ban]).take(piecesAtOnce).toArray();
+  for (const [[, name]] of portion) forward(followBan(name), noNode);
+  if (portion.length === piecesAtOnce)
+    schedule({ at: time, key: JSON.stringify(['lift', ban]), kind: 'timer' }, { node: noNode, name: 'endings' });
 }
 
 /** Returns whether the subject of a call was revoked between its start and its assignment. Messages are spared. */

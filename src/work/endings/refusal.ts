@@ -6,7 +6,7 @@
 import type { TaskCommand } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import { type Answer, type GuardContext, type RowReader, refused } from '../../protocols/store/declare.ts';
 import { bans, endings, precedes } from '../ended-work.ts';
-import { isOnlyFor, ringOf, setterOf } from '../schedules/alarm-subjects.ts';
+import { isOnlyFor, ringOf, setterOf, suspensionOf } from '../schedules/alarm-subjects.ts';
 import type { ScheduleCommand } from '../schedules/commands.ts';
 import type { JournalCommand } from '../workflows/journal/commands.ts';
 import { findRun } from '../workflows/journal/rows/run.ts';
@@ -69,6 +69,10 @@ function ofRing(id: string, rows: RowReader): Answer | undefined {
   const ring = ringOf(rows, id);
   if (ring === undefined) return undefined;
   const { subject, name, token } = ring;
-  const point = rows.get(bans, [subject]) ?? rows.get(endings, [subject, 'all']);
-  return token < (point?.token ?? 0) && isOnlyFor(rows, name, subject) ? ended(rows, subject) : undefined;
+  // A ban that suspends alarms lets those finish that have rung.
+  const ban = suspensionOf(rows, subject) === undefined ? rows.get(bans, [subject]) : undefined;
+  const points = [ban ?? rows.get(endings, [subject, 'all']), rows.get(endings, [subject, 'alarms'])];
+  return points.some((point) => token < (point?.token ?? 0)) && isOnlyFor(rows, name, subject)
+    ? ended(rows, subject)
+    : undefined;
 }

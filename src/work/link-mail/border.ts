@@ -60,14 +60,15 @@ function exportMessage(
 ): WireMessage | RefusalReason {
   switch (message.kind) {
     case 'call': {
-      const { kind, id, agent, method, input, subject, trace, sender, unlessGone } = message;
+      const { kind, id, agent, method, input, subject, trace, sender, unlessGone, ended } = message;
       const isAwaited = sender.call && (true as const);
       // The result of a call that this group only passes on would not find its caller.
       if (sender.far !== undefined || (isAwaited && sender.home !== home)) return 'other-link';
       if (input.length > largestValue(limits)) return 'too-large';
       const { run, round, isFinal } = sender;
       const optional = { sender: sender.agent, user: userIn(subject), trace, round, isAwaited, isFinal, unlessGone };
-      return { kind, id, agent, method, input: pack(input), run, ...withoutUndefined(optional) };
+      const call = { id, agent, method, input: pack(input), run, ...withoutUndefined(optional) };
+      return ended === undefined ? { kind, ...call } : { kind: 'ended', ...call, ...ended };
     }
     case 'result': {
       const { kind, id, far, state, value, attestation } = message;
@@ -149,7 +150,7 @@ export function importBatch({ after, end, rows, values, hasGap }: WireBatch, arr
   return { after, end: refused.length === 0 ? end : { ...end, refused }, envelopes, gapUntil };
 }
 
-type Imported = MessageOf<Exclude<WireMessage['kind'], 'withheld'>>;
+type Imported = MessageOf<Exclude<WireMessage['kind'], 'withheld' | 'ended'>>;
 
 const envelopeOf = (message: Imported, peer: string): Envelope => ({
   receiver: 'agent' in message ? message.agent : message.id,
@@ -168,6 +169,7 @@ function importMessage(given: WireMessage, arrival: Arrival, unpack: Unpack): Im
   const subject = subjectOfLink(peer);
   switch (given.kind) {
     case 'call':
+    case 'ended':
       return importCall(given, arrival, unpack);
     case 'cancel': {
       // A cancellation may be held back and give its agent a home, so it needs a grant too.
@@ -189,9 +191,13 @@ function importMessage(given: WireMessage, arrival: Arrival, unpack: Unpack): Im
   }
 }
 
-function importCall(call: WireOf<'call'>, arrival: Arrival, unpack: Unpack): MessageOf<'call'> | RefusalReason {
+function importCall(
+  call: WireOf<'call' | 'ended'>,
+  arrival: Arrival,
+  unpack: Unpack,
+): MessageOf<'call'> | RefusalReason {
   const { peer, from } = arrival;
-  const { kind, agent, method, trace, round, isFinal, unlessGone } = call;
+  const { agent, method, trace, round, isFinal, unlessGone } = call;
   if (round === undefined && !isCallable(method)) return 'unsupported';
   const part = round === undefined ? method : answersPrefix + method;
   // Only a peer with a grant for the agent learns where that lives.
@@ -212,11 +218,13 @@ function importCall(call: WireOf<'call'>, arrival: Arrival, unpack: Unpack): Mes
     }),
   };
   const subject = subjectFrom(peer, call.user);
-  return { kind, id: localIdOf(call, arrival), agent, method, input, subject, trace, sender, unlessGone };
+  const id = localIdOf(call, arrival);
+  const ending = call.kind === 'ended' && { ended: { delayMs: call.delayMs } };
+  return { kind: 'call', id, agent, method, input, subject, trace, sender, unlessGone, ...ending };
 }
 
 /** A device may repeat the ids of the one that it has replaced, so the origin counts. The label is only for readers. */
-function localIdOf({ id, agent }: WireOf<'call' | 'cancel'>, { peer, from }: Arrival): string {
+function localIdOf({ id, agent }: WireOf<'call' | 'ended' | 'cancel'>, { peer, from }: Arrival): string {
   const label = /\/([\w.@-]+):[^/]*$/.exec(id)?.[1] ?? 'message';
   return messageIdOf(agent, label, [subjectOfLink(peer), from.name, from.origin, id], peer);
 }

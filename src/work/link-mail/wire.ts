@@ -25,22 +25,25 @@ const value = v.union([bytes, whole()]);
 const refusal = v.fallback(v.picklist(refusalReasons), 'unsupported');
 const step = { id: name, run: name, token: whole(), call: v.optional(whole()) };
 
+const call = {
+  id: name,
+  agent,
+  method: text(maxMethodLength),
+  input: value,
+  run: name,
+  sender: v.optional(name),
+  user: v.optional(name),
+  trace: v.optional(trace),
+  round: v.optional(askingRound),
+  isAwaited: flag,
+  isFinal: flag,
+  unlessGone: flag,
+};
+
 export const wireMessage = v.variant('kind', [
-  v.object({
-    kind: v.literal('call'),
-    id: name,
-    agent,
-    method: text(maxMethodLength),
-    input: value,
-    run: name,
-    sender: v.optional(name),
-    user: v.optional(name),
-    trace: v.optional(trace),
-    round: v.optional(askingRound),
-    isAwaited: flag,
-    isFinal: flag,
-    unlessGone: flag,
-  }),
+  v.object({ kind: v.literal('call'), ...call }),
+  /** A message whose user's work was ended. It is a kind of its own, so that an earlier release does not run it. */
+  v.object({ kind: v.literal('ended'), ...call, delayMs: whole(0, 2 ** 48) }),
   v.object({ kind: v.literal('cancel'), id: name, agent }),
   v.object({
     kind: v.literal('result'),

@@ -3,13 +3,14 @@
  * That call has no subject of its own, so a *ring* remembers it for as long as the call may run.
  */
 import { calledMethod, isNamedAfter, runIdOf } from '../../base/access/owned-ids.ts';
+import { principalsOf } from '../../base/links/users.ts';
 import { type Payer, type RowContext, type RowReader, someSharers, table } from '../../protocols/store/declare.ts';
 import { findRun } from '../workflows/journal/rows/run.ts';
 import { alarmOfCall } from './alarm-calls.ts';
 import { agentsOfAlarms } from './alarm-names.ts';
 import type { CommandOf } from './commands.ts';
 import { senderOfAlarm } from './ringing.ts';
-import { alarmsBySubject, payerOf, type Schedule } from './store.ts';
+import { alarmsBySubject, payerOf, type Schedule, setSuspension } from './store.ts';
 
 interface Ring extends Pick<Schedule, 'name' | 'owner'> {
   readonly subject: string;
@@ -34,6 +35,22 @@ export function isOnlyFor(rows: RowReader, schedule: string, subject: string): b
   if (isNamedAfter(`${agent}/${schedule.slice(schedule.indexOf('#') + 1)}`, subject)) return true;
   const users = someSharers(rows, 'agent', agent);
   return users.length > 0 && users.every((user) => user === subject);
+}
+
+/** The bans that suspend alarms, by the `shortNameOf` their subjects. */
+export const suspensions = table<[ban: string]>('schedules.suspension');
+
+/** Returns the ban that suspends a subject's alarms. For work from a link, that may be the user's or the link's. */
+export function suspensionOf(rows: RowReader, subject: string): string | undefined {
+  return principalsOf(subject).find((ban) => rows.has(suspensions, [ban]));
+}
+
+/** Suspends an alarm that only a banned subject needs, and resumes any other. The caller saves it. */
+export function followBan(context: RowContext, alarm: Schedule): void {
+  const { name, subject } = alarm;
+  const ban = subject && suspensionOf(context.rows, subject);
+  const isMeant = ban && (alarm.suspendedBy !== undefined || isOnlyFor(context.rows, name, subject));
+  setSuspension(context, alarm, isMeant ? ban : undefined);
 }
 
 type Indexed = readonly [schedule: string, ring: string];

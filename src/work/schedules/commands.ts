@@ -122,6 +122,8 @@ export const scheduleCommands = v.variant('kind', [
   }),
   v.strictObject({ kind: v.literal('schedules.pause'), name }),
   v.strictObject({ kind: v.literal('schedules.resume'), name }),
+  /** Suspends or resumes an alarm, as the bans require. */
+  v.strictObject({ kind: since(10, v.literal('schedules.followBan')), name }),
   v.strictObject({ kind: v.literal('schedules.trigger'), name }),
   /** With `recalls`, the answer is 'more' while calls are left. */
   v.strictObject({ kind: v.literal('schedules.delete'), name, holder, recalls: since(7, recalls) }),
@@ -187,6 +189,7 @@ const shown = v.object({
   createdAt: time,
   changedAt: time,
   isPaused: v.boolean(),
+  isSuspended: v.optional(v.literal(true)),
   /** The next tick. If `isPlanned` is false, it is only known to come after this time. */
   next: v.optional(time),
   isPlanned: v.boolean(),

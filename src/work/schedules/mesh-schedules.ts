@@ -143,6 +143,7 @@ async function statusOf(shown: Shown, count: number, { onError }: Store): Promis
   return {
     name,
     state: isPaused ? 'paused' : problem !== undefined ? 'stalled' : isOver ? 'ended' : 'active',
+    ...(shown.isSuspended && { isSuspended: true }),
     definition: shownForm(definition),
     createdAt,
     changedAt,

@@ -86,6 +86,7 @@ function shown(rows: RowReader, schedule: Schedule, ticks: number): Shown {
     createdAt,
     changedAt,
     isPaused,
+    ...(schedule.suspendedBy !== undefined && { isPaused: true, isSuspended: true }),
     next: former.at(-1)?.[1] ?? (wakesForNext ? dateAt(rows, wakeAt) : next),
     isPlanned,
     recent: schedule.recent.slice(0, ticks).map((tick) => shownTick(rows, schedule, tick)),

@@ -24,7 +24,7 @@ import { type Answer, done } from '../../protocols/store/declare.ts';
 import { holderToken } from '../holds.ts';
 import { checkCall, follow, recallAll, recallUnrung, ring, withdrawAll, withdrawWaiting } from './alarm-calls.ts';
 import { isAlarm } from './alarm-names.ts';
-import { checkRing, setterOf } from './alarm-subjects.ts';
+import { checkRing, followBan, setterOf } from './alarm-subjects.ts';
 import {
   type CommandOf,
   maxTime,
@@ -111,6 +111,11 @@ function perform(context: RowCommandContext, command: ScheduleCommand): Answer {
   if ('version' in command)
     return schedule?.version === command.version ? onDue(context, schedule, command) : done(false);
   if (schedule === undefined) return refused('NOT_FOUND', { name });
+  if (command.kind === 'schedules.followBan') {
+    followBan(context, schedule);
+    save(context, schedule);
+    return done();
+  }
   if (command.kind !== 'schedules.trigger') return pause(context, schedule, command.kind === 'schedules.pause');
   schedule.open = openWork(context.rows, schedule);
   const answer = start(context, schedule, context.date, 'triggered');
@@ -129,7 +134,8 @@ function withDelay(command: CommandOf<'set'>, date: number): CommandOf<'set'> {
 function set(context: RowCommandContext, known: Schedule | undefined, command: CommandOf<'set'>): Answer {
   const { rows, date, client } = context;
   const { name, definition, input } = command;
-  if (known !== undefined && isSame(known.definition, definition)) {
+  // The server takes over a suspended alarm by setting it again.
+  if (known !== undefined && known.suspendedBy === undefined && isSame(known.definition, definition)) {
     if (isSameStored(rows.get(inputs, [name]) as Uint8Array, input)) return done('unchanged');
   }
   if (command.recalls) recallUnrung(context, name);
@@ -144,7 +150,10 @@ function set(context: RowCommandContext, known: Schedule | undefined, command: C
   if (schedule.problem !== undefined) schedule.problem = { ...schedule.problem, retryAt: date };
   if (known === undefined || isRetimed) restart(schedule);
   rows.put(inputs, [name], input, payerOf(schedule));
-  if (isAlarm(name)) setSubject(context, schedule, setterOf(rows, command));
+  if (isAlarm(name)) {
+    setSubject(context, schedule, setterOf(rows, command));
+    followBan(context, schedule);
+  }
   save(context, schedule);
   return done(known === undefined ? 'created' : 'changed');
 }

@@ -20,6 +20,8 @@ export interface Schedule {
   owner: NodeId;
   /** For an alarm: the user who has set it. */
   subject?: string;
+  /** The ban during which this alarm does not ring. Unlike a pause, it keeps the ticks that come due. */
+  suspendedBy?: string;
   definition: Definition;
   /** A token, new with each write. */
   version: number;

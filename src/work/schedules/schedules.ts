@@ -130,6 +130,8 @@ export interface ScheduleStatus {
    * - `ended`: no tick is left. The schedule stays until you delete it.
    */
   readonly state: 'active' | 'paused' | 'stalled' | 'ended';
+  /** Set for an alarm that is `paused` because its user is banned. `unban` resumes it. */
+  readonly isSuspended?: true;
   /** With its defaults, and without its input. `at` is a number. */
   readonly definition: ScheduleTiming & ScheduleTarget & SchedulePolicy;
   readonly createdAt: number;

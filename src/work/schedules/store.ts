@@ -18,6 +18,8 @@ export const inputs = table<[name: string], Uint8Array>('schedules.input');
 export const due = table<[version: number], readonly [name: string, since: number]>('schedules.due');
 /** The alarms of each subject, under the ring `''`, and their rings (`alarm-subjects.ts`). */
 export const alarmsBySubject = table<[subject: string, name: string, ring: string]>('schedules.subject');
+/** The alarms by their `suspendedBy`. */
+export const suspended = table<[ban: string, name: string]>('schedules.suspended');
 export const stalled = table<[name: string]>('schedules.stalled');
 /** Exists while schedules are due: the deadline of the next reminder, and how many went unheeded. */
 const reminders = table<[], readonly [at: number, round: number]>('schedules.reminder');
@@ -68,7 +70,7 @@ function wakeDate(context: RowContext, schedule: Schedule): number | undefined {
   const { rows, date } = context;
   const { isPaused, problem, queued, definition } = schedule;
   const next = dueDate(schedule, context);
-  if (isPaused) return undefined;
+  if (isPaused || schedule.suspendedBy !== undefined) return undefined;
   if (problem !== undefined) return problem.retryAt;
   if (queued.length === 0) return next;
   if (definition.overlap === 'allow' || openWork(rows, schedule).length === 0) return date;
@@ -112,7 +114,18 @@ export function setSubject({ rows }: RowContext, schedule: Schedule, subject: st
   }
 }
 
+export function setSuspension({ rows }: RowContext, schedule: Schedule, ban: string | undefined): void {
+  if (schedule.suspendedBy !== undefined) rows.delete(suspended, [schedule.suspendedBy, schedule.name]);
+  if (ban === undefined) delete schedule.suspendedBy;
+  else {
+    schedule.suspendedBy = ban;
+    schedule.problem = undefined;
+    rows.put(suspended, [ban, schedule.name], true, payerOf(schedule));
+  }
+}
+
 export function remove(context: RowContext, schedule: Schedule): void {
+  setSuspension(context, schedule, undefined);
   setSubject(context, schedule, undefined);
   dequeue(context, schedule);
   context.rows.delete(schedules, [schedule.name]);

@@ -1,5 +1,6 @@
 /** `mesh.workflows`: the workflows of all homes. A run lives in the home that its id names. */
 import { checkCall } from '../../base/checks/arguments.ts';
+import { type CleanupOptions, type CleanupReport, cleanup } from '../../base/cleanup.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { storedRunId } from '../../base/reporting/run-names.ts';
@@ -8,7 +9,7 @@ import type { OrderingOptions } from '../../protocols/store/options.ts';
 import type { Store } from '../../protocols/store/store.ts';
 import { Homed } from '../homes/homed.ts';
 import { type Home, type Homes, PerHome } from '../homes/homes.ts';
-import { homesUnder, merged } from '../homes/listing.ts';
+import { askEach, homesUnder, merged } from '../homes/listing.ts';
 import { isUnstorable } from './failures.ts';
 import { standInWorkflow } from './journal/stand-in-commands.ts';
 import type { MeshFlow } from './mesh-flow.ts';
@@ -145,10 +146,19 @@ export class HomeWorkflows implements Workflows {
     return newest;
   }
 
-  async #homesFor({ agent, subject, signal, timeoutMs }: ListRunsOptions): Promise<readonly Home[]> {
+  readonly [cleanup] = async (options: CleanupOptions): Promise<CleanupReport> => {
+    const { workflow, signal, timeoutMs } = options;
+    // This fails if a home is away, before anything is deleted of which nobody would be told.
+    await this.list({ workflow, signal, timeoutMs, limit: 1 });
+    const report = { deleted: 0, kept: 0, spared: [], dismissed: [], freedKeys: [] };
+    await askEach(this.#homes.all(), (home) => this.at(home).cleanUp(options, report));
+    return report;
+  };
+
+  async #homesFor({ agent, subject, owed, signal, timeoutMs }: ListRunsOptions): Promise<readonly Home[]> {
     if (agent !== undefined) return homesUnder(this.#homes, `${agent}/`, { signal, timeoutMs });
     // A client's own runs have ids of the root, so its list does not depend on every home.
-    return subject === undefined ? this.#homes.all() : [this.#homes.root];
+    return subject === undefined || owed ? this.#homes.all() : [this.#homes.root];
   }
 
   async defined(options?: OrderingOptions): Promise<readonly string[]> {

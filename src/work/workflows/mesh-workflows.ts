@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
+import type { CleanupOptions, CleanupReport } from '../../base/cleanup.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { currentDependent } from '../../base/run-scope.ts';
 import type { Value } from '../../base/value.ts';
@@ -18,6 +19,7 @@ import {
   subjectField,
 } from '../../protocols/store/store.ts';
 import { acrossHomes } from '../homes/listing.ts';
+import { cleanUp } from './handles/cleanup.ts';
 import { type HandleParts, runHandle } from './handles/run-handle.ts';
 import { RunReader } from './handles/run-reader.ts';
 import { states } from './journal/commands.ts';
@@ -50,6 +52,7 @@ export const listArguments = v.object({
   subject: v.optional(givenName),
   seenBy: v.optional(givenName),
   skipsAnswers: v.optional(v.boolean('must be true or false')),
+  owed: v.optional(v.boolean('must be true or false')),
   open: v.optional(v.boolean('must be true or false')),
   state: v.optional(v.picklist(states, `must be one of ${states.join(', ')}`)),
   limit: v.optional(wholeFrom(1, 100_000), 100),
@@ -166,6 +169,10 @@ export class MeshWorkflows implements Workflows {
 
   async list(options: ListRunsOptions = {}): Promise<readonly WorkflowStatus[]> {
     return this.#handles.reader.list(checkCall('list', listArguments, options));
+  }
+
+  cleanUp(options: CleanupOptions, report: CleanupReport): Promise<void> {
+    return cleanUp(this.#handles, options, report);
   }
 
   async defined(options?: OrderingOptions): Promise<readonly string[]> {

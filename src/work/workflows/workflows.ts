@@ -183,7 +183,12 @@ export interface ListRunsOptions extends WaitLimits, AcrossHomes {
   readonly seenBy?: string | undefined;
   /** Leaves out the runs that answer rounds, unless they have failed, and searches only the newest runs. @internal */
   readonly skipsAnswers?: boolean | undefined;
-  /** Lists only the workflows of the root that were started with this `subject`, without their children. */
+  /** `true` lists only the messages that are owed (`isOwed`). It is fast, however many other runs there are. */
+  readonly owed?: boolean | undefined;
+  /**
+   * Lists only the workflows of the root that were started with this `subject`, without their children. With `owed`, it
+   * lists the messages of this user or link in all homes.
+   */
   readonly subject?: string | undefined;
   /** `true` lists only runs that have not ended, `false` only runs that have. */
   readonly open?: boolean | undefined;
@@ -282,6 +287,8 @@ export interface WorkflowRun<Result = Value> {
    *   cancelled, a new child takes its id, and its history is dropped.
    * - If the code before `from` has changed, the new run becomes `stuck`. `flow.now` begins at the time of the rerun.
    * - A stuck original passes on its unread signals, and its open children are cancelled.
+   * - A one-way message that has failed or was cancelled takes effect once. A second `rerun` returns the first, or runs
+   *   that again if it has failed too. It throws `NOT_PERMITTED` if the first is deleted, or if it would ignore an option.
    * - A child that its parent still depends on cannot be rerun. Resume it, or rerun the parent.
    *
    * @example
@@ -345,6 +352,8 @@ export interface WorkflowStatus {
   readonly rerunOf: string | undefined;
   /** The id of this run's latest rerun. */
   readonly rerunAs: string | undefined;
+  /** Set for a one-way message that has failed, or that a ban has ended. It is kept until you rerun or delete it. */
+  readonly isOwed?: true;
   /** The id of the run that has called or sent this one, in any home. A client with a grant does not get it. */
   readonly caller?: string;
   /** The topic whose item has caused this run. A client with a grant does not get it. */

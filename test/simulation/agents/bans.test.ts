@@ -91,7 +91,8 @@ describe.each(['ban', 'ban and unban', 'erase'])('%s', (how) => {
     const starts = Promise.allSettled(Array.from({ length: 60 }, () => at('ada').send.start(undefined, ada)));
     await sim.advance(400 + ((seed * 37) % 200));
 
-    await (how === 'erase' ? three.access.erase('ada') : three.access.ban('ada'));
+    const alarms = how === 'ban' ? 'suspend' : 'delete';
+    await (how === 'erase' ? three.access.erase('ada') : three.access.ban('ada', { alarms }));
     if (how === 'ban and unban') await three.access.unban('ada');
     expect(await stillActive(sim, effects)).toEqual(['bob']);
     expect(await openWorkOf(one)).toBe(0);
@@ -154,6 +155,47 @@ it("a ban leaves the server's alarms, and those that other users may need", asyn
   expect(await at('ada').alarms()).toEqual(['daily', 'purge']);
   await mesh.access.ban('ada');
   expect([await at('ada').alarms(), await at('main').alarms()]).toEqual([['purge'], ['close']]);
+});
+
+it.each([0, 60, 120])(
+  'unban resumes all her alarms, also those that ring when she is banned after %i ms',
+  async (ms) => {
+    await using world = await scene();
+    const { sim, mesh, effects, at } = world;
+    await at('ada/daily').remind('daily', ada);
+    await at('ada/ping').ping('a', ada);
+    await sim.advance(ms);
+    await mesh.access.ban('ada');
+    await mesh.access.ban('ada');
+    expect(await stillActive(sim, effects)).toEqual([]);
+    await mesh.access.unban('ada');
+    expect(await stillActive(sim, effects)).toEqual(['ada/daily', 'ada/ping']);
+  },
+);
+
+it('any number of alarms outlasts a long ban, but not an erasure', async () => {
+  await using sim = await simulateMesh({ nodes: 1 });
+  const [{ agents, access, schedules }] = sim.nodes;
+  let rung = 0;
+  const diary = defineAgent({
+    name: 'diary',
+    actions: {
+      plan: ({ alarms }, name: string) => alarms.set(name, { delayMs: 60_000, method: 'ring' }),
+      ring: ({ flow }) => flow.step('count', () => ++rung),
+    },
+  });
+  const diaries = agents.host(diary);
+  for (let day = 0; day < 70; day++) await diaries.get('ada').plan(`day ${day}`, ada);
+  await diaries.get('team').plan('remind/bob', { subject: 'bob' });
+  await expect(access.ban('ada', { work: 'keep', alarms: 'delete' })).rejects.toThrow('Nobody was banned');
+  for (const user of ['ada', 'bob']) await access.ban(user);
+  await access.erase('bob');
+  await sim.advance(3_700_000);
+  expect(rung).toBe(0);
+  for (const user of ['ada', 'bob']) await access.unban(user);
+  await sim.advance(10_000);
+  expect(rung).toBe(70);
+  expect(await Array.fromAsync(schedules.list({ prefix: 'quorate/alarms/' }))).toEqual([]);
 });
 
 it('a ban is whole, although its node dies after the first write', async () => {

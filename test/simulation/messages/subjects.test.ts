@@ -25,10 +25,10 @@ it('a revocation leaves committed messages, and a ban ends those that are queued
   expect((await runsOf('busy'))[0]?.state).toBe('waiting');
   expect((await mesh.access.usage(ada))[0]?.openWork).toBe(2);
   await mesh.access.ban('ada');
-  expect((await Array.fromAsync(mesh.access.export('ada'))).map(({ type }) => type)).not.toContain('message');
   await mesh.access.unban('ada');
   await sim.advance(15_000);
   expect((await mesh.access.usage(ada))[0]?.openWork).toBe(0);
+  expect(await mesh.workflows.list({ owed: true, ...ada })).toHaveLength(3);
   await agent('c', ({ send }) => send(log, 'a').add('again')).run(undefined, ada);
   expect(await logged()).toEqual(['bob', 'again']);
 });

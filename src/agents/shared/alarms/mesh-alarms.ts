@@ -133,7 +133,9 @@ class MeshAlarms {
   async #list({ id }: Owner, options: OrderingOptions | undefined): Promise<AlarmStatus[]> {
     checkCall('list', v.object(orderingOptions), options);
     const prefix = alarmsOf(id);
-    return Array.fromAsync(this.#schedules.list({ ...options, prefix }), ({ name, definition, next: [next] }) => {
+    const stored = await Array.fromAsync(this.#schedules.list({ ...options, prefix }));
+    const planned = stored.filter(({ isSuspended }) => !isSuspended);
+    return planned.map(({ name, definition, next: [next] }) => {
       const { cron, timeZone, everyMs, at, method } = definition;
       const timing = cron !== undefined ? { cron, timeZone } : everyMs === undefined ? { at } : { everyMs };
       return { name: name.slice(prefix.length), method, next, ...timing } as AlarmStatus;

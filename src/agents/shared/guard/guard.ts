@@ -205,6 +205,8 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   'invitees.answer': (command, sender) => unlessValidator(sender, byRun(command, sender)),
 
   'channels.post': internal,
+  'channels.amend': internal,
+  'channels.dropOwn': internal,
   'channels.discard': ({ unit }, sender) => unlessValidator(sender, ofName(unit, sender)),
   'channels.skip': ({ receiver }, sender) => unlessValidator(sender, ofName(receiver, sender)),
   // No group knows the validators of another. So any member may deliver what a home could have sent.
@@ -221,6 +223,7 @@ export const checks: { readonly [Kind in Guarded['kind']]: Check<OfKind<Guarded,
   'schedules.set': bySchedule,
   'schedules.pause': bySchedule,
   'schedules.resume': bySchedule,
+  'schedules.followBan': bySchedule,
   'schedules.trigger': bySchedule,
   'schedules.delete': bySchedule,
   'schedules.deleteAll': ({ prefix }, sender) =>

@@ -14,6 +14,7 @@ import type { AgentId, Value } from '../../../base/value.ts';
 import type { Answer } from '../../../protocols/store/declare.ts';
 import type { OrderingOptions } from '../../../protocols/store/options.ts';
 import { decodeStored, isReleased, parseReply, type Sent, type Store, unwrap } from '../../../protocols/store/store.ts';
+import { delayedOfAgent } from '../../../work/channels/commands.ts';
 import type { AgentDetails, SavedAgent } from '../../api/agents.ts';
 import {
   type CommandOf,
@@ -71,7 +72,7 @@ export interface RecordInfo {
   readonly savedAt: number | undefined;
 }
 
-export type RecordContent = Pick<AgentDetails, 'lists' | 'state' | 'stateVersion'>;
+export type RecordContent = Pick<AgentDetails, 'lists' | 'state' | 'stateVersion' | 'delayed'>;
 
 /** An agent whose holder was lost. It stays one until it is taken or deleted. */
 interface Orphan {
@@ -196,12 +197,23 @@ export class AgentRecords {
     const { client } = this.#store;
     const answer = await client.query({ kind: 'states.lists', id }, options);
     const lists = Object.fromEntries(parseReply(listsSchema, unwrap(answer)));
+    const kept = { lists, ...(await this.#delayedOf(id, options)) };
     while (withState) {
       const saves = parseReply(savesSchema, unwrap(await client.query({ kind: 'states.get', id }, options)));
       const found = await this.#stateOf('', saves, { ...options }).then(readVersioned, ignoring(isReleased));
-      if (found !== undefined) return { lists, state: found.state, stateVersion: found.version };
+      if (found !== undefined) return { ...kept, state: found.state, stateVersion: found.version };
     }
-    return { lists, state: undefined, stateVersion: undefined };
+    return { ...kept, state: undefined, stateVersion: undefined };
+  }
+
+  async #delayedOf(agent: AgentId, options?: OrderingOptions): Promise<Pick<AgentDetails, 'delayed'>> {
+    const { client } = this.#store;
+    if (!(await client.supports('delayIndex', options))) return {};
+    const delayed = parseReply(
+      delayedOfAgent,
+      unwrap(await client.query({ kind: 'channels.delayedOf', agent }, options)),
+    );
+    return delayed.messages.length === 0 ? {} : { delayed };
   }
 
   /** Reads a stored state without taking it. `version` changes with each save. `load` may find the state released. */

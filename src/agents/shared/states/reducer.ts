@@ -29,6 +29,7 @@ import {
   shareOf,
 } from '../../../protocols/store/declare.ts';
 import { isSuspect } from '../../../protocols/store/store.ts';
+import { hasSentToItself } from '../../../work/channels/by-agent.ts';
 import { deleteAnswers, sweepAnswers } from '../../../work/endings/answers.ts';
 import {
   expireTombstone,
@@ -293,6 +294,8 @@ function moveRun(agent: string, how: 'lost' | 'left', context: RowCommandContext
 function deleteBelongings(agent: string, context: RowCommandContext): void {
   const command = { kind: 'journal.drop', agent };
   if (hasRuns(context.rows, agent) || hasSubscriptions(context.rows, agent)) context.forward(command, context.client);
+  const ofChannels = { kind: 'channels.dropOwn', agent };
+  if (hasSentToItself(context.rows, agent)) context.forward(ofChannels, context.client);
   deleteLists(agent, asHolder(context.client), context);
   deleteAnswers(agent, context);
 }

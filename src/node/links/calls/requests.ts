@@ -116,6 +116,7 @@ export const endUser = linkRequest({
     ...ofUser,
     act: v.picklist(['erase', 'ban', 'unban']),
     work: v.optional(v.picklist(['cancel', 'keep'])),
+    alarms: v.optional(v.picklist(['suspend', 'delete'])),
   }),
   reply: v.object({
     erased: whole,

@@ -79,7 +79,7 @@ export function usersOver(peers: Peers, parts: UsersParts): UserAccess {
     },
     async ban(user, options) {
       await access.ban(user, options);
-      await tellSites({ act: 'ban', user, work: options?.work }, 'ban');
+      await tellSites({ act: 'ban', user, work: options?.work, alarms: options?.alarms }, 'ban');
     },
     async unban(user) {
       await access.unban(user);
@@ -124,9 +124,9 @@ export function serveUsers({ links }: Peers, parts: UsersParts): void {
     kept: kept.slice(0, maxKept),
     isDone: kept.every(({ reason }) => reason !== 'open'),
   });
-  links.serve(endUser, async ({ act, user, kinds, work }, { peer, signal }) => {
+  links.serve(endUser, async ({ act, user, kinds, work, alarms }, { peer, signal }) => {
     if (act !== 'erase') {
-      if (isShared(peer, user)) await (act === 'ban' ? access.ban(user, { work }) : access.unban(user));
+      if (isShared(peer, user)) await (act === 'ban' ? access.ban(user, { work, alarms }) : access.unban(user));
       return replyOf({ erased: 0, kept: [] });
     }
     if (isShared(peer, user)) return replyOf(await access.erase(user, { kinds, signal }));

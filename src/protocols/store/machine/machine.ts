@@ -85,6 +85,7 @@ export class CoordinationMachine implements Application {
 
   /** Moves to a later format. Its fresh reducers take over the state of those in memory that have their names. */
   protected convert(format: number, reducers: Reducers, converters: Record<string, Converter>): void {
+    const before = featuresOf(this.format);
     this.#rows.format = format;
     this.#rows.use(reducers.filter(isOnRows));
     for (const { name } of reducers.filter(isOnRows)) {
@@ -97,6 +98,8 @@ export class CoordinationMachine implements Application {
     const rest = this.#memory.snapshot();
     this.#use(reducers);
     this.#memory.restore(rest);
+    for (const reducer of this.#rows.reducers.filter(({ upgraded }) => upgraded))
+      this.#rows.write(reducer.name, (context) => reducer.upgraded?.(before, context));
   }
 
   protected inMemory(name: string): AnyReducer | undefined {

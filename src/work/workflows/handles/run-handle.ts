@@ -1,6 +1,7 @@
 /** The handle of a run. It works on any node. */
 
 import * as v from 'valibot';
+import { ignoring } from '../../../base/catching.ts';
 import { checkCall, checked, invalid, wholeFrom } from '../../../base/checks/arguments.ts';
 import { encodeLarge, encodeValue } from '../../../base/encoding/codec.ts';
 import { type ErrorData, isQuorateError, QuorateError } from '../../../base/errors.ts';
@@ -289,10 +290,25 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions, resu
       return `Run '${id}' is a child of '${parent}', which still depends on it. Resume the child, or run the parent again.`;
     return `The result of step ${step} of run '${id}', '${plan.nameOf(Number(step))}', cannot be reused: the step was undone, or its result was not kept. Run it again too, with from: ${step}.`;
   };
-  accepted(await client.repeat(command, waiting), {
+  const answer = await client.repeat(command, waiting);
+  if (!answer.ok && answer.data['reason'] === 'was-rerun') return followRerun(parts, id, options);
+  accepted(answer, {
     ...messages,
     NOT_PERMITTED: whyNot,
     ALREADY_EXISTS: () => `Run '${as}' already exists, and is not a rerun of '${id}'. Use another id.`,
   });
   return as;
+}
+
+/** The debt of a message has passed to its rerun. Returns the id of that, or runs it again if it has had no effect. */
+async function followRerun(parts: HandleParts, id: string, options: RerunOptions): Promise<string> {
+  const { from, id: given, version, ...waiting } = options;
+  const { rerunAs = '' } = (await parts.reader.find(id, waiting)).head;
+  const next = (await parts.reader.find(rerunAs, waiting).catch(ignoring('NOT_FOUND')))?.head;
+  if (next?.rerunOf === id) {
+    if (next.state === 'failed' || next.state === 'cancelled') return rerun(parts, next.id, options);
+    if ((from ?? given ?? version) === undefined) return next.id;
+  }
+  const text = `Message '${id}' was run again already, and takes effect only once. Its status names that run.`;
+  throw new QuorateError('NOT_PERMITTED', text, { id, reason: 'was-rerun' });
 }

@@ -52,10 +52,11 @@ export class RunReader {
     return parseReply(foundSchema, accepted(answer, messages));
   }
 
-  async #details(options: ReadOptions | undefined): Promise<{ readonly details: true; readonly links?: true }> {
+  async #details(options: ReadOptions | undefined): Promise<Partial<Record<'details' | 'links' | 'uses', true>>> {
     const { client } = this.#store;
-    const hasLinks = client.isKnownToSupport('messages') || (await client.supports('messages', options));
-    return hasLinks ? { details: true, links: true } : { details: true };
+    if (client.isKnownToSupport('debts') || (await client.supports('debts', options)))
+      return { details: true, links: true, uses: true };
+    return client.isKnownToSupport('messages') ? { details: true, links: true } : { details: true };
   }
 
   async statusOf(found: Found, largeValues: boolean, options: OrderingOptions | undefined): Promise<WorkflowStatus> {
@@ -64,8 +65,9 @@ export class RunReader {
     return statusOf(largeValues ? await this.#withQuestions(head, options) : head, delay);
   }
 
-  async list(wanted: ListRunsOptions & ReadOptions & { limit: number }): Promise<WorkflowStatus[]> {
-    const { workflow, agent, subject, seenBy, skipsAnswers, open, state, limit, ...options } = wanted;
+  /** Yields the heads of the matching runs, newest first. */
+  async *pages(wanted: ListRunsOptions, options: ReadOptions): AsyncGenerator<readonly Head[], void> {
+    const { workflow, agent, subject, seenBy, skipsAnswers, open, owed, state } = wanted;
     const query = {
       kind: 'journal.list',
       ...(workflow !== undefined && { workflow }),
@@ -74,12 +76,18 @@ export class RunReader {
       ...(seenBy !== undefined && { seenBy }),
       ...(skipsAnswers && (await this.#store.client.supports('rounds', options)) && { skipsAnswers }),
       ...(open !== undefined && { open }),
+      ...(owed !== undefined && { owed }),
       ...(await this.#details(options)),
       state,
     };
+    for await (const { runs } of this.#store.client.pages(query, listSchema, ({ next }) => next, options)) yield runs;
+  }
+
+  async list(wanted: ListRunsOptions & ReadOptions & { limit: number }): Promise<WorkflowStatus[]> {
+    const { workflow, agent, subject, seenBy, skipsAnswers, open, owed, state, limit, ...options } = wanted;
     const found: WorkflowStatus[] = [];
     let pagesLeft = skipsAnswers ? maxSkippingPages : Number.POSITIVE_INFINITY;
-    for await (const { runs } of this.#store.client.pages(query, listSchema, ({ next }) => next, options)) {
+    for await (const runs of this.pages(wanted, options)) {
       const heads = runs.slice(0, limit - found.length);
       const delays = new DelayReader(this.#store, heads, options);
       found.push(...(await Promise.all(heads.map(async (head) => statusOf(head, await delays.of(head))))));
@@ -89,10 +97,11 @@ export class RunReader {
     return found;
   }
 
-  async failedMessages(options: ReadOptions): Promise<FailedMessages> {
+  async owedMessages(state: 'failed' | 'cancelled', options: ReadOptions): Promise<FailedMessages> {
     const { client } = this.#store;
-    if (!(await client.supports('messages', options))) return undefined;
-    return parseReply(failedMessagesSchema, accepted(await client.query({ kind: 'journal.failedMessages' }, options)));
+    if (!(await client.supports(state === 'failed' ? 'messages' : 'debts', options))) return undefined;
+    const query = { kind: 'journal.failedMessages', ...(state === 'cancelled' && { cancelled: true }) };
+    return parseReply(failedMessagesSchema, accepted(await client.query(query, options)));
   }
 
   async defined(options: OrderingOptions | undefined): Promise<readonly string[]> {
@@ -171,6 +180,7 @@ function statusOf(head: Head, delay: Delay | undefined): WorkflowStatus {
     continued,
     rerunOf,
     rerunAs,
+    ...(head.keptFor === 'debt' && { isOwed: true }),
     ...(head.caller && { caller: head.caller }),
     ...(head.topic && { topic: head.topic }),
     ...(head.sent && { sent: head.sent }),

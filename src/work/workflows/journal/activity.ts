@@ -1,7 +1,7 @@
 /** What running runs are doing, as the ends of their journals and their children show it. A status says that. */
 
 import * as v from 'valibot';
-import { decodeValue } from '../../../base/encoding/codec.ts';
+import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
 import { fieldOf } from '../../../base/thrown-fields.ts';
 import { bytes, integer, type RowReader } from '../../../protocols/store/declare.ts';
 import { maxToldBytes } from './commands.ts';
@@ -60,6 +60,8 @@ export function activitiesOf(rows: RowReader, ids: readonly string[]): Activity[
 
 function activityOf(rows: RowReader, run: Run, budget: Budget): Activity {
   if (run.isSuspended) return { doubted: rows.first(doubts, [run.number])?.[1].lock, isWorking: false };
+  const waitsForItsDate = run.dueDate !== undefined && run.token === 0;
+  if (waitsForItsDate) return { sleep: encodeValue({ until: run.dueDate }), isWorking: false };
   if (isOutOfQueue(run)) return { heldUntil: run.parkedDate ?? run.parkedUntil, isWorking: false };
   const child = childOf(rows, run, budget);
   const found: Activity = { child, isWorking: false };

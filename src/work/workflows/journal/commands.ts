@@ -344,6 +344,8 @@ export const journalCommands = v.variant('kind', [
     value,
     /** With `resume`: the sender has code that fits the run, so a workflow's run goes to it. */
     takes: since(8, flag),
+    /** With `cancel`: all work of the run's subject ends, so a one-way message stays owed. */
+    withSubject: since(10, flag),
     /** Who sends a signal. */
     subject: since(8, v.optional(name)),
     /** A run of the subject sends this, so its limits do not refuse it. */
@@ -388,9 +390,11 @@ const reading = {
 
 /** Asks for `caller`, `topic` and `sent` in each head. */
 const links = since(9, flag);
+/** Asks for `keptFor` in each head. */
+const uses = since(10, flag);
 
 export const journalQueries = v.variant('kind', [
-  v.strictObject({ kind: v.literal('journal.get'), id: name, details: flag, links }),
+  v.strictObject({ kind: v.literal('journal.get'), id: name, details: flag, links, uses }),
   v.strictObject({ kind: v.literal('journal.read'), ...reading }),
   /** Like `journal.read`, but gives only the size of all but the shortest values. */
   v.strictObject({ kind: v.literal('journal.outline'), ...reading }),
@@ -415,10 +419,12 @@ export const journalQueries = v.variant('kind', [
     /** Leaves out the runs that answer rounds, unless they have failed. */
     skipsAnswers: since(9, flag),
     open: v.optional(v.boolean()),
+    owed: since(10, v.optional(v.boolean())),
     state: v.optional(v.picklist(states)),
     after: v.optional(whole()),
     details: flag,
     links,
+    uses,
   }),
   /** The open runs, for dry runs. */
   v.strictObject({
@@ -446,7 +452,8 @@ export const journalQueries = v.variant('kind', [
     after: v.optional(v.union([name, whole()])),
   }),
   v.strictObject({ kind: v.literal('journal.defined') }),
-  v.strictObject({ kind: since(9, v.literal('journal.failedMessages')) }),
+  /** With `cancelled`, it is about the other messages that are owed. */
+  v.strictObject({ kind: since(9, v.literal('journal.failedMessages')), cancelled: since(10, flag) }),
   v.strictObject({ kind: since(9, v.literal('journal.resting')) }),
   v.strictObject({ kind: since(9, v.literal('journal.restingSince')), node }),
   v.strictObject({ kind: since(7, v.literal('journal.agent')), id: name }),

@@ -10,7 +10,7 @@ import { isPatchNote, runTopic } from './commands.ts';
 import { free } from './holdings.ts';
 import { endInvitation } from './invitations.ts';
 import { cancelCallee, releaseStaged } from './messages/post.ts';
-import { assign, tellOwner } from './owners.ts';
+import { assign, parkUntil, tellOwner } from './owners.ts';
 import { expire } from './retention.ts';
 import { releaseRounds } from './rounds/retention.ts';
 import { type Budget, type Change, maxRunsAtOnce } from './rows/change.ts';
@@ -88,7 +88,8 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
   run.copying = undefined;
   source.copiers -= 1;
   if (isResumed(source)) change.deferred.add(source);
-  assign(change, run);
+  if (run.dueDate !== undefined && run.dueDate > date) parkUntil(change.context, run, run.dueDate);
+  else assign(change, run);
   return true;
 }
 

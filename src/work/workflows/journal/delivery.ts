@@ -48,9 +48,14 @@ function deliver(change: Change, { message, route, node }: Letter): void {
     message,
     ...('subject' in message && { subject: message.subject }),
     ...(message.kind === 'call' && { awaited: message.sender.call && message.id }),
+    ...(message.kind === 'call' && change.context.features.delayIndex && { sender: senderOf(change, message) }),
   };
   if (!change.context.forward(command, node).ok) throw new Error('The channels have refused a message.');
 }
+
+/** A workflow that an agent has started sends for that agent. */
+const senderOf = ({ runs }: Change, { sender }: MessageOf<'call'>): string | undefined =>
+  sender.agent ?? runs.find(sender.run)?.forAgent;
 
 function receiverOf(message: Message): string {
   if ('agent' in message) return message.agent;

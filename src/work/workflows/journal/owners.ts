@@ -279,7 +279,7 @@ export function park({ runs, context, date }: Change, run: Run, { length, until,
 const isFromAhead = (run: Run, { date, setBack }: Change['context']): boolean =>
   setBack !== undefined && run.lastAt > date;
 
-function parkUntil(context: Change['context'], run: Run, date: number): void {
+export function parkUntil(context: Change['context'], run: Run, date: number): void {
   run.parkedUntil = date === forEver ? forEver : Math.min(timeOfDate(date, context), forEver);
   run.parkedDate = date === run.parkedUntil ? undefined : date;
   if (run.parkedUntil !== forEver) context.schedule(timer(run, run.parkedUntil), payerOf(run));

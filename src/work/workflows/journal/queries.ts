@@ -2,8 +2,9 @@
 
 import { encodeValue } from '../../../base/encoding/codec.ts';
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
+import { principalsOf, shortNameOf } from '../../../base/links/users.ts';
 import type { Value } from '../../../base/value.ts';
-import { type Answer, done, type RowReader } from '../../../protocols/store/declare.ts';
+import { type Answer, done, type RowReader, type Table } from '../../../protocols/store/declare.ts';
 import { runsOfAgent } from '../../holds.ts';
 import { activitiesOf } from './activity.ts';
 import { asHost, isLargeValue, isNote, type JournalQuery, maxWaitsShown, type WholeEntry } from './commands.ts';
@@ -11,10 +12,11 @@ import { maxPageRows, pageOfOpenRuns } from './open-runs.ts';
 import { aheadOf, firstEntriesOf, isDropped, ownedRowOf } from './owners.ts';
 import { refused } from './refusals.ts';
 import type { Head } from './replies.ts';
+import { keptFor } from './retention.ts';
 import { isAnswer, sealed } from './rows/asked.ts';
 import { entryAt, isResult, isShort } from './rows/entries.ts';
 import { indexIn, waitIdOf } from './rows/questions.ts';
-import { agentOf, findRun, isHalted, type Run, readRun, stateOf, subjectOf, unpackRun } from './rows/run.ts';
+import { agentOf, findRun, isHalted, isOwed, type Run, readRun, stateOf, subjectOf, unpackRun } from './rows/run.ts';
 import {
   beside,
   bySubject,
@@ -52,7 +54,8 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.contended') return done(pageOfContended(rows, query));
   if (query.kind === 'journal.callers')
     return done(query.ids.map((id) => findRun(rows, id)).map((one) => one && [one.workflow, one.agent, one.subject]));
-  if (query.kind === 'journal.failedMessages') return done(failedMessages(rows));
+  if (query.kind === 'journal.failedMessages')
+    return done(owedMessages(rows, query.cancelled ? 'cancelled' : 'failed'));
   if (query.kind === 'journal.resting') return done(restingWorkers(rows));
   if (query.kind === 'journal.restingSince') return done(restingSince(rows, query.node));
   if (query.kind === 'journal.defined') return done(definedNames(rows));
@@ -91,7 +94,11 @@ function firstInQueue(rows: RowReader, run: Run): Uint8Array | undefined {
   return first === undefined ? undefined : encodeValue(readRun(rows, first)?.id);
 }
 
-function headOf(rows: RowReader, run: Run, { details, links }: Pick<Listing, 'details' | 'links'>): Head {
+function headOf(
+  rows: RowReader,
+  run: Run,
+  { details, links, uses }: Pick<Listing, 'details' | 'links' | 'uses'>,
+): Head {
   const { id, workflow, version, owner, startedAt, lastAt, settled, ended } = run;
   const first = firstWaits(rows, run);
   const parent = details && run.parent !== undefined ? readRun(rows, run.parent) : undefined;
@@ -119,6 +126,7 @@ function headOf(rows: RowReader, run: Run, { details, links }: Pick<Listing, 'de
     }),
     ...(links && run.sender && (run.sender.topic ? { topic: run.sender.topic } : { caller: run.sender.run })),
     ...(links && run.sent && { sent: run.sent }),
+    ...(uses && ended !== undefined && { keptFor: keptFor(run) }),
   };
 }
 
@@ -180,28 +188,46 @@ function pageOfRuns(rows: RowReader, query: Listing): Value {
   return { runs, next: undefined };
 }
 
+/** Returns whether a run works for this user or link, also if it has come over a link. */
+const isFor = ({ subject }: Run, whom: string): boolean =>
+  subject !== undefined && principalsOf(subject).includes(shortNameOf(whom));
+
 const matches = (
   run: Run,
-  { open: isOpen, state, workflow = run.workflow, agent = run.agent, subject, seenBy, skipsAnswers }: Listing,
+  { open: isOpen, state, workflow = run.workflow, agent = run.agent, subject, seenBy, skipsAnswers, owed }: Listing,
 ): boolean =>
   agent === run.agent &&
-  (subject === undefined || subject === subjectOf(run)) &&
+  (subject === undefined || (owed ? isFor(run, subject) : subject === subjectOf(run))) &&
   (seenBy === undefined || (run.subject ?? seenBy) === seenBy) &&
   !(skipsAnswers && isAnswer(run) && run.ended !== 'failed') &&
   !run.isForgotten &&
+  (owed === undefined || owed === isOwed(run)) &&
   workflow === run.workflow &&
   isOpen !== (run.ended !== undefined) &&
   (state === undefined || state === stateOf(run));
 
-function* runsOf(
+/** The rows of an index that begin with a name. Their keys end with the number of a run. */
+type Section = readonly [index: Table<[name: string, run: number], unknown>, name: string];
+
+function runsOf(rows: RowReader, agent: string, query: Listing): Generator<readonly [number, Run | undefined], void> {
+  const indexes = query.open ? [queued, beside] : [runsOfAgent];
+  const sections = indexes.map((index): Section => [index, agent]);
+  return runsIn(rows, sections, query);
+}
+
+const owedSections = ['failed', 'cancelled'].map((state): Section => [halted, state]);
+
+/** Yields the runs of all these sections, newest first. */
+function* runsIn(
   rows: RowReader,
-  agent: string,
-  { open: isOpen, after = Number.MAX_SAFE_INTEGER }: Listing,
+  sections: readonly Section[],
+  { after = Number.MAX_SAFE_INTEGER }: Listing,
 ): Generator<readonly [number, Run | undefined], void> {
-  const indexes = isOpen ? [queued, beside] : [runsOfAgent];
   const before = (number: number): number =>
     Math.max(
-      ...indexes.map((index) => rows.first(index, [agent], { after: [agent, number], reverse: true })?.[0][1] ?? 0),
+      ...sections.map(
+        ([index, name]) => rows.first(index, [name], { after: [name, number], reverse: true })?.[0][1] ?? 0,
+      ),
     );
   for (let number = before(after); number > 0; number = before(number)) yield [number, readRun(rows, number)];
 }
@@ -209,7 +235,8 @@ function* runsOf(
 /** Yields the numbers in the index that suits the query, each with its run unless the index rules that out. */
 function* candidates(rows: RowReader, query: Listing): Generator<readonly [number, Run | undefined], void> {
   const { workflow, state, subject, after = Number.MAX_SAFE_INTEGER } = query;
-  if (subject !== undefined) {
+  if (query.owed) yield* runsIn(rows, owedSections, query);
+  else if (subject !== undefined) {
     for (const [[, number]] of rows.range(bySubject, [subject], { after: [subject, after], reverse: true })) {
       yield [number, readRun(rows, number)];
     }
@@ -253,8 +280,8 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
   return { runs, next: undefined };
 }
 
-function failedMessages(rows: RowReader): Value {
-  const numbers = Array.from(rows.range(halted, ['failed']).take(maxPageRows), ([[, number]]) => number);
+function owedMessages(rows: RowReader, state: 'failed' | 'cancelled'): Value {
+  const numbers = Array.from(rows.range(halted, [state]).take(maxPageRows), ([[, number]]) => number);
   const run = numbers[0] === undefined ? undefined : readRun(rows, numbers[0]);
   if (run === undefined) return undefined;
   const { id, workflow, length } = run;

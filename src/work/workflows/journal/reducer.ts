@@ -96,7 +96,7 @@ import {
 import { noteTerms, stepAside } from './rows/inboxes.ts';
 import { takesLarge } from './rows/large-runs.ts';
 import { linePrefix } from './rows/lines.ts';
-import { findRun, payerOf, type Run, readRun } from './rows/run.ts';
+import { findRun, isOneWay, payerOf, type Run, readRun } from './rows/run.ts';
 import { callees, calls, part, spent } from './rows/tables.ts';
 import { firstOpenOf } from './rows/turns.ts';
 import { share } from './sharing.ts';
@@ -317,7 +317,7 @@ function performOnRun(
   if (run.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', state: run.ended });
   return what === 'signal' || what === 'approve'
     ? signal(change, node, run, command)
-    : applyControl(change, node, run, what, command.takes);
+    : applyControl(change, node, run, what, command);
 }
 
 function notOwnedBy(
@@ -456,7 +456,7 @@ function applyControl(
   node: NodeId,
   run: Run,
   what: 'cancel' | 'pause' | 'resume',
-  takes?: true,
+  { takes, withSubject }: Command<'tell'>,
 ): Answer {
   const { rows, context, date } = change;
   const { undoing, isPaused, refusal } = run;
@@ -468,6 +468,7 @@ function applyControl(
   }
   if (what === 'cancel') {
     if (run.copying !== undefined) return refused('NOT_PERMITTED', { id: run.id, reason: 'copying' });
+    run.isEndedWithSubject = withSubject === true && isOneWay(run);
     cancel(change, run, node);
     return done();
   }

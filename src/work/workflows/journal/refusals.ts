@@ -9,5 +9,16 @@ export const { accepted, refusalError, refused, tooMany } = defineRefusals({
     'later-session': 'a later session of this node has begun',
     'not-undoable': 'the run was not started as a child that can be undone',
   },
-  handled: ['ended', 'open', 'awaited', 'copying', 'spoiled', 'asked-again', 'closed', 'answered', 'of-round'],
+  handled: [
+    'ended',
+    'open',
+    'awaited',
+    'copying',
+    'spoiled',
+    'asked-again',
+    'closed',
+    'answered',
+    'of-round',
+    'was-rerun',
+  ],
 });

@@ -33,6 +33,8 @@ export const headSchema = v.strictObject({
   caller: v.optional(v.string()),
   topic: v.optional(v.string()),
   sent: v.optional(v.array(v.string())),
+  /** With `uses`: the run is an owed message, work in another home may ask for it again, or it has an idempotency key. */
+  keptFor: v.optional(v.picklist(['debt', 'dependent', 'key'])),
 });
 export type Head = v.InferOutput<typeof headSchema>;
 

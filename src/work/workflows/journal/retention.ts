@@ -5,9 +5,10 @@ import type { RowDeadline, RowReader, Rows } from '../../../protocols/store/decl
 import { corrected, timeOfDate } from '../../../protocols/store/declare.ts';
 import { forEver } from './commands.ts';
 import { letterOf } from './messages/post.ts';
+import type { Head } from './replies.ts';
 import { bitsOf } from './rows/bloom.ts';
 import type { Change } from './rows/change.ts';
-import { isFailedMessage, mayReopen, payerOf, type Run } from './rows/run.ts';
+import { isOwed, mayReopen, payerOf, type Run } from './rows/run.ts';
 import { children, part, usedIds } from './rows/tables.ts';
 
 /** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
@@ -23,6 +24,13 @@ const maxAncestors = 16;
 
 /** Whether a caller may rely on the id of this run to prevent a second one. */
 export const hasKey = (run: Run): boolean => (run.agent === undefined ? !run.isGenerated : !run.isKeyless);
+
+/** Returns what would be lost with an ended run, besides its history. */
+export function keptFor(run: Run): Head['keptFor'] {
+  if (isOwed(run)) return 'debt';
+  if ((run.dependent ?? run.sender?.pledge?.seal) !== undefined) return 'dependent';
+  return hasKey(run) ? 'key' : undefined;
+}
 
 /** A kind's own retention does not let its calls without a key push out the keys of others. */
 const mayGoEarly = ({ keepMs, isKeyless }: Run): boolean => keepMs === undefined || isKeyless;
@@ -43,7 +51,7 @@ function keepUntil({ context }: Change, run: Run, at: number): void {
 
 /** Begins the retention of a run that has ended. */
 export function keep(change: Change, run: Run): void {
-  if (isFailedMessage(run)) return;
+  if (isOwed(run)) return;
   if (run.keepMs === forEver && !mayGoEarly(run)) return;
   const { keepMs = keptMs } = run;
   if (run.dependent !== undefined) keepUntil(change, run, change.time + Math.min(keepMs, inquiryMs));

@@ -18,7 +18,7 @@ import { passRounds } from './rounds/retention.ts';
 import { isAnswer } from './rows/asked.ts';
 import type { Change } from './rows/change.ts';
 import { add, entryAt, watchTimeouts } from './rows/entries.ts';
-import { agentOf, isFailedMessage, newRun, payerOf, type Run } from './rows/run.ts';
+import { agentOf, isOneWay, isOwed, newRun, payerOf, type Run } from './rows/run.ts';
 import { children, part, spent } from './rows/tables.ts';
 import { firstOpenOf, takeTurn } from './rows/turns.ts';
 import { passMail, putBack } from './signals.ts';
@@ -300,10 +300,10 @@ export function rerun(
     if (!isResumable || as !== id) return refused('NOT_PERMITTED', { id, reason: 'ended', state: source.ended });
   }
   const known = resumes ? undefined : findKept(change, as);
-  if (known !== undefined) {
-    const isSame = known.rerunOf === id && (known.continued > 0 || known.source === source.number);
-    return isSame ? done() : refused('ALREADY_EXISTS', { id: as, workflow: known.workflow });
-  }
+  if (known?.rerunOf === id && (known.continued > 0 || known.source === source.number)) return done();
+  const hasPassedOnItsDebt = isOneWay(source) && source.ended !== 'done' && source.rerunAs !== undefined;
+  if (hasPassedOnItsDebt && change.context.features.debts) return refused('NOT_PERMITTED', { id, reason: 'was-rerun' });
+  if (known !== undefined) return refused('ALREADY_EXISTS', { id: as, workflow: known.workflow });
   const isOpen = source.ended === undefined;
   if (isOpen && (source.refusal === undefined || source.undoing !== undefined)) {
     return refused('NOT_PERMITTED', { id, reason: 'open' });
@@ -324,9 +324,10 @@ export function rerun(
   giveTo(run, source);
   // The caller of a message has had its one result, and a rerun is new work of its subject.
   run.sender = source.sender && { ...source.sender, call: undefined, since: undefined };
+  run.dueDate = source.dueDate;
   takeTurn(rows, run);
   add(rows, run, { kind: 'started', at: date, node, value: entryAt(rows, source, 0).value });
-  const hasNoRetention = isFailedMessage(source);
+  const hasNoRetention = isOwed(source);
   source.rerunAs = as;
   if (hasNoRetention) keep(change, source);
   source.copiers += 1;

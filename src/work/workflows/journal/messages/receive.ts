@@ -4,7 +4,7 @@ import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { RowReader } from '../../../../protocols/store/declare.ts';
-import { isOfEndedWork } from '../../../ended-work.ts';
+import { isOfEndedWork, isOfErasedWork } from '../../../ended-work.ts';
 import { isDeleted } from '../../../gone.ts';
 import { hostsOfKind, kindAbove } from '../../../host-rules.ts';
 import { end, enqueue, enqueueQuestion } from '../owners.ts';
@@ -14,7 +14,7 @@ import type { Change } from '../rows/change.ts';
 import { add } from '../rows/entries.ts';
 import { firstInInbox, joinQueue } from '../rows/inboxes.ts';
 import { isFromHome, type MessageOf, replyTo } from '../rows/message.ts';
-import type { Run } from '../rows/run.ts';
+import { isOneWay, type Run } from '../rows/run.ts';
 import { spent } from '../rows/tables.ts';
 import { createCall, revive } from '../starts.ts';
 import { postResult } from './post.ts';
@@ -52,12 +52,9 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   run.isBeside = isQuestion;
   if (home !== sender.home) run.home = home;
   add(rows, run, { kind: 'started', at: date, node, name: trace, value: input });
-  if (subject !== undefined && isOfEndedWork(change.context, subject, sender.since)) {
-    add(rows, run, { kind: 'ended', at: date, node, name: 'cancelled' });
-    end(change, run);
-    // The subject may have been erased, so nothing of its message must stay.
-    forget(change, run);
-  } else if (subject !== undefined && !mayNameSubject(rows, message))
+  if (message.ended !== undefined || isOfEndedWork(change.context, subject, sender.since))
+    cancelOnArrival(change, run, message);
+  else if (subject !== undefined && !mayNameSubject(rows, message))
     fail(change, run, node, { notAHostOf: kindAbove(agent) });
   else if (sender.round?.terms !== undefined && pledge === undefined) fail(change, run, node, { wrongTerms: true });
   else if (isQuestion) enqueueQuestion(change, run, agent);
@@ -68,6 +65,17 @@ export function receiveCall(change: Change, message: MessageOf<'call'>, { node, 
   if (message.unlessGone) watchUnknown(change, run, home);
   if (!isQuestion && run.ended === undefined) revive(change, agent);
   runs.saveOne(run);
+}
+
+function cancelOnArrival(change: Change, run: Run, { subject, sender, ended }: MessageOf<'call'>): void {
+  const { rows, context, date } = change;
+  // Nothing of an erased subject must stay.
+  const isKept = context.features.debts && isOneWay(run) && !isOfErasedWork(context, subject, sender.since);
+  run.isEndedWithSubject = isKept;
+  if (ended !== undefined && ended.delayMs > 0) run.dueDate = date + ended.delayMs;
+  add(rows, run, { kind: 'ended', at: date, node: run.starter, name: 'cancelled' });
+  end(change, run);
+  if (!isKept) forget(change, run);
 }
 
 function fail(change: Change, run: Run, node: NodeId, failure: Value): void {

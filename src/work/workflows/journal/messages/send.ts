@@ -7,6 +7,7 @@
 
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { WholeEntry, Written } from '../commands.ts';
+import { isDropped } from '../owners.ts';
 import type { Change } from '../rows/change.ts';
 import { add, entryAt } from '../rows/entries.ts';
 import {
@@ -18,7 +19,7 @@ import {
   type Sends,
 } from '../rows/message.ts';
 import { payerOf, payerWith, type Run } from '../rows/run.ts';
-import { callees, type Letter, releases, staged } from '../rows/tables.ts';
+import { callees, type Letter, releases, spent, staged } from '../rows/tables.ts';
 import { letterOf, post, releasePrefix, releaseStaged } from './post.ts';
 
 /** `place` tells the messages of one run apart. `call` is set if the run waits for the result. */
@@ -107,7 +108,8 @@ export function stage(change: Change, run: Run, { from, messages }: Written & { 
 }
 
 /** Posts a portion of the staged messages of an agent, the oldest first. */
-export function releaseSome({ rows, context, time, letters }: Change, agent: string): void {
+export function releaseSome(change: Change, agent: string): void {
+  const { rows, context, time, letters } = change;
   let left = maxReleased;
   for (const [release, [batch, count]] of rows.range(releases, [agent])) {
     for (const [key, letter] of rows.range(staged, [batch])) {
@@ -118,8 +120,15 @@ export function releaseSome({ rows, context, time, letters }: Change, agent: str
       }
       left -= 1;
       rows.delete(staged, key);
-      if (key[1] < count) letters.push(letter);
+      if (key[1] < count && !isToDeletedSelf(change, letter)) letters.push(letter);
     }
     rows.delete(releases, release);
   }
+}
+
+/** Returns whether an agent has sent this letter to itself, and was deleted since. */
+function isToDeletedSelf({ rows, runs, context }: Change, { message }: Letter): boolean {
+  if (!context.features.delayIndex || message.kind !== 'call' || message.agent !== message.sender.agent) return false;
+  const run = runs.find(message.sender.run);
+  return run === undefined ? rows.has(spent, [message.sender.run]) : isDropped(rows, run);
 }

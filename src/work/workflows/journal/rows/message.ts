@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { runIdOf } from '../../../../base/access/owned-ids.ts';
-import { name, node, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
+import { name, node, since, storedValue, trace, whole } from '../../../../protocols/store/declare.ts';
 import { bounceReasons } from '../../../channels/commands.ts';
 import { askingRound, attestation, type Pledge } from './attestation.ts';
 
@@ -87,6 +87,8 @@ export const message = v.variant('kind', [
     trace: v.optional(trace),
     sender,
     unlessGone,
+    /** Its subject's work was ended while it had this much of its delay left. It arrives as a cancelled run. */
+    ended: since(10, v.optional(v.strictObject({ delayMs: whole(0, 2 ** 48) }))),
   }),
   v.strictObject({
     kind: v.literal('result'),

@@ -137,6 +137,10 @@ export interface Run {
   roundKey: number | undefined;
   /** Set if it has such a successor: a number up to which its rounds are passed on (`rounds/retention.ts`). */
   passedUpTo: number | undefined;
+  /** A message that was cancelled with all work of its subject, and not by somebody who named it. */
+  isEndedWithSubject: boolean;
+  /** For such a message that was still delayed, and for its reruns: the date at which its delay ends. */
+  dueDate: number | undefined;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -209,6 +213,8 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   dependent: undefined,
   roundKey: undefined,
   passedUpTo: undefined,
+  isEndedWithSubject: false,
+  dueDate: undefined,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -224,7 +230,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
   run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged, run.sent, run.dependent,
-  run.roundKey, run.passedUpTo,
+  run.roundKey, run.passedUpTo, run.isEndedWithSubject, run.dueDate,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -256,7 +262,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   isKeyless: at[57] ?? false, isInLine: at[58] ?? false, place: at[59],
   callees: at[60] ?? 0, sender: at[61], home: at[62], hasStaged: at[63] ?? false,
   sent: at[64],
-  dependent: at[65], roundKey: at[66], passedUpTo: at[67],
+  dependent: at[65], roundKey: at[66], passedUpTo: at[67], isEndedWithSubject: at[68] ?? false, dueDate: at[69],
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
@@ -292,9 +298,16 @@ export const canGoOn = (run: Run): boolean =>
 export const isHalted = (state: Head['state'] | undefined): state is 'waiting' | 'paused' | 'stuck' =>
   state === 'waiting' || state === 'paused' || state === 'stuck';
 
-/** Nobody has heard of the failure of a one-way message. So it is kept and indexed until it is rerun or deleted. */
-export const isFailedMessage = ({ sender, ended, rerunAs, isForgotten }: Run): boolean =>
-  ended === 'failed' && sender !== undefined && (sender.call ?? rerunAs) === undefined && !isForgotten;
+export const isOneWay = ({ sender }: Run): boolean => sender !== undefined && sender.call === undefined;
+
+/**
+ * A one-way message is *owed* if it has failed, or was ended with its subject's work. Its sender counts on it and hears
+ * nothing, so it is kept and indexed until it is rerun or deleted.
+ */
+export function isOwed(run: Run): boolean {
+  const hadNoEffect = run.ended === 'failed' || (run.ended === 'cancelled' && run.isEndedWithSubject);
+  return hadNoEffect && isOneWay(run) && run.rerunAs === undefined && !run.isForgotten;
+}
 
 /** Returns whether the input of a run is a message as it was sent, which its host has yet to check. */
 export const hasSentInput = ({ sender, continued }: Run): boolean => sender !== undefined && continued === 0;
@@ -309,10 +322,10 @@ export const hasInbox = ({ sender, isBeside }: Run): boolean => sender !== undef
 export const isOutOfQueue = ({ sender, isBeside, version, place }: Run): boolean =>
   sender !== undefined && (isBeside ? version === 0 : place === undefined);
 
-/** Returns the key of a message's inbox. */
-export const inboxOf = ({ agent, sender }: Run): [agent: string, sender: string] => [
+/** Returns the key of a message's inbox. One that waits for a date has its own, so that it holds up no other. */
+export const inboxOf = ({ id, agent, sender, dueDate }: Run): [agent: string, sender: string] => [
   agent as string,
-  (sender?.agent ?? sender?.run) as string,
+  dueDate === undefined ? ((sender?.agent ?? sender?.run) as string) : id,
 ];
 
 /** Returns the key of the run's mailbox, for writing to it. */

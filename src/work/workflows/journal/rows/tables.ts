@@ -89,7 +89,7 @@ export const byWorkflow = table<[workflow: string, run: number]>('journal.workfl
 export const bySubject = table<[subject: string, run: number]>('journal.subject');
 /** The value is the workflow. */
 export const open = table<[run: number], string>('journal.open');
-/** See `isHalted` and `isFailedMessage`. The value is the workflow. */
+/** See `isHalted` and `isOwed`. The value is the workflow. */
 export const halted = table<[state: string, run: number], string>('journal.halted');
 export const owned = table<[owner: string, token: number], number>('journal.owned');
 /** Runs that no worker serves. `large` is 0 or 1. */

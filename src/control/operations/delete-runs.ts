@@ -1,0 +1,88 @@
+/** `workflows delete`, and the words in which it says what it has done. */
+import * as v from 'valibot';
+import { type CleanupOptions, type CleanupReport, cleanUpRuns, type RunTally } from '../../base/cleanup.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import { hiddenWorkflow, nameOfWorkflow } from '../../base/reporting/run-names.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { argument, flag, option, text, timeout, words } from '../field.ts';
+import { needs, type Operation, operation } from '../operation.ts';
+import * as replies from '../replies.ts';
+import { plural } from '../text.ts';
+
+/** Only a deletion with `--ended` has the tallies. */
+type Report = Pick<CleanupReport, 'deleted' | 'kept'> & Partial<CleanupReport>;
+
+const tallies = v.optional(v.array(v.object({ workflow: v.string(), count: replies.whole, ids: v.array(v.string()) })));
+const maxPrinted = 3;
+
+export const deleteRuns: Operation = operation({
+  name: 'workflows delete',
+  help: `
+Deleting a run frees its idempotency key, so a repeat of its request runs again.
+--ended says which keys it has freed, and --keep-keys frees none. It spares the
+messages that are owed, and the runs that open work still needs.`,
+  access: needs('manage', 'runs', 'ids'),
+  reply: v.object({
+    deleted: replies.whole,
+    kept: replies.whole,
+    spared: tallies,
+    dismissed: tallies,
+    freedKeys: tallies,
+  }),
+  summary: 'delete runs that have ended, and free their space',
+  input: {
+    ids: argument('[ids...]', 'the ids of the runs', words),
+    ended: option('--ended', 'all runs that have ended, except owed messages', flag),
+    workflow: option('--workflow <name>', 'with --ended: only runs of this workflow', text),
+    keepKeys: option('--keep-keys', 'with --ended: keep the runs that have an idempotency key', flag),
+    includeOwed: option(
+      '--include-owed',
+      'with --ended: also messages that have failed, or that a ban has ended',
+      flag,
+    ),
+    timeoutMs: timeout(),
+  },
+  check({ ids = [], ended = false, workflow, keepKeys, includeOwed }) {
+    const isNarrowed = workflow !== undefined || keepKeys || includeOwed;
+    if (ended ? ids.length === 0 : ids.length > 0 && !isNarrowed) return;
+    const advice = 'Give either the ids of runs, or --ended and perhaps --workflow, --keep-keys or --include-owed.';
+    throw new QuorateError('INVALID_ARGUMENT', advice);
+  },
+  async run({ workflows }, { ids = [], ended, ...options }, { signal }): Promise<Report> {
+    if (ended) return deleteEnded(workflows, { ...options, signal });
+    for (const id of ids) await workflows.get(id).delete({ timeoutMs: options.timeoutMs, signal });
+    return { deleted: ids.length, kept: 0 };
+  },
+  text: (report, _, { keepKeys }) => describe(report, keepKeys),
+});
+
+/** Also takes `workflow` as the tables print it. */
+async function deleteEnded(workflows: Mesh['workflows'], options: CleanupOptions): Promise<CleanupReport> {
+  const report = await cleanUpRuns(workflows, options);
+  const workflow = options.workflow && hiddenWorkflow(options.workflow);
+  const hasMatched = report.deleted + report.kept + report.spared.length > 0;
+  return hasMatched || workflow === options.workflow ? report : cleanUpRuns(workflows, { ...options, workflow });
+}
+
+function describe({ deleted, kept, spared = [], dismissed = [], freedKeys = [] }: Report, keepsKeys = false): string {
+  const why = keepsKeys ? 'their keys, or for open work' : 'open work';
+  const lines = [
+    `${plural(deleted, 'run')} deleted${kept === 0 ? '' : `; kept for ${why}: ${plural(kept, 'run')}`}`,
+    ...section(
+      "Spared these owed messages. Run them again ('quorate workflows list --owed'), or add --include-owed:",
+      spared,
+    ),
+    ...section('Deleted these owed messages, which will never take effect:', dismissed),
+    ...section('Freed the idempotency keys of these runs, so a repeat runs again. --keep-keys avoids that:', freedKeys),
+  ];
+  return `${lines.join('\n')}\n`;
+}
+
+function section(heading: string, all: readonly RunTally[]): string[] {
+  const lines = all.map(({ workflow, count, ids }) => {
+    const more = count > maxPrinted ? ', …' : '';
+    return printable(`  ${count} of ${nameOfWorkflow(workflow)}: ${ids.slice(0, maxPrinted).join(', ')}${more}`);
+  });
+  return lines.length === 0 ? [] : [heading, ...lines];
+}
