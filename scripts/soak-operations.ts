@@ -11,6 +11,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { allocationScenarios } from '../test/simulation/operations/allocations-plan.ts';
+import { bookScenarios } from '../test/simulation/operations/books/plan.ts';
 import { homeScenarios } from '../test/simulation/operations/homes-plan.ts';
 import { paymentScenarios } from '../test/simulation/operations/payments-plan.ts';
 import { restoreScenarios } from '../test/simulation/operations/restores-plan.ts';
@@ -51,6 +52,7 @@ const known = Object.keys({
   ...allocationScenarios,
   ...trialScenarios,
   ...yearScenarios,
+  ...bookScenarios,
 });
 // Earlier releases have no homes.
 const all = values.commit === undefined ? known : Object.keys(scenarios);

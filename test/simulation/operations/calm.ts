@@ -12,7 +12,14 @@ const spreadMs = 1_500;
 export class Stuck extends Error {}
 
 /** Returns what is still wrong. */
-function trouble({ programs, hosts, record }: Deployment): string | undefined {
+function trouble({ hosts, record }: Deployment): string | undefined {
+  const { members = [], sites = [] } = Object.groupBy(hosts, ({ invitation }) => (invitation ? 'sites' : 'members'));
+  const late = sites.flatMap(({ programs }) => programs).find(({ health }) => health?.ready !== true);
+  return late === undefined ? troubleOf(members, record) : `the site ${late.name} is not ready`;
+}
+
+function troubleOf(hosts: readonly Host[], record: Deployment['record']): string | undefined {
+  const programs = hosts.flatMap((host) => host.programs);
   const views = new Set<string>();
   for (const { name, mesh, health } of programs) {
     if (mesh === undefined) return `${name} has not started`;

@@ -1,7 +1,7 @@
 /** Hosts that are set up as docs/operations/deploy.md says, and the single steps that an operator or a fault can take on them. */
 
 import type { Mesh, MeshOptions } from '../../../src/index.ts';
-import { type Layout, layouts, port } from './layouts.ts';
+import { type Layout, layouts, linkPort, port } from './layouts.ts';
 import type { Load } from './load.ts';
 import type { Rng } from './machine/product.ts';
 import { type Direction, Machine, type World } from './machine/world.ts';
@@ -25,6 +25,9 @@ export interface Host extends CheckedHost {
   diskFullUntil: number;
   /** The options that give its nodes a home. */
   readonly belongs: Pick<MeshOptions, 'mode' | 'zone' | 'home'> | undefined;
+  /** With an invitation, the host is a linked site, and so a mesh of its own. */
+  invitation?: string;
+  acceptsLinks?: boolean;
 }
 
 /** `stop` is SIGTERM, `kill` is SIGKILL, and `power` also loses what was not synced. */
@@ -104,15 +107,17 @@ export class Deployment {
   }
 
   startProgram(host: Host, index: number): void {
-    const options: MeshOptions = {
+    const ofMember: MeshOptions = {
       mode: 'cluster',
       listen: [`/ip4/0.0.0.0/tcp/${port + index}`],
       bootstrap: this.layout.list(this.hosts, host),
       announce: this.layout.isForwarded ? [`/ip4/${host.machine.ip}/tcp/${port + index}`] : [],
       networkKey: 'ab'.repeat(32),
       ...(this.#coordination && { coordination: this.#coordination }),
+      ...(host.acceptsLinks && { acceptLinks: [`0.0.0.0:${linkPort}`] }),
       ...host.belongs,
     };
+    const options = host.invitation === undefined ? ofMember : { link: host.invitation };
     const again = (): void => {
       if (host.programs[index] === program) this.startProgram(host, index);
     };

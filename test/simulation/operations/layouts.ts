@@ -9,6 +9,7 @@ interface Host {
 }
 
 export const port = 4700;
+export const linkPort = 4710;
 
 export interface Layout {
   /** Returns the bootstrap list of `host`. */

@@ -43,7 +43,7 @@ type Program = Pick<Client, 'name' | 'process' | 'signal'>;
 
 export interface Pace {
   /** `homes` runs with the counter and `holdings` alone, each only if it is the busy one. */
-  readonly busy: WorkloadName | 'homes' | 'holdings' | 'payments' | 'allocations' | 'trials' | 'none';
+  readonly busy: WorkloadName | 'homes' | 'holdings' | 'payments' | 'books' | 'allocations' | 'trials' | 'none';
   /** Below 1, it slows all workloads. Above 1, it quickens the busy one. */
   readonly speed?: number;
   /** Tasks, steps, entries of maps and saved states have up to this size. Without it, they have a few bytes. */
@@ -75,6 +75,7 @@ export class Load {
       homes: { counter, homes: () => homedAgents(record, this.homes) },
       none: {},
       payments: {},
+      books: {},
       allocations: {},
       trials: {},
       holdings: { holdings: () => holdings(record, this.takers) },

@@ -13,6 +13,7 @@ interface Subject {
     /** The nodes that have run from its present disk. */
     readonly identities: Set<string>;
     readonly diskFullUntil: number;
+    readonly invitation?: string;
   };
 }
 export type CheckedHost = Subject['host'];
@@ -49,8 +50,9 @@ export function checkStart(record: Record, { name, host }: Subject, mesh: Mesh):
   });
 }
 
-export function checkHealth(record: Record, { name }: Subject, mesh: Mesh, { ready }: NodeHealth): void {
-  if (ready && mesh.coordination.status().validators.length === 0) {
+export function checkHealth(record: Record, { name, host }: Subject, mesh: Mesh, { ready }: NodeHealth): void {
+  // A linked site has no root, whose validators these are.
+  if (ready && host.invitation === undefined && mesh.coordination.status().validators.length === 0) {
     record.violated('health', `${name} knows no validators, and says that it is ready`);
   }
 }

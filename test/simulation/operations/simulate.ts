@@ -18,8 +18,9 @@ import type { Job, Outcome } from './simulator.ts';
 import { checkSpace } from './space.ts';
 import { trialScenarios } from './trials-plan.ts';
 
-/** The year needs `defineAgent`, and would not load with a release that lacks it. */
+/** These need `defineAgent`, and would not load with a release that lacks it. */
 const { yearScenarios = {} } = 'defineAgent' in quorate ? await import('./year/plan.ts') : {};
+const { bookScenarios = {} } = 'defineAgent' in quorate ? await import('./books/plan.ts') : {};
 const longestRunMs = 4 * 3_600_000;
 const usualInterval = coordinationParameters.checkpointInterval;
 
@@ -49,6 +50,7 @@ export async function simulate(job: Job): Promise<Outcome> {
           ...allocationScenarios,
           ...trialScenarios,
           ...yearScenarios,
+          ...bookScenarios,
         }[name];
   if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);
   const { checkpointInterval = usualInterval } = scenario;

@@ -31,6 +31,10 @@ if (has('src/work/workflows/allocation/solver/solver.ts')) {
   substitute('src/work/workflows/allocation/solver/solver.ts', { ...solver, solverFor });
 }
 substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
+if (has('src/p2p/link/libp2p-transport.ts')) {
+  const { IpLinkTransport } = await import('./machine/links.ts');
+  substitute('src/node/links/transport.ts', { openTransport: async (parts: never) => new IpLinkTransport(parts) });
+}
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
 await import('../../../src/node/neighbours/on-machine.ts');
 if (has('src/migrate/reducers.ts')) await (await import('../../../src/migrate/reducers.ts')).loadMigrations();
@@ -41,5 +45,6 @@ parentPort!.on('message', async (job: Job) => {
   // The thread keeps the fault, so such a job needs a simulator of its own.
   if (job.skipsRebuild)
     (await import('../../../src/agents/shared/homes/reducer.ts')).HomesReducer.prototype.recovered = () => {};
+  if (job.scenario?.startsWith('books')) await (await import('./books/operator.ts')).loadLazyParts();
   parentPort!.postMessage(await simulate(job));
 });

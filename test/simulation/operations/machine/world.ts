@@ -48,10 +48,10 @@ export class World extends SimulatedWorld {
     return this.machineAt(host)?.machine.sockets.find((socket) => socket.host === host && socket.listening);
   }
 
-  /** Returns a stand-in that is good for `blocked`, because a machine answers also on a port without a listener. */
+  /** A machine answers also on a port without a socket. This then returns a stand-in that is good for `blocked`. */
   override machineAt(host: string): Socket | undefined {
     const machine = this.machines.find(({ ip, isOn }) => isOn && host.startsWith(`${ip}:`));
-    return machine && ({ machine } as Socket);
+    return machine && (machine.sockets.find((socket) => socket.host === host) ?? ({ machine } as Socket));
   }
 
   override runAt(process: SimulatedProcess, fire: () => void): void {
