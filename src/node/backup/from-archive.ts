@@ -13,7 +13,7 @@ import { readEncryptionKeys } from '../../storage/encryption/keys.ts';
 import { openArchiveStores } from '../../storage/objects/open.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { openNewDataDir } from '../files/open-data-dir.ts';
-import { hasIdentity } from '../neighbours/stored-nodes.ts';
+import { hasIdentity } from '../files/stored-nodes.ts';
 import type { DefinedStateMachine } from '../options.ts';
 import { chooseGroup, groupsIn, homeOfPart, standingsIn } from './archived-groups.ts';
 import { pointOf, rehearse } from './archived-point.ts';

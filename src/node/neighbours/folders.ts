@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { isFileName, type System, systemOf } from '../../base/system.ts';
 import { joinedIn } from '../../migrate/joined-folder.ts';
 import { prepareDataDir } from '../../storage/data-dir.ts';
-import { groupIn, ifPresent, nodesIn, validatorDirIn } from './stored-nodes.ts';
+import { groupIn, ifPresent, nodesIn, validatorDirIn } from '../files/stored-nodes.ts';
 
 const zonesName = 'zones';
 

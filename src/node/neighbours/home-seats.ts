@@ -6,7 +6,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { folderOfHome, homeOfFolder } from '../files/group-directories.ts';
-import { ifPresent, validatorDirIn } from './stored-nodes.ts';
+import { ifPresent, validatorDirIn } from '../files/stored-nodes.ts';
 
 export const seatFolder = (root: string, home: string): string => join(root, 'homes', folderOfHome(home));
 

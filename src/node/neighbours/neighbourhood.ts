@@ -34,11 +34,11 @@ import { idOf } from '../../protocols/store/group/definition.ts';
 import { type DataDirLock, hasOwner, isHeld, lockDataDir } from '../../storage/data-dir.ts';
 import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { folderOfHome, ofWholeMesh } from '../files/group-directories.ts';
+import { groupIdIn, groupIn, hasIdentity, nodesIn, validatorDirIn } from '../files/stored-nodes.ts';
 import { groupMemory, validatorFiles } from '../files/validator-files.ts';
 import { type FolderNames, foldersOf, zonesIn } from './folders.ts';
 import { homesIn, homesSeatedIn, seatFolder, suits } from './home-seats.ts';
 import { chooseSet, enrol, type Newcomer, setsOf } from './sets.ts';
-import { groupIdIn, groupIn, hasIdentity, nodesIn, validatorDirIn } from './stored-nodes.ts';
 import { tellWhereabouts } from './whereabouts.ts';
 
 const lockRetryMs = 20;

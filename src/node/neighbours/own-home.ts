@@ -4,9 +4,9 @@ import { QuorateError } from '../../base/errors.ts';
 import { hostName } from '../../base/identity/node-name.ts';
 import type { EncryptionKeys } from '../../storage/encryption/keys.ts';
 import { folderOfHome } from '../files/group-directories.ts';
+import { groupIn } from '../files/stored-nodes.ts';
 import type { ResolvedOptions } from '../options.ts';
 import { homesIn } from './home-seats.ts';
-import { groupIn } from './stored-nodes.ts';
 
 /** Returns the homes whose groups a directory has followed. A restore may have left several. */
 async function homesKeptIn(dataDir: string, mesh: string): Promise<string[]> {

@@ -12,8 +12,8 @@ import { join, sep } from 'node:path';
 import { continues, idOf } from '../../protocols/store/group/definition.ts';
 import { replaceWhole } from '../../storage/whole-file.ts';
 import { readClaims } from '../files/claims-file.ts';
+import { groupIdIn, groupIn, ifPresent, validatorDirIn } from '../files/stored-nodes.ts';
 import { validatorFiles } from '../files/validator-files.ts';
-import { groupIdIn, groupIn, ifPresent, validatorDirIn } from './stored-nodes.ts';
 
 const nameOf = (dataDir: string): string => hash('sha256', dataDir, 'hex').slice(0, 16);
 const membersIn = (root: string): string => join(root, 'members');

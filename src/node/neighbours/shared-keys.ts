@@ -3,8 +3,8 @@ import { dirname, join } from 'node:path';
 import { readDirectoryKey } from '../../storage/encryption/directory-key.ts';
 import type { EncryptionKeys } from '../../storage/encryption/keys.ts';
 import { type Opening, openDataDir } from '../files/open-data-dir.ts';
+import { nodesIn } from '../files/stored-nodes.ts';
 import { takeIfFree } from './neighbourhood.ts';
-import { nodesIn } from './stored-nodes.ts';
 
 /**
  * Throws `KEY_INVALID` unless the keys open all directories beside `dataDir`. Then brings the stopped ones to the first

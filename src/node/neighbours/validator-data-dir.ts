@@ -1,10 +1,10 @@
 import { dirname } from 'node:path';
 import { idOf } from '../../protocols/store/group/definition.ts';
 import { stateDirectory } from '../../storage/state-directory.ts';
+import { groupIdIn, groupIn, validatorDirIn } from '../files/stored-nodes.ts';
 import { validatorFiles } from '../files/validator-files.ts';
 import { foldersOf } from './folders.ts';
 import { setsOf } from './sets.ts';
-import { groupIdIn, groupIn, validatorDirIn } from './stored-nodes.ts';
 
 /**
  * Returns the directory to back up for the mesh of the node in `dataDir`: that one if it has a validator's log, or else

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { codeOf } from '../../base/catching.ts';
 import { decodeDefinition, type GroupDefinition, idOf } from '../../protocols/store/group/definition.ts';
 import { unusable } from '../../storage/whole-file.ts';
-import { groupMemory } from '../files/validator-files.ts';
+import { groupMemory } from './validator-files.ts';
 
 /** Returns the data directories under `root` that hold an identity, and its file `seat` if that names another one. */
 export async function nodesIn(root: string): Promise<string[]> {
