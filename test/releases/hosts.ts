@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ensureNodeKey } from '../../src/admin.ts';
 import { temporaryFolder } from './folders.ts';
 import { RemoteNode } from './remote-node.ts';
+import type { SlowClock } from './slow-clock.ts';
 
 export async function freeAddress(): Promise<string> {
   const server = createServer().listen(0, '127.0.0.1');
@@ -16,7 +17,7 @@ export async function freeAddress(): Promise<string> {
 }
 
 /** Hosts that list each other, each with a state directory of its own. */
-export async function hosts(count: number) {
+export async function hosts(count: number, slowClock?: SlowClock) {
   const stack = new AsyncDisposableStack();
   const { folder } = stack.use(temporaryFolder());
   const bootstrap = await Promise.all(Array.from({ length: count }, freeAddress));
@@ -27,7 +28,7 @@ export async function hosts(count: number) {
     ids: () => Promise.all(bootstrap.map((_, host) => ensureNodeKey(dataDirOf(host)))),
     start(host: number, from: string | undefined, options: object = {}, now?: number) {
       const own = { listen: [bootstrap[host]], bootstrap, membership: { joinTimeoutMs: 120_000 }, ...options };
-      return stack.use(new RemoteNode({ from, state: join(folder, `state-${host}`), options: own, now }));
+      return stack.use(new RemoteNode({ from, state: join(folder, `state-${host}`), options: own, now, slowClock }));
     },
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   };

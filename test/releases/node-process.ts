@@ -5,6 +5,7 @@ import { holdingSteps } from './holdings.ts';
 import { mailSteps } from './mail-work.ts';
 import { callSteps } from './open-calls.ts';
 import { shopSteps } from './shop-work.ts';
+import { slowDown } from './slow-clock.ts';
 import { teamSteps } from './team-work.ts';
 import { workloadSteps } from './workload.ts';
 
@@ -20,7 +21,8 @@ const steps = {
 };
 export type Steps = typeof steps;
 
-const { entry, options, now } = JSON.parse(process.argv[2] ?? '');
+const { entry, options, now, slowClock } = JSON.parse(process.argv[2] ?? '');
+if (slowClock !== undefined) slowDown(slowClock);
 if (now !== undefined) {
   const realNow = Date.now;
   const shift = now - realNow();

@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { execArgv } from '../programs.ts';
 import type { Fact } from './history.ts';
 import type { Steps } from './node-process.ts';
+import type { SlowClock } from './slow-clock.ts';
 
 export interface NodeSetup {
   /** The folder of a built package. Default: today's code. */
@@ -16,6 +17,7 @@ export interface NodeSetup {
   readonly options?: object;
   /** The wall clock at the start, for data whose leases were granted long ago. */
   readonly now?: number | undefined;
+  readonly slowClock?: SlowClock | undefined;
 }
 
 export class RemoteNode implements AsyncDisposable {
@@ -29,14 +31,18 @@ export class RemoteNode implements AsyncDisposable {
   readonly #ended: Promise<unknown>;
   readonly #calls = [Promise.withResolvers<unknown>()];
 
-  constructor({ from, state, options = {}, now }: NodeSetup) {
+  constructor({ from, state, options = {}, now, slowClock }: NodeSetup) {
     const entry = from === undefined ? 'quorate' : pathToFileURL(join(from, 'dist/index.js')).href;
-    this.#child = fork(join(import.meta.dirname, 'node-process.ts'), [JSON.stringify({ entry, options, now })], {
-      execArgv,
-      env: { ...process.env, QUORATE_STATE_DIR: state },
-      serialization: 'advanced',
-      stdio: ['ignore', 'inherit', 'pipe', 'ipc'],
-    });
+    this.#child = fork(
+      join(import.meta.dirname, 'node-process.ts'),
+      [JSON.stringify({ entry, options, now, slowClock })],
+      {
+        execArgv,
+        env: { ...process.env, QUORATE_STATE_DIR: state },
+        serialization: 'advanced',
+        stdio: ['ignore', 'inherit', 'pipe', 'ipc'],
+      },
+    );
     this.#ended = once(this.#child, 'exit');
     this.#child.stderr?.setEncoding('utf8').on('data', (text) => {
       this.logged += text;

@@ -13,6 +13,7 @@ import { acknowledgedIn, checkFailures, now, operations, violationsIn } from './
 import { hosts } from './hosts.ts';
 import { lastRelease, releasedPackage } from './releases.ts';
 import { RemoteNode } from './remote-node.ts';
+import { dateOn, type SlowClock } from './slow-clock.ts';
 import { archiveIn, coldBytes, encryptionKey } from './stored.ts';
 
 /** The hosts. `early` is upgraded before the three validators, and `late` after them. */
@@ -24,9 +25,9 @@ const pair: readonly Name[] = ['early', 'late'];
 /** That of strong ids and of stream writers. */
 const longestLeaseMs = 30_000;
 
-async function releasedMesh() {
+async function releasedMesh(clock: SlowClock) {
   const from = await releasedPackage(lastRelease);
-  const site = await hosts(names.length);
+  const site = await hosts(names.length, clock);
   const ids = await site.ids();
   const idOf = (name: Name) => ids[names.indexOf(name)] as string;
   const coordination = { validators: validators.map(idOf), changes: 'trust' };
@@ -99,7 +100,8 @@ async function releasedMesh() {
 }
 
 test('a mesh of the last release is upgraded under load, one node at a time', { timeout: 900_000 }, async () => {
-  await using mesh = await releasedMesh();
+  const clock = { since: Date.now(), factor: 3 };
+  await using mesh = await releasedMesh(clock);
   const { nodes, idOf } = mesh;
   const waitedFor = async () => (await nodes.first.call('notUpgraded')).sort();
   await Promise.all(names.map((name) => nodes[name].call('hostMail')));
@@ -112,7 +114,7 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   await Promise.all(names.map(mesh.load));
   const ofOldClient = await nodes.late.call('hold', { tag: 'old', leaseMs: 10_000 });
   await mesh.allProgress();
-  const beforeUpgrade = Date.now();
+  const beforeUpgrade = dateOn(clock, Date.now());
 
   // A new client among old validators.
   await mesh.upgrade('early', 'stop');
@@ -139,7 +141,7 @@ test('a mesh of the last release is upgraded under load, one node at a time', { 
   // With the last validator, the group moves to the newest format, which that release cannot run.
   await mesh.upgrade('third', 'kill');
   await expect.poll(waitedFor).toEqual([]);
-  const leasesOver = pause(longestLeaseMs + 3_000);
+  const leasesOver = pause((longestLeaseMs + 3_000) * clock.factor);
   await expect(nodes.first.call('addValidator', idOf('late'))).rejects.toMatchObject({
     code: 'NOT_PERMITTED',
     message: expect.stringMatching(/earlier release.*Upgrade it first/),

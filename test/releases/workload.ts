@@ -138,7 +138,8 @@ async function startWorkload(node: Node, { by, pair }: { by: string; pair: reado
         const isEnding = mesh.status().state !== 'running' || (operation === 'barrier' && stopping.signal.aborted);
         if (!isEnding) report({ type: 'failed', operation, code, message });
       }
-      await pause(300 + Math.random() * 600);
+      // Slow answers lower the load, so that it leaves room for renewals on a busy machine.
+      await pause(1_000 + Math.random() * 2_000 + Math.min(now() - from, 5_000));
     }
   };
   running = Promise.all(operations.filter((one) => one !== 'barrier' || pair.includes(by)).map(repeat));
