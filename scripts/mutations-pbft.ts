@@ -245,6 +245,13 @@ const mutations: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'a client repeats the numbers of its earlier process',
+    file: 'client-state.ts',
+    find: 'createClient(setup: ClientSetup): ClientState {',
+    replace:
+      'createClient(setup: ClientSetup): ClientState {\n  setup = { ...setup, numbers: { ...setup.numbers, incarnation: 1, firstRequest: 1 } };',
+  },
+  {
     name: 'reads do not wait for what was promised',
     file: 'reads.ts',
     find: 'after: state.promised };',

@@ -248,7 +248,7 @@ export class FollowedGroup<Custom> {
   }
 
   #makeOrdering(): GroupOrdering {
-    const { options, clock, onError } = this.#assembly;
+    const { options, clock, rng, onError } = this.#assembly;
     const { identity, defer, makeArchive } = this.#host;
     const { name, files, entries, founding, onMisbehaviour, network, verifier } = this.#parts;
     const verify = verifyWith(verifier);
@@ -262,6 +262,7 @@ export class FollowedGroup<Custom> {
       founding,
       network,
       clock,
+      rng,
       verifier,
       defer,
       nameOf: this.#nameOf,

@@ -93,7 +93,7 @@ export class OtherHomes<Custom> {
   }
 
   #makeOrdering(home: string): OutsiderOrdering {
-    const { options, clock, onError } = this.#assembly;
+    const { options, clock, rng, onError } = this.#assembly;
     const { identity, defer } = this.#host;
     const { membership, networks, verifier, onMisbehaviour } = this.#parts;
     return new OutsiderOrdering({
@@ -105,6 +105,7 @@ export class OtherHomes<Custom> {
       network: networks.ofOutsider(home),
       entries: { ...entriesOf(this.#parts, home), set: ignore, delete: ignore, dropHistory: ignore },
       clock,
+      rng,
       verifier,
       defer,
       nameOf: (node) => membership.nameOf(node),

@@ -1,6 +1,7 @@
 /** The state of a client, and common queries on it. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type ClientEffect, type ClientOptions, type CommandOutcome, defaultClientOptions } from './client-contract.ts';
+import type { ClientNumbers } from './client-numbers.ts';
 import { type Group, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
 import { type Digest, digestOf, type Operation, type Request } from './messages.ts';
 import type { ValidationContext } from './validate.ts';
@@ -73,7 +74,7 @@ class RequestWindow {
   }
 }
 
-export interface ClientState extends Pick<ClientSetup, 'self' | 'sign' | 'context'> {
+export interface ClientState extends Pick<ClientSetup, 'self' | 'sign' | 'context' | 'numbers'> {
   readonly options: ClientOptions;
   group: Group;
   /** True once a validator of `group` has said that requests need no signature (unsigned.ts). */
@@ -85,8 +86,10 @@ export interface ClientState extends Pick<ClientSetup, 'self' | 'sign' | 'contex
   /** Validators that no channel can be opened to. */
   readonly unreachable: Set<NodeId>;
   incarnation: number;
-  /** How much to raise an incarnation that was too low. It doubles, so a clock set back by a day costs few tries. */
-  incarnationStep: number;
+  /** How many incarnations in a row were too low. */
+  refusals: number;
+  /** The incarnation that each validator has reported as taken. */
+  readonly taken: Map<NodeId, number>;
   session: number | undefined;
   nextNumber: number;
   queue: Queued[];
@@ -114,16 +117,9 @@ export interface ClientSetup {
   readonly context: ValidationContext & { readonly groups: Map<number, Group> };
   /** The validators known at the start. The client learns later ones from proofs. */
   readonly group: Group;
-  /** Must be higher at each start of this client than at all earlier starts. The wall clock is sufficient. */
-  readonly incarnation: number;
+  readonly numbers: ClientNumbers;
   readonly options?: Partial<ClientOptions>;
 }
-
-/**
- * A late answer to an earlier process of this node must not pass for the answer to a new read. So each incarnation has
- * its own numbers: 1,024 for each millisecond, if incarnations come from the wall clock.
- */
-const firstRead = (incarnation: number): number => ((Math.max(1, incarnation) - 1) % 2 ** 42) * 1_024 + 1;
 
 export function createClient(setup: ClientSetup): ClientState {
   return {
@@ -136,17 +132,19 @@ export function createClient(setup: ClientSetup): ClientState {
     views: new Map(),
     heardAt: new Map(),
     unreachable: new Set(),
-    incarnation: setup.incarnation,
-    incarnationStep: 1,
+    numbers: setup.numbers,
+    incarnation: setup.numbers.incarnation,
+    refusals: 0,
+    taken: new Map(),
     session: undefined,
-    nextNumber: 1,
+    nextNumber: setup.numbers.firstRequest,
     queue: [],
     urgent: new Set(),
     outstanding: new Map(),
     window: new RequestWindow(),
     opening: undefined,
     reads: new Map(),
-    nextRead: firstRead(setup.incarnation),
+    nextRead: setup.numbers.firstRead,
     askedAllAt: Number.NEGATIVE_INFINITY,
     askedOneAt: Number.NEGATIVE_INFINITY,
     usualMs: 0,
@@ -197,11 +195,13 @@ export function isQuorumInReach({ group, unreachable }: ClientState): boolean {
   return reachable.length >= quorumOf(group);
 }
 
-/** Returns the primary of the highest view that f + 1 validators report, so that f cannot misdirect requests. */
-export function likelyPrimary({ group, views }: ClientState): NodeId {
-  const sorted = group.validators.map((id) => views.get(id) ?? 0).sort((a, b) => b - a);
-  return primaryOf(group, sorted[weakQuorumOf(group) - 1] ?? 0);
+/** Returns the highest number that f + 1 validators have reached in their reports, so that f cannot inflate it. */
+export function vouched(group: Group, reports: ReadonlyMap<NodeId, number>): number {
+  const sorted = group.validators.map((id) => reports.get(id) ?? 0).sort((a, b) => b - a);
+  return sorted[weakQuorumOf(group) - 1] ?? 0;
 }
+
+export const likelyPrimary = ({ group, views }: ClientState): NodeId => primaryOf(group, vouched(group, views));
 
 /**
  * Returns how long to wait before a retry or fallback. It grows with the usual latency, up to half of the caller's

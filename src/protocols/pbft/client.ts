@@ -7,7 +7,7 @@
  * backup from the start, so that a primary that is merely slow is detected too (adaptive-timeout.ts).
  *
  * Invariants:
- * - A request number is never reused for different content.
+ * - A request number is never reused for different content, nor by a later process (client-numbers.ts).
  * - At most a session window of requests is in flight.
  * - Commands are sent in the order of their submission, except that urgent ones overtake those that have to wait.
  * - No new request is sent while fewer than a quorum of validators are reachable, so its commands have not run.
@@ -32,6 +32,7 @@ import {
   type Queued,
   retryTimeoutOf,
   silentSince,
+  vouched,
   type Waiting,
 } from './client-state.ts';
 import type { Now } from './effects.ts';
@@ -215,11 +216,13 @@ function sendingMs({ window, options }: ClientState, { bytes }: Request, inFligh
  * Returns the first recipients of a request: usually the primary alone. After a retry, all validators get it and
  * forward it. Occasionally one backup gets it too, and measures how long the primary takes.
  */
-function recipientsOf({ state, now }: ClientTurn, { number, bytes }: Request): readonly NodeId[] {
-  const { validators } = state.group;
+function recipientsOf({ state, now }: ClientTurn, { number, bytes, operation }: Request): readonly NodeId[] {
+  const { validators, f } = state.group;
   const primary = likelyPrimary(state);
   if (bytes.length > maxShownBytes) return [primary];
   if (state.stumbled) return validators;
+  // An `open` that is too low is not ordered, so only its recipients refuse it, and f + 1 must.
+  if (operation.kind === 'open' && f > 0) return validators;
   const others = validators.filter((id) => id !== primary);
   const backup = others[number % others.length];
   if (backup === undefined || now - state.shownAt < state.options.showMs) return [primary];
@@ -257,6 +260,7 @@ function onReply(turn: ClientTurn, from: NodeId, reply: Reply): void {
     return;
   }
   const opening = reply.session === 0 ? state.opening : undefined;
+  if (opening !== undefined && reply.number > opening.request.number) state.taken.set(from, reply.number);
   const entry = opening ?? (reply.session === state.session ? state.outstanding.get(reply.number) : undefined);
   if (entry === undefined || entry.request.number !== reply.number) return;
   if (!agreed(entry.replies, from, reply.result, weakQuorumOf(state.group))) return;
@@ -279,9 +283,11 @@ function onOpened(turn: ClientTurn, outcome: Outcome): void {
   state.opening = undefined;
   if (outcome.kind === 'opened') state.session = outcome.session;
   else {
-    // An earlier run of this client already opened a session with a higher incarnation.
-    state.incarnation += state.incarnationStep;
-    state.incarnationStep *= 2;
+    // Validators of 0.4.0 do not say what is taken, so the steps grow. If they doubled, a few dozen restarts would use
+    // up all numbers.
+    state.refusals++;
+    const taken = Math.max(state.incarnation, vouched(state.group, state.taken));
+    state.incarnation = taken + state.refusals * state.numbers.stride;
   }
 }
 
@@ -303,10 +309,11 @@ function finish(turn: ClientTurn, entry: Outstanding, outcome: Outcome): void {
     else complete(turn, id, { kind: 'forgotten' });
   });
   state.queue.unshift(...postponed);
-  if (outcome.kind === 'no-session') loseSession(turn);
+  // This client never acknowledges a request that it waits for, so another process has used the session.
+  if (outcome.kind === 'no-session' || outcome.kind === 'acknowledged') loseSession(turn);
 }
 
-/** Handles the eviction of this client's session. It is unknown whether the requests in flight ran before that. */
+/** Handles the loss of this client's session. It is unknown whether the requests in flight ran before that. */
 function loseSession(turn: ClientTurn): void {
   const { state } = turn;
   for (const { waiting } of state.outstanding.values()) {
@@ -314,8 +321,8 @@ function loseSession(turn: ClientTurn): void {
   }
   state.outstanding.clear();
   state.session = undefined;
-  state.nextNumber = 1;
-  state.incarnation++;
+  state.refusals = 0;
+  state.incarnation += state.numbers.stride;
 }
 
 // Time.

@@ -112,7 +112,10 @@ export function onRequest(turn: Turn, from: NodeId, request: Request): void {
   inviteUnsigned(turn, from, request);
   const status = requestStatus(state.replicated.sessions, request, parametersOf(state));
   if (status.kind === 'answered') {
-    if (from === request.client) reply(turn, request, status.result);
+    if (from !== request.client) return;
+    // A refusal of the taken incarnation comes first, so that the client's next try is above it.
+    if (status.taken !== undefined) reply(turn, { ...request, number: status.taken }, status.result);
+    reply(turn, request, status.result);
     return;
   }
   // A request for an unknown session is ordered only if its client sent it: other peers could replay it forever.

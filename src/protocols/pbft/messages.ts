@@ -50,7 +50,7 @@ export type Digest = string;
 
 /** What a client asks to be ordered. */
 export type Operation =
-  /** Opens a session; the request's `number` is the client's incarnation, higher at each of its starts. */
+  /** Opens a session; the request's `number` is the client's incarnation, higher for each of its sessions. */
   | { readonly kind: 'open' }
   /** A bundle of application commands, executed in this order, one after the other. */
   | { readonly kind: 'commands'; readonly commands: readonly Uint8Array[] }

@@ -47,8 +47,8 @@ const byUse = (a: ClientRecord, b: ClientRecord): number => a.used - b.used || a
 export type RequestStatus =
   /** Not executed yet, and allowed to run. */
   | { readonly kind: 'fresh' }
-  /** Answered without executing anything; `result` is the encoded outcome. */
-  | { readonly kind: 'answered'; readonly result: Uint8Array }
+  /** Answered without executing anything; `result` is the encoded outcome. A refused `open` is below `taken`. */
+  | { readonly kind: 'answered'; readonly result: Uint8Array; readonly taken?: number }
   | { readonly kind: 'unknown-session' };
 
 const answered = (outcome: Outcome): RequestStatus => ({ kind: 'answered', result: encodeOutcome(outcome) });
@@ -58,7 +58,7 @@ export function requestStatus(table: ClientTable, request: Request, limits: Grou
   if (request.operation.kind === 'open') {
     if (session === undefined || request.number > session.incarnation) return { kind: 'fresh' };
     if (request.number === session.incarnation) return answered({ kind: 'opened', session: session.id });
-    return answered({ kind: 'no-session' });
+    return { kind: 'answered', result: encodeOutcome({ kind: 'no-session' }), taken: session.incarnation };
   }
   if (session === undefined || session.id !== request.session) return { kind: 'unknown-session' };
   if (request.number <= session.acknowledged) return answered({ kind: 'acknowledged' });

@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { stepClient } from '../../../src/protocols/pbft/client.ts';
 import type { ClientEffect, ClientInput, CommandOutcome } from '../../../src/protocols/pbft/client-contract.ts';
+import { type ClientNumbers, drawNumbers } from '../../../src/protocols/pbft/client-numbers.ts';
 import { createClient } from '../../../src/protocols/pbft/client-state.ts';
 import { encodeOutcome, type Outcome } from '../../../src/protocols/pbft/encoding.ts';
 import type { Message, Request } from '../../../src/protocols/pbft/messages.ts';
@@ -10,7 +12,7 @@ import { clientNode, Table } from './table.ts';
 
 class Desk {
   readonly table = new Table({ n: 4, f: 1, spares: 1 });
-  readonly client = createClient({
+  client = createClient({
     self: clientNode,
     sign: this.table.keys.signer(clientNode),
     context: {
@@ -18,7 +20,7 @@ class Desk {
       groups: new Map(this.table.states[0]?.context.groups),
     },
     group: this.table.states[0]?.group as never,
-    incarnation: 1,
+    numbers: { incarnation: 1, stride: 1, firstRequest: 1, firstRead: 1 },
     options: { retryMs: 100, deadlineMs: 1_000, readTimeoutMs: 50, maxOutstanding: 2 },
   });
   readonly settled = new Map<number, CommandOutcome>();
@@ -39,6 +41,10 @@ class Desk {
 
   submit(id: number, text: string): string[] {
     return this.feed({ type: 'submit', id, command: Buffer.from(text) });
+  }
+
+  restart(numbers: ClientNumbers): void {
+    this.client = createClient({ ...this.client, numbers });
   }
 
   wait(ms: number): string[] {
@@ -87,7 +93,7 @@ function slowDesk() {
 describe('a client', () => {
   it('opens a session with its first command and bundles what comes meanwhile', () => {
     const desk = new Desk();
-    expect(desk.submit(1, 'a')).toEqual(['request → r0']);
+    expect(desk.submit(1, 'a')).toEqual(['request → r0 r1 r2 r3']);
     expect(desk.submit(2, 'b')).toEqual([]);
     expect(desk.submit(3, 'c')).toEqual([]);
     desk.exchange();
@@ -316,7 +322,7 @@ describe('a client', () => {
     for (const from of [0, 1]) desk.reply(from, 1, 2, { kind: 'no-session' });
     expect(desk.settled.get(2)).toEqual({ kind: 'forgotten' });
     desk.sent.length = 0;
-    expect(desk.submit(3, 'c')).toEqual(['request → r0']);
+    expect(desk.submit(3, 'c')).toEqual(['request → r0 r1 r2 r3']);
     expect(desk.sent[0]?.message).toMatchObject({ operation: { kind: 'open' } });
     desk.exchange();
     expect(desk.settled.get(3)?.kind).toBe('result');
@@ -403,7 +409,7 @@ describe('a read', () => {
 
   it('does not take the answer that was meant for an earlier process of its node', () => {
     const desk = new Desk();
-    const later = createClient({ ...desk.client, incarnation: 2 });
+    const later = createClient({ ...desk.client, numbers: drawNumbers(1, seededRng(1)) });
     const now = { monotonicMs: 0, wallMs: 0 };
     stepClient(later, { type: 'read', id: 1, query }, now);
     desk.feed({ type: 'read', id: 1, query });
@@ -413,5 +419,64 @@ describe('a read', () => {
       desk.hear(from, answer(0));
     }
     expect([desk.client.reads.size, later.reads.size]).toEqual([0, 1]);
+  });
+});
+
+describe('a later process of the same node', () => {
+  const bootMs = 1_800_000_000_000;
+
+  /** Returns the position of a new command in the ledger, or how the command has failed. */
+  function write(desk: Desk): number | string | undefined {
+    const id = desk.settled.size + 1;
+    desk.submit(id, `sale ${id}`);
+    desk.exchange();
+    // A request that is refused without ordering needs its retry, to reach f + 1 validators.
+    desk.wait(100);
+    desk.exchange();
+    const outcome = desk.settled.get(id);
+    if (outcome?.kind !== 'result' || !outcome.result.ok) return outcome?.kind;
+    return readLedgerResult(outcome.result.value).position;
+  }
+
+  /** Validators of 0.4.0 answer only the incarnation that they were sent. */
+  class ReleasedDesk extends Desk {
+    override hear(from: number, message: Message): string[] {
+      const isUnasked = message.type === 'reply' && message.session === 0 && message.number > this.client.incarnation;
+      return isUnasked ? [] : super.hear(from, message);
+    }
+  }
+
+  it.each([
+    { release: 'this release', makeDesk: () => new Desk(), maxRefusals: 1 },
+    { release: '0.4.0', makeDesk: () => new ReleasedDesk(), maxRefusals: 60 },
+  ])('gets its own results in 60 boots at about one time, from validators of $release', ({ makeDesk, maxRefusals }) => {
+    const desk = makeDesk();
+    const rng = seededRng(1);
+    for (let boot = 1; boot <= 60; boot++) {
+      desk.restart(drawNumbers(bootMs - rng.below(4), rng));
+      expect(write(desk)).toBe(boot);
+      expect(desk.client.refusals).toBeLessThanOrEqual(maxRefusals);
+    }
+    expect(desk.client.incarnation).toBeLessThan(2 * bootMs);
+  });
+
+  it.each([
+    { firstRequest: 900, results: [2, 3] },
+    { firstRequest: 100, results: ['forgotten', 2] },
+  ])('gets no old reply even with the same incarnation: request $firstRequest', ({ firstRequest, results }) => {
+    const desk = new Desk();
+    desk.restart({ ...desk.client.numbers, firstRequest: 500 });
+    write(desk);
+    desk.restart({ ...desk.client.numbers, firstRequest });
+    expect([write(desk), write(desk)]).toEqual(results);
+  });
+
+  it('lets no single validator use up its incarnations', () => {
+    const desk = new Desk();
+    desk.submit(1, 'a');
+    desk.reply(0, 0, Number.MAX_SAFE_INTEGER, { kind: 'no-session' });
+    desk.reply(1, 0, 40, { kind: 'no-session' });
+    for (const from of [0, 1]) desk.reply(from, 0, 1, { kind: 'no-session' });
+    expect(desk.sent.at(-1)?.message).toMatchObject({ operation: { kind: 'open' }, number: 41 });
   });
 });

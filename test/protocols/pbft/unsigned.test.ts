@@ -74,7 +74,8 @@ class Caller {
     };
     this.#table = table;
     const own = { ...context, groups: new Map(context.groups) };
-    this.#state = createClient({ self: clientNode, sign, context: own, group, incarnation: 2 });
+    const numbers = { incarnation: 2, stride: 1, firstRequest: 1, firstRead: 1 };
+    this.#state = createClient({ self: clientNode, sign, context: own, group, numbers });
   }
 
   feed(input: ClientInput): void {

@@ -46,6 +46,13 @@ interface Draw {
 
 const draws: Record<string, Draw> = {
   'restart one host': { weight: 4, run: (d) => act.restart(d, anyHost(d), ending(d), outage(d)) },
+  'reboot without a battery clock': {
+    weight: 2,
+    run(d) {
+      const hosts = anyOrder(d).slice(0, pick(d.rng, [1, d.hosts.length]));
+      return act.rebootWithoutClock(d, hosts, ending(d), pick(d.rng, [0, 1, 7, 1_000]), outage(d));
+    },
+  },
   'restart one process': {
     weight: 4,
     isPossible: ({ hosts }) => hosts.some(({ size }) => size > 1),

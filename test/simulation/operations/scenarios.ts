@@ -155,6 +155,17 @@ export const scenarios: Record<string, Scenario> = {
       }
     },
   },
+  'same-boot-time': {
+    ...three,
+    hosts: [1],
+    speed: 1,
+    async run(d) {
+      await act.startAll(d, d.hosts);
+      await untilWhole(d);
+      for (const earlierMs of [0, 0, 0, 0, 1, 0, 3, 7])
+        await act.rebootWithoutClock(d, d.hosts, 'power', earlierMs, 2_000);
+    },
+  },
   'recover-from-backup': {
     ...three,
     busy: 'locks',

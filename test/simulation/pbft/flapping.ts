@@ -138,7 +138,7 @@ function startNodes(plan: FlapPlan, world: World, onAcknowledged: (submittedAt: 
       sign,
       context: createReplica(setup()).context,
       group: founders,
-      incarnation: 1,
+      numbers: { incarnation: 1, stride: 1, firstRequest: 1, firstRead: 1 },
     });
     const submittedAt: number[] = [];
     const client = new SimulatedClient(world, keys, state, (id, { kind }) => {

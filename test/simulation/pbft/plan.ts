@@ -20,6 +20,8 @@ export type Fault =
   | { readonly kind: 'reconfigure'; readonly at: number; readonly validators: readonly number[]; readonly f: number }
   /** Clients, those on the replicas' nodes too, read and write at this pace. */
   | { readonly kind: 'load'; readonly everyMs: number }
+  /** A client starts anew, with a clock that shows this much less than at its first start. */
+  | { readonly kind: 'reboot'; readonly client: number; readonly at: number; readonly earlierMs: number }
   | { readonly kind: 'badClient'; readonly name: 'flooder' | 'twoFaced' }
   | { readonly kind: 'skew'; readonly replica: number; readonly offset: number; readonly rate: number };
 
@@ -83,7 +85,7 @@ export function planFor(seed: number, only?: readonly string[]): Plan {
   const spares = f > 0 && chance(rng, 0.2) ? 2 : 0;
   if (spares > 0) faults.push(...reconfigurations(rng, n, f, spares, chaosMs));
   if (chance(rng, 0.15)) faults.push({ kind: 'badClient', name: pick(rng, ['flooder', 'twoFaced'] as const) });
-  return {
+  const plan = {
     seed,
     n,
     f,
@@ -95,8 +97,17 @@ export function planFor(seed: number, only?: readonly string[]): Plan {
     chaosMs,
     maxInFlight: 1 + rng.below(4),
     upgradesAt: pick(rng, [0, 0, 3, 10, Number.MAX_SAFE_INTEGER]),
-    faults,
   };
+  return { ...plan, faults: [...faults, ...reboots(rng, plan.clients, chaosMs)] };
+}
+
+function reboots(rng: Rng, clients: number, chaosMs: number): Fault[] {
+  return Array.from({ length: rng.below(4) }, () => ({
+    kind: 'reboot',
+    client: rng.below(clients),
+    at: rng.below(chaosMs),
+    earlierMs: pick(rng, [0, 0, 1, 7, 1_000]),
+  }));
 }
 
 function adversaries(rng: Rng, n: number, f: number, only: readonly string[] | undefined): Fault[] {

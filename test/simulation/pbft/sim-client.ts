@@ -9,7 +9,10 @@ import type { Keys } from './keys.ts';
 import type { World } from './world.ts';
 
 export class SimulatedClient {
-  readonly state: ClientState;
+  state: ClientState;
+  /** The sessions that earlier processes were opening. Each may still replace the session of this one. */
+  strayOpens = 0;
+  readonly #unsettled = new Set<number>();
   readonly #world: World;
   readonly #keys: Keys;
   readonly #onSettled: (id: number, outcome: CommandOutcome) => void;
@@ -26,6 +29,15 @@ export class SimulatedClient {
     return this.state.self;
   }
 
+  /** Replaces the process, and returns how many calls end with it. Replies on their way reach the new one. */
+  restart(state: ClientState): number {
+    const { size } = this.#unsettled;
+    this.#unsettled.clear();
+    if (this.state.opening !== undefined) this.strayOpens++;
+    this.state = state;
+    return size;
+  }
+
   receive(from: NodeId, bytes: Uint8Array): void {
     const accepted = validate(bytes, from, this.state.context, this.#keys.verify);
     if (typeof accepted !== 'string') this.feed({ type: 'message', accepted });
@@ -34,9 +46,12 @@ export class SimulatedClient {
   feed(input: ClientInput): void {
     const world = this.#world;
     const now = { monotonicMs: world.now, wallMs: world.now };
+    if ('id' in input) this.#unsettled.add(input.id);
     for (const effect of stepClient(this.state, input, now)) {
-      if (effect.type === 'settled') this.#onSettled(effect.id, effect.outcome);
-      else if (effect.type === 'send') {
+      if (effect.type === 'settled') {
+        this.#unsettled.delete(effect.id);
+        this.#onSettled(effect.id, effect.outcome);
+      } else if (effect.type === 'send') {
         const bytes = encodeMessage(effect.message);
         for (const to of effect.to) world.send(this.id, to, bytes);
       } else this.#wake(effect.atMs);

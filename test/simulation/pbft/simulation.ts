@@ -1,6 +1,8 @@
 /** Runs one plan: builds the nodes, lets the faults happen, repairs everything, and asks for what is owed. */
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import type { CommandOutcome } from '../../../src/protocols/pbft/client-contract.ts';
+import { drawNumbers } from '../../../src/protocols/pbft/client-numbers.ts';
 import { type ClientState, createClient } from '../../../src/protocols/pbft/client-state.ts';
 import { encodeMessage } from '../../../src/protocols/pbft/encoding.ts';
 import { foundingGroup, type Group, type GroupParameters } from '../../../src/protocols/pbft/group.ts';
@@ -58,6 +60,8 @@ export class Simulation {
   readonly #founders: Group;
   readonly #groupId: Uint8Array;
   readonly #skews = new Map<number, { offset: number; rate: number }>();
+  /** Apart from that of the network, so that the seeds which once failed keep their runs. */
+  readonly #clientRng: Rng;
   #owed = 0;
   #views = 0;
   #evidence = 0;
@@ -66,6 +70,7 @@ export class Simulation {
 
   constructor(plan: Plan, tracing: boolean) {
     this.plan = plan;
+    this.#clientRng = seededRng(plan.seed);
     this.world = new World(plan.seed, { ...plan.conditions });
     this.world.tracing = tracing;
     this.#founders = foundingGroup(
@@ -230,16 +235,20 @@ export class Simulation {
     });
   }
 
-  #addClient(id: NodeId): SimulatedClient {
+  #bootClient(id: NodeId, earlierMs = 0): ClientState {
     const { context } = createReplica(this.setupOf(0, false));
-    const state: ClientState = createClient({
+    return createClient({
       self: id,
       sign: this.keys.signer(id),
       context: { ...context, groups: new Map(context.groups) },
       group: this.#founders,
-      incarnation: 1,
+      numbers: drawNumbers(epochMs - earlierMs, this.#clientRng),
       options: { retryMs: 100, deadlineMs: 1e9, readTimeoutMs: 60, maxOutstanding: 3 },
     });
+  }
+
+  #addClient(id: NodeId): SimulatedClient {
+    const state = this.#bootClient(id);
     const replica = this.replicas.find((one) => one.id === id);
     const client = new SimulatedClient(this.world, this.keys, state, (op, outcome) => this.#pending.get(op)?.(outcome));
     this.#attach(id, replica, client);
@@ -276,6 +285,7 @@ export class Simulation {
     this.checkers.submit(command);
     this.#pending.set(id, (outcome) => {
       this.#owed--;
+      if (outcome.kind === 'forgotten' && client.strayOpens > 0) return;
       if (outcome.kind !== 'result' || !outcome.result.ok)
         throw new Violation(`liveness: '${command}' ended ${outcome.kind}`);
       const { position, chain } = readLedgerResult(outcome.result.value);
@@ -290,6 +300,7 @@ export class Simulation {
     this.#owed++;
     this.#pending.set(id, (outcome) => {
       this.#owed--;
+      if (outcome.kind === 'forgotten' && client.strayOpens > 0) return;
       if (outcome.kind !== 'result' || !outcome.result.ok)
         throw new Violation(`liveness: a read ended ${outcome.kind}`);
       this.checkers.read(readLength(outcome.result.value), atLeast);
@@ -316,6 +327,8 @@ export class Simulation {
       });
     } else if (fault.kind === 'reconfigure') {
       world.at(fault.at, () => this.#reconfigure(fault));
+    } else if (fault.kind === 'reboot') {
+      world.at(fault.at, () => this.#reboot(fault));
     } else if (fault.kind === 'load') {
       this.#load(fault.everyMs);
     } else if (fault.kind === 'badClient') {
@@ -330,6 +343,12 @@ export class Simulation {
         until: plan.chaosMs + 2_000,
       });
     }
+  }
+
+  #reboot({ client: index, earlierMs }: Extract<Fault, { kind: 'reboot' }>): void {
+    const client = this.clients[index] as SimulatedClient;
+    this.world.note(() => `${this.#name(client.id)} REBOOTS`);
+    this.#owed -= client.restart(this.#bootClient(client.id, earlierMs));
   }
 
   #crash(index: number): void {

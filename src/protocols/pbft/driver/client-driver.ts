@@ -7,9 +7,10 @@ import { asError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId, SignatureClaim } from '../../../base/identity/node-id.ts';
 import { duration } from '../../../base/reporting/duration.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
-import type { Clock } from '../../../base/runtime/clock.ts';
+import type { Clock, Rng } from '../../../base/runtime/clock.ts';
 import { stepClient } from '../client.ts';
 import type { ClientInput, CommandOutcome } from '../client-contract.ts';
+import { drawNumbers } from '../client-numbers.ts';
 import { type ClientSetup, type ClientState, createClient } from '../client-state.ts';
 import { type Packet, type SendPacket, sendPackets } from '../encoding.ts';
 import { type Group, quorumOf, weakQuorumOf } from '../group.ts';
@@ -21,6 +22,7 @@ type NameOf = (node: NodeId) => string;
 
 export interface ClientDriverParts extends Pick<ClientSetup, 'self' | 'sign' | 'context' | 'group'> {
   readonly clock: Clock;
+  readonly rng: Rng;
   readonly verifier: SignatureVerifier;
   /** Returns a node's display name. */
   readonly nameOf: NameOf;
@@ -74,7 +76,7 @@ export class ClientDriver {
       sign: parts.sign,
       context: parts.context,
       group: parts.group,
-      incarnation: Math.floor(parts.clock.wallNow()),
+      numbers: drawNumbers(parts.clock.wallNow(), parts.rng),
     });
   }
 

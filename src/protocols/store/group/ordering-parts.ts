@@ -20,7 +20,7 @@ export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, 
 export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
     Pick<LifecycleParts, 'makeMachine' | 'loadMachine' | 'openLog' | 'stores' | 'validatorSince'>,
-    Pick<GroupTools, 'identity' | 'clock' | 'nameOf' | 'wouldDiverge' | 'makeArchive'> {
+    Pick<GroupTools, 'identity' | 'clock' | 'rng' | 'nameOf' | 'wouldDiverge' | 'makeArchive'> {
   readonly network: GroupNetwork;
   /** The name of the group's home, for errors. */
   readonly home?: string | undefined;
@@ -55,13 +55,14 @@ export function groupTools(
   parts: GroupOrderingParts,
   own: Pick<GroupTools, 'traffic' | 'ownFailure' | 'replicateValues'>,
 ): GroupTools {
-  const { identity, clock, nameOf, wouldDiverge, verifier = new SignatureVerifier(), onListenerError: onError } = parts;
+  const { identity, clock, rng, nameOf, wouldDiverge, makeArchive } = parts;
+  const { verifier = new SignatureVerifier(), onListenerError: onError } = parts;
   const sign = (bytes: Uint8Array): Uint8Array => {
     const signature = identity.sign(bytes);
     verifier.remember({ signer: identity.id, bytes, signature });
     return signature;
   };
-  return { ...own, identity, clock, verifier, nameOf, sign, wouldDiverge, onError, makeArchive: parts.makeArchive };
+  return { ...own, identity, clock, rng, verifier, nameOf, sign, wouldDiverge, onError, makeArchive };
 }
 
 /** No file is opened before `logsClosed` has resolved. */

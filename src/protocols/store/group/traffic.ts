@@ -71,7 +71,7 @@ export function isBulk(bytes: Uint8Array): boolean {
 }
 
 /** The shared dependencies of a group's parts. */
-export interface GroupTools extends Pick<Runtime, 'clock' | 'onError'> {
+export interface GroupTools extends Runtime {
   readonly identity: Identity;
   readonly traffic: GroupTraffic;
   readonly verifier: SignatureVerifier;

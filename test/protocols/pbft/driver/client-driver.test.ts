@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { ClientDriver } from '../../../../src/protocols/pbft/driver/client-driver.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
 import { foundingGroup } from '../../../../src/protocols/pbft/group.ts';
@@ -25,6 +26,7 @@ function setUp(isBroken: () => boolean) {
     context,
     group,
     clock: new ManualClock(),
+    rng: seededRng(1),
     verifier: new SignatureVerifier({ pool: false }),
     nameOf: String,
     send: (_, bytes) => void sent.push(bytes),

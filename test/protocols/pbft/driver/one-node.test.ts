@@ -1,6 +1,7 @@
 /** A client and a replica in one process. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { ClientDriver } from '../../../../src/protocols/pbft/driver/client-driver.ts';
 import { ReplicaDriver } from '../../../../src/protocols/pbft/driver/replica-driver.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
@@ -59,6 +60,7 @@ function oneNode(commandMs = 0) {
     sign,
     context,
     group,
+    rng: seededRng(1),
     nameOf: String,
     onGroup: nothing,
     defer: queueMicrotask,

@@ -120,6 +120,7 @@ export class GroupWorld {
       meshName: 'test',
       network,
       clock: network.clock,
+      rng: network.rng,
       nameOf: String,
       ensureConnected: async (peer) => {
         const address = this.#addressOf(peer);
