@@ -106,6 +106,10 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   #decision: (() => Sent | undefined) | undefined;
   #onDecision: (() => void) | undefined;
   #ending: Promise<void> | undefined;
+  /** True once the command that ends the task is on its way, unless it has failed. */
+  #hasSentEnd = false;
+  /** A loss that the validators have reported since then. */
+  #doubtedLoss: LossReason | undefined;
   /** Why the result could not be stored, so that the attempt failed instead. */
   #resultError: unknown;
   /** Serializes questions: settles when the previous one has been answered. */
@@ -350,6 +354,18 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   /** The lease is renewed until the answer is here, so also while a large result is uploaded. */
   async #conclude(command: Sent | undefined): Promise<void> {
     if (command === undefined) throw this.#loss.signal.reason;
+    this.#hasSentEnd = true;
+    try {
+      await this.#sendEnd(command);
+    } catch (error) {
+      this.#hasSentEnd = false;
+      if (this.#doubtedLoss === undefined) throw error;
+      this.#lose(this.#doubtedLoss);
+      throw isQuorateError(error, 'GRANT_LOST') ? this.#loss.signal.reason : error;
+    }
+  }
+
+  async #sendEnd(command: Sent): Promise<void> {
     if (this.#isHandedOver && command.kind === 'tasks.finish') {
       const answer = await this.#parts.slots?.carry(
         this as HeldTask,
@@ -391,13 +407,19 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   #accepted(answer: Answer): Value {
     if (!answer.ok && answer.code === 'GRANT_LOST') {
-      this.#lose(lossReasonOf(answer.data['reason']));
-      throw this.#loss.signal.reason;
+      const reason = lossReasonOf(answer.data['reason']);
+      this.#lose(reason);
+      throw this.#loss.signal.reason ?? grantLost(this.key, this.token, reason);
     }
     return accepted(answer, errorMessages);
   }
 
   #lose(reason: LossReason): void {
+    // The validators say the same of a task that its worker has ended. Only the answer to that end tells which it was.
+    if (this.#hasSentEnd && (reason === 'expired' || reason === 'unknown')) {
+      this.#doubtedLoss = reason;
+      return;
+    }
     const lost = grantLost(this.key, this.token, reason);
     if (!this.#isOver) this.#parts.slots?.onLost(this as HeldTask);
     this.#cleanUp();
