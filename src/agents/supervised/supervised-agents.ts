@@ -8,6 +8,7 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { withoutStop } from '../../base/reporting/printable.ts';
+import type { Rng } from '../../base/runtime/clock.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import { reviveThrown, thrownIn } from '../../base/thrown.ts';
@@ -37,6 +38,7 @@ export interface SupervisedAgentsParts
     Pick<OrderedStatesParts, 'client' | 'status'>,
     Pick<SavedStatesParts, 'store' | 'peers'> {
   readonly hlc: HybridClock;
+  readonly rng: Rng;
   readonly membership: Membership;
   /** Whether a message to this id wakes its agent. */
   readonly mayWake: (id: AgentId) => boolean;
@@ -58,7 +60,13 @@ export class SupervisedAgents implements Omit<AgentManager, 'rulesOf' | 'wakeabl
   readonly #placer: Placer;
 
   constructor(parts: SupervisedAgentsParts) {
-    const specs = new SpecStore(parts.entries, parts.clock, parts.hlc, (bytes) => parts.store.putShort(bytes));
+    const specs = new SpecStore(
+      parts.entries,
+      parts.clock,
+      parts.hlc,
+      (bytes) => parts.store.putShort(bytes),
+      parts.rng,
+    );
     // Peers may ask for what this disk holds.
     parts.store.ready().catch((error: unknown) => parts.onError(error, 'opening the saved states of agents'));
     this.#parts = parts;

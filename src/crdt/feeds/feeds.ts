@@ -34,6 +34,8 @@ export interface FeedChange {
 
 export interface Feeds {
   readonly self: NodeId;
+  /** Rises with each start of this node, whatever its clock says. */
+  readonly epoch: number;
   /**
    * Writes to this node's own feed; visible here when the call returns, elsewhere after replication.
    * Throws `UNSUPPORTED_VALUE`, `PAYLOAD_TOO_LARGE` or `LIMIT_EXCEEDED` without writing anything.

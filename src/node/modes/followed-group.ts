@@ -2,6 +2,7 @@
 
 import { createReducers } from '../../agents/reducers.ts';
 import { reportUnless } from '../../base/catching.ts';
+import { getOrInsert } from '../../base/collections/maps.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause, type Timer } from '../../base/runtime/clock.ts';
@@ -100,6 +101,8 @@ export class FollowedGroup<Custom> {
   readonly #parts: GroupParts;
   readonly #machines: readonly AnyStateMachine[];
   readonly #startedAt: number;
+  /** For each group, whether its log existed at the first look. Its date cannot tell, because boot times repeat. */
+  readonly #hadLog = new Map<string, boolean>();
   readonly #store: Store;
   readonly #reconfiguration: Reconfiguration;
   readonly #archiveWatch: ArchiveWatch;
@@ -271,7 +274,7 @@ export class FollowedGroup<Custom> {
       loadMachine: (tree, met) =>
         loadMachine({ freshReducers, tree, store: this.#store, signal: this.#stopping.signal }, met),
       wouldDiverge: (validator, machine) => wouldDiverge(validator, machine, this.#parts.membership),
-      openLog: (definition) => files.openLog(definition),
+      openLog: (definition) => this.#hasValidatedBefore(definition).then(() => files.openLog(definition)),
       stores: files,
       makeArchive: makeArchive && ((source) => makeArchive(source, this.tenure)),
       memory: files.memory,
@@ -383,11 +386,11 @@ export class FollowedGroup<Custom> {
     await declareQuota(store, source, signal);
   }
 
-  /** Returns true if an earlier process of this node was a validator of the group. */
-  async #hasValidatedBefore(): Promise<boolean> {
-    const { definition } = this.ordering;
-    const beganAt = definition && (await this.#parts.files.beganAt(definition));
-    return beganAt !== undefined && beganAt < this.#startedAt;
+  /** Returns true if an earlier process of this node was a validator of the group. Ask before this one opens a log. */
+  async #hasValidatedBefore(definition = this.ordering.definition): Promise<boolean> {
+    if (definition === undefined) return false;
+    const hasLog = (await this.#parts.files.beganAt(definition)) !== undefined;
+    return getOrInsert(this.#hadLog, definition.id.join(), () => hasLog);
   }
 
   /** A restarted validator reports its own former process, because there may be no other validator to notice the exit. */

@@ -23,7 +23,7 @@ import { Links } from './links.ts';
 import type { Accusation, Checkup, Member, Membership } from './membership.ts';
 import { gossipPeers, relayPeers, searchChance } from './needed-peers.ts';
 import type { MeshMembershipDependencies, MeshMembershipEvents, MeshMembershipOptions } from './options.ts';
-import { type Announcement, OwnMember } from './own-member.ts';
+import { type Announcement, firstIncarnation, OwnMember } from './own-member.ts';
 import { MembershipView, type ViewChange } from './view.ts';
 import { ViewUpdater } from './view-updater.ts';
 import { WatchList } from './watch-list.ts';
@@ -67,8 +67,7 @@ export class MeshMembership implements Membership {
     );
     const startedAt = Math.floor(clock.wallNow());
     const write = (one: () => void): void => this.#write(one);
-    // The incarnation must differ from those of earlier runs, so that accusations against them do not apply.
-    const info = { addresses: [], ...options.description, incarnation: startedAt, startedAt };
+    const info = { addresses: [], ...options.description, incarnation: firstIncarnation(feeds.epoch), startedAt };
     this.#own = new OwnMember(info, { feeds, network, write });
     this.#view = new MembershipView({ self: this.self, liars, removeAfterMs, rttMs: (id) => this.rttMs(id) });
     this.#dialer = new Dialer(

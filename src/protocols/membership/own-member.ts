@@ -16,6 +16,12 @@ export interface OwnMemberDependencies {
   readonly write: (write: () => void) => void;
 }
 
+/**
+ * Returns an incarnation above those of this node's earlier processes, so that accusations against them do not apply.
+ * Each epoch has room for 1,024 refutations. The remainder keeps the number exact under a clock that is centuries ahead.
+ */
+export const firstIncarnation = (epoch: number): number => (epoch % 2 ** 42) * 1_024;
+
 export class OwnMember {
   readonly #on: OwnMemberDependencies;
   #info: MemberInfo;

@@ -261,7 +261,8 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   #news(): ValueChange {
     const isAgreed = this.decision.source === 'agreed';
     const at = isAgreed ? this.agreement?.at : undefined;
-    return { value: this.current as Value, agreed: isAgreed, ...(at === undefined ? {} : { at }) };
+    // All agreements whose timestamps are not due have 0, and must not pass for duplicates.
+    return { value: this.current as Value, agreed: isAgreed, ...(at === undefined || at === 0 ? {} : { at }) };
   }
 
   #openAudience(): AffectedNotifier | undefined {

@@ -35,7 +35,7 @@ export class MemoryFeeds implements Feeds {
   readonly #listeners = new Set<(changes: readonly FeedChange[]) => void>();
   readonly #network: Network;
   readonly #clock: Clock;
-  readonly #epoch: number;
+  readonly epoch: number;
   #dirty = false;
   #timer: Timer | undefined;
   #random: () => number;
@@ -44,7 +44,7 @@ export class MemoryFeeds implements Feeds {
     this.self = network.self;
     this.#network = network;
     this.#clock = network.clock;
-    this.#epoch = epoch;
+    this.epoch = epoch;
     this.#random = () => network.rng.float();
     network.subscribe(topic, maxBytes, (data) => (this.#receive(data) ? 'accept' : 'ignore'));
     network.handle(syncProtocol, { maxFrameBytes: maxBytes, maxInboundPerPeer: 16 }, (channel) =>
@@ -91,7 +91,7 @@ export class MemoryFeeds implements Feeds {
 
   #write(store: StoreName, key: string, value: Value): void {
     const feed = this.#feeds.get(this.self) ?? {
-      epoch: this.#epoch,
+      epoch: this.epoch,
       seq: 0,
       entries: new Map(),
       bytes: new Uint8Array(),

@@ -2,7 +2,7 @@
 
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
-import type { Clock } from '../../../base/runtime/clock.ts';
+import type { Clock, Rng } from '../../../base/runtime/clock.ts';
 import { type HybridClock, msToStamp } from '../../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../../base/value.ts';
 import type { FormerFeed } from '../../../crdt/feeds/feed-file.ts';
@@ -45,12 +45,14 @@ export class SpecStore {
   readonly #entries: SharedEntries;
   readonly #hlc: HybridClock;
   readonly #clock: Pick<Clock, 'wallNow'>;
+  readonly #rng: Rng;
   readonly #readSpec: (value: Value) => Spec | undefined;
   readonly #keep: KeepValue;
   readonly #space: FeedSpace;
   #epoch = 0;
 
-  constructor(entries: SharedEntries, clock: Pick<Clock, 'wallNow'>, hlc: HybridClock, keep: KeepValue) {
+  constructor(entries: SharedEntries, clock: Pick<Clock, 'wallNow'>, hlc: HybridClock, keep: KeepValue, rng: Rng) {
+    this.#rng = rng;
     this.#keep = keep;
     this.#space = new FeedSpace(entries, clock, (id) => {
       this.#entries.set(specKey(id), specEntry(shrunk(this.own(id) as Spec, keep)));
@@ -256,9 +258,9 @@ export class SpecStore {
     const now = this.#hlc.now();
     const agent = this.agents.get(id);
     const last = agent?.lastSave;
-    // A branch must not fork, so only its last save can be continued. Node and time make a new branch unique.
+    // A branch must not fork, so only its last save can be continued.
     const continued = last !== undefined && isSameSave(last, parent) ? last.lineage?.branch : undefined;
-    const branch = continued ?? (Number.parseInt(this.self.slice(-8), 36) + now) % 2 ** 32;
+    const branch = continued ?? this.#rng.below(2 ** 32);
     const saved = descend(parent, state, { branch, claim: saveClaim(spec) }, now);
     if (agent !== undefined) agent.lastSave = { savedAt: saved.savedAt, lineage: saved.lineage };
     return saved;

@@ -50,10 +50,10 @@ export class AgentBreaker {
     this.#window = new CallWindow(options.windowMs);
     this.#node = new NodeBreaker(options);
     const name = JSON.stringify([options.id, agent]);
-    const { entries, liars, clock } = tools;
+    const { entries, liars, clock, rng } = tools;
     const nameOf = (node: NodeId): string => entries.nameOf(node);
     this.#alarm = new Alarm(clock, () => this.#refresh());
-    this.#scope = new ScopeBreaker(entries.self, { ...options, name, liars, nameOf }, clock.wallNow());
+    this.#scope = new ScopeBreaker(entries.self, { ...options, name, liars, nameOf }, rng.below(2 ** 32));
     this.#reports = new SharedFold(tools, {
       key: breakerKey(options.id, agent),
       scope: options.scope,

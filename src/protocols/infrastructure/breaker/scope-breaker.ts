@@ -52,11 +52,11 @@ export class ScopeBreaker {
   #trusted: NodeId | undefined;
   #reason = '';
 
-  /** `startedAt` must increase with each restart, so that vote sequence numbers are not reused. */
-  constructor(self: NodeId, options: ScopeOptions, startedAt: number) {
+  /** `firstSequence` must be random, so that no vote has the number of an earlier process's vote. */
+  constructor(self: NodeId, options: ScopeOptions, firstSequence: number) {
     this.self = self;
     this.#options = options;
-    this.#sequence = Math.floor(startedAt);
+    this.#sequence = firstSequence;
     this.#probes = new Probes({ ...options, self, others: () => this.#others });
   }
 

@@ -6,7 +6,7 @@
  *
  * Invariants:
  * - States are totally ordered by timestamp, then by the raising node. A node never returns to an earlier state.
- * - An incident's id derives from the end of the previous incident, or from the monitor's creation time. So two owners
+ * - An incident's id derives from the end of the previous incident, or from the monitor's random birth. So two owners
  * that raise the same incident independently, for example during a partition, give it the same id.
  * - Listeners receive only changes of level, never the same level twice in a row. If one incident replaces another,
  * they first receive the end of the old one.

@@ -54,7 +54,7 @@ const alertSchema = v.object({
 export interface MonitorEntry {
   /** The result of `measureDigest`. Only entries with equal digests are merged. */
   readonly digest: string;
-  /** The earliest known wall-clock time at which a node created the monitor. */
+  /** The earliest known of the past times that nodes have drawn for the monitor. */
   readonly birth: number;
   /** Undefined if the window is empty. */
   readonly measured: Measured | undefined;

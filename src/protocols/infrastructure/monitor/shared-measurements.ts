@@ -70,7 +70,8 @@ export class SharedMeasurements {
     this.#options = options;
     this.#digest = measureDigest(options);
     this.#own = new SlidingSketch(options.windowMs, tools.clock.now());
-    this.#birth = tools.clock.wallNow();
+    // The present would repeat at each boot of a device, and agents would drop its first alert as a duplicate.
+    this.#birth = tools.rng.below(tools.clock.wallNow());
     this.#alarm = new Alarm(tools.clock, () => this.#onAlarm());
     this.#onChange = onChange;
     this.#others = new SharedFold(tools, {
@@ -92,7 +93,7 @@ export class SharedMeasurements {
     }
   }
 
-  /** The earliest known wall-clock time at which a node created this monitor. */
+  /** Names the first incident. Each node draws a past time, and the earliest counts. */
   get birth(): number {
     return this.#birth;
   }
@@ -150,12 +151,12 @@ export class SharedMeasurements {
 
   #onOthers(): void {
     this.#cached = undefined;
-    // Publish the earliest creation time, because incident ids derive from it.
+    // Publish the earliest birth, because incident ids derive from it.
     if (this.#learnBirth()) this.#markDirty();
     this.#onChange(true);
   }
 
-  /** Adopts the earliest creation time of all nodes. Returns true if it changed. */
+  /** Adopts the earliest birth of all nodes. Returns true if it changed. */
   #learnBirth(): boolean {
     const before = this.#birth;
     for (const { birth } of this.#others.value.alike.values()) this.#birth = Math.min(this.#birth, birth);

@@ -52,6 +52,8 @@ export class NoticeSender implements Outbox {
   readonly #target: SenderTarget;
   readonly #queue: NoticeQueue;
   readonly #notifier: AgentNotifier;
+  /** Part of the idempotency key, because a version comes from the clock, which can repeat after a boot. */
+  readonly #nonce: number;
   #handlerFailures = 0;
   /** The handler failures of all notices so far. Part of the idempotency key. */
   #failedRuns = 0;
@@ -66,6 +68,7 @@ export class NoticeSender implements Outbox {
   constructor(tools: SenderTools, target: SenderTarget) {
     this.#tools = tools;
     this.#target = target;
+    this.#nonce = tools.rng.below(2 ** 32);
     this.#queue = new NoticeQueue(target.variable, maxWaiting);
     this.#look = new Alarm(tools.clock, () => (this.#mine ? this.#sendPresent() : this.#correct()));
     const { agent, method } = target;
@@ -212,7 +215,7 @@ export class NoticeSender implements Outbox {
         ? variable
         : createHash('sha256').update(variable).digest('base64url');
     const again = this.#failedRuns === 0 ? '' : `/${this.#failedRuns}`;
-    return `variable/${name}/${version}${again}`;
+    return `variable/${name}/${this.#nonce}/${version}${again}`;
   }
 
   #resetFailures(): void {

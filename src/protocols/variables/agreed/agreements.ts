@@ -35,7 +35,10 @@ export interface AgreementListener {
    * Must be pure. `propose` also calls it for an entry that makes its compare-and-set fail.
    */
   accepts(agreed: Agreed): boolean;
-  /** Receives each new agreement once, in order. Receives undefined if an agreement is deleted or becomes void. */
+  /**
+   * Receives each new agreement in order, and again when a timestamp that was too far ahead is due. Receives undefined
+   * if an agreement is deleted or becomes void.
+   */
   onAgreed(agreed: Agreed | undefined): void;
 }
 

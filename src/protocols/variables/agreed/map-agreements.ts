@@ -123,7 +123,7 @@ export class MapAgreements {
 
   #isVoid(name: string, version: number, value: Value, proposal: Proposal): boolean {
     const met = fromEntry(value, version);
-    if (met === undefined || !this.#tools.hlc.observe(met.at)) return true;
+    if (met === undefined) return true;
     // This node cannot validate an entry of a newer definition, so it must not treat it as void.
     if (met.definition.version > proposal.definition.version) return false;
     const listener = this.#followed.get(name)?.listener;
@@ -165,14 +165,17 @@ export class MapAgreements {
     this.#judge(name, followed, agreed);
   }
 
-  /** An entry whose timestamp is too far ahead is judged again, because a node that reads it later will accept it. */
+  /**
+   * A timestamp that is too far ahead would void all contributions until then, so it counts as 0 until it is due. The
+   * value counts at once: this node may have agreed on it itself, before it booted with an earlier date.
+   */
   #judge(name: string, followed: Followed, agreed: Agreed | undefined): void {
-    const { hlc, clock } = this.#tools;
-    const isDue = agreed !== undefined && hlc.observe(agreed.at);
     followed.again?.cancel();
-    if (agreed !== undefined && !isDue)
-      followed.again = clock.after(retryMs, () => this.#judge(name, followed, agreed));
-    const accepted = isDue && this.#accepts(name, followed.listener, agreed) ? agreed : undefined;
+    let accepted = agreed !== undefined && this.#accepts(name, followed.listener, agreed) ? agreed : undefined;
+    if (agreed !== undefined && !this.#tools.hlc.observe(agreed.at)) {
+      this.#judgeWhenDue(name, followed, agreed);
+      accepted &&= { ...accepted, at: 0 };
+    }
     if (followed.agreed === undefined && accepted === undefined) return;
     followed.agreed = accepted;
     try {
@@ -180,6 +183,14 @@ export class MapAgreements {
     } catch (error) {
       this.#tools.onError(error, `listener of the agreements on '${name}'`);
     }
+  }
+
+  #judgeWhenDue(name: string, followed: Followed, agreed: Agreed): void {
+    const { hlc, clock } = this.#tools;
+    followed.again = clock.after(retryMs, () => {
+      if (hlc.observe(agreed.at)) this.#judge(name, followed, agreed);
+      else this.#judgeWhenDue(name, followed, agreed);
+    });
   }
 
   #accepts(name: string, listener: AgreementListener, agreed: Agreed): boolean {

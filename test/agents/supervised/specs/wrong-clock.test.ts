@@ -3,9 +3,12 @@ import { shortReference } from '../../../../src/agents/supervised/saves/own-stor
 import type { Spec } from '../../../../src/agents/supervised/specs/spec.ts';
 import { SpecStore } from '../../../../src/agents/supervised/specs/spec-store.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { HybridClock } from '../../../../src/base/runtime/hlc.ts';
 import type { FormerFeed } from '../../../../src/crdt/feeds/feed-file.ts';
 import { LocalEntries } from '../../../../src/protocols/sharing/local-entries.ts';
+
+const rng = seededRng(1);
 
 const today = Date.UTC(2026, 0);
 const year = 365 * 86_400_000;
@@ -13,7 +16,7 @@ const year = 365 * 86_400_000;
 function node(now: number, self = createIdentity().id) {
   const clock = { now, wallNow: () => clock.now };
   const entries = new LocalEntries({ self, zone: 'z', nameOf: String, onError: () => undefined });
-  const specs = new SpecStore(entries, clock, new HybridClock(clock.wallNow), shortReference);
+  const specs = new SpecStore(entries, clock, new HybridClock(clock.wallNow), shortReference, rng);
   return { self, clock, entries, specs };
 }
 type Node = ReturnType<typeof node>;

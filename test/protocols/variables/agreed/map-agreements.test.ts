@@ -225,8 +225,6 @@ describe('members that write nonsense into the map', () => {
   const nonsense: readonly Value[] = [
     7,
     { d: 1, k: 'd', at: -1, v: 1 },
-    // A year ahead.
-    { d: 1, k: 'd', at: (1_700_000_000_000 + 365 * 86_400_000) * 2048, v: 1 },
     // Not what this definition allows.
     { d: 1, k: 'd', at: 5, v: 'text' },
     { d: 1, k: 'another', at: 5, v: 1 },
@@ -251,18 +249,19 @@ describe('members that write nonsense into the map', () => {
     expect(two.values).toEqual([2]);
   });
 
-  test('a stamp from the future counts once it is due, here as for who comes later', async () => {
+  test('a stamp from the future counts as 0 until it is due, here as for who comes later', async () => {
     const { order, nodes } = shared(3);
     const [one, two, liar] = nodes as [Node, Node, Node];
     one.follow();
     await settle();
-    await liar.map.set('v', { d: 1, k: 'd', at: (order.clock.wallNow() + 70_000) * 2048, v: 7 });
+    const at = (order.clock.wallNow() + 70_000) * 2048;
+    await liar.map.set('v', { d: 1, k: 'd', at, v: 7 });
     await order.clock.advance(5_000);
-    expect(one.values).toEqual([]);
+    expect(one.heard).toMatchObject([{ value: 7, at: 0 }]);
     await order.clock.advance(7_000);
     two.follow();
     await settle();
-    expect([one.values, two.values]).toEqual([[7], [7]]);
+    expect([one.heard, two.heard]).toMatchObject([[{ at: 0 }, { value: 7, at }], [{ value: 7, at }]]);
   });
 
   test('who writes nonsense before each attempt makes a proposal fail in the end, not go on for ever', async () => {
