@@ -70,24 +70,24 @@ it('a call takes these commits, rows and packets', async () => {
   expect(`\n${table.join('\n')}\n`).toMatchInlineSnapshot(`
     "
                           commits    reads  lookups     puts  deletes rowBytes  packets    bytes
-    step host new               2        0       59       19        5     1232        4     1038
-    step host warm              2        0       36       15        4     1046        4      868
-    step host asleep            2        0       50       17        4     1181        4     1151
-    step member new             2        0       59       19        5     1244        8     1420
-    step member warm            2        0       36       15        4     1046        6      965
-    step member asleep          2        0       50       17        4     1181        8     1517
-    step user new               2        0       82       40       11     2667        4     1096
-    step user warm              2        0       60       29       10     2087        4      926
-    step user asleep            2        0       74       31       10     2225        4     1211
-    plain host new              2        0       59       18        5     1212        4      986
-    plain host warm             1        0       20        9        0      608        2      557
-    plain host asleep           2        0       50       16        4     1149        4     1099
-    plain member new            2        0       59       18        5     1212        8     1370
-    plain member warm           1        0       20        9        0      608        4      655
-    plain member asleep         2        0       50       16        4     1149        8     1467
-    plain user new              2        0       82       39       11     2630        4     1040
-    plain user warm             1        0       35       15        1     1077        2      611
-    plain user asleep           2        0       74       30       10     2185        4     1153
+    step host new               2        0       59       19        5     1232        4     1056
+    step host warm              2        0       36       15        4     1046        4      886
+    step host asleep            2        0       50       17        4     1181        4     1169
+    step member new             2        0       59       19        5     1244        8     1438
+    step member warm            2        0       36       15        4     1046        6      983
+    step member asleep          2        0       50       17        4     1181        8     1535
+    step user new               2        0       82       40       11     2667        4     1114
+    step user warm              2        0       60       29       10     2087        4      944
+    step user asleep            2        0       74       31       10     2225        4     1229
+    plain host new              2        0       59       18        5     1212        4     1004
+    plain host warm             1        0       20        9        0      608        2      566
+    plain host asleep           2        0       50       16        4     1149        4     1117
+    plain member new            2        0       59       18        5     1212        8     1388
+    plain member warm           1        0       20        9        0      608        4      664
+    plain member asleep         2        0       50       16        4     1149        8     1485
+    plain user new              2        0       82       39       11     2630        4     1058
+    plain user warm             1        0       35       15        1     1077        2      620
+    plain user asleep           2        0       74       30       10     2185        4     1171
     "
   `);
 });
