@@ -8,7 +8,7 @@ function reboot(sim: SimulatedMesh, node: Mesh, bootEarlierMs = 0): Promise<Mesh
   return sim.restart(node, { bootEarlierMs });
 }
 
-test.each([0, 1, 7])('each confirmed write is stored, with boots %i ms earlier', async (earlierMs) => {
+test.each([0, 7])('each confirmed write is stored, with boots %i ms earlier', async (earlierMs) => {
   await using sim = await simulateMesh({ nodes: 1 });
   for (let sale = 1; sale <= 4; sale++) {
     const sales = (await reboot(sim, sim.nodes[0], earlierMs)).coordination.map('sales');

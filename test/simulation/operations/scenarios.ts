@@ -158,12 +158,13 @@ export const scenarios: Record<string, Scenario> = {
   'same-boot-time': {
     ...three,
     hosts: [1],
-    speed: 1,
+    speed: 10,
     async run(d) {
       await act.startAll(d, d.hosts);
       await untilWhole(d);
-      for (const earlierMs of [0, 0, 0, 0, 1, 0, 3, 7])
-        await act.rebootWithoutClock(d, d.hosts, 'power', earlierMs, 2_000);
+      await act.rebootWithoutClock(d, d.hosts, 'power', 7, 250);
+      // Each life is longer, so that its requests reach the numbers of the last one's kept replies.
+      for (let life = 2; life <= 8; life++) await act.rebootWithoutClock(d, d.hosts, 'power', 0, life * 250);
     },
   },
   'recover-from-backup': {

@@ -86,7 +86,7 @@ export function replaceGlobals(): void {
   performance.now = () => present.world!.now;
   Date.now = () => {
     const { clock, running } = present.world!;
-    return Math.floor(clock.wallNow() + (running.getStore()?.machine.clockAheadMs ?? 0));
+    return Math.floor((running.getStore()?.machine ?? clock).wallNow());
   };
   Math.random = () => current().machine.world.rng.float();
   Object.defineProperty(process, 'pid', { get: () => current().pid });

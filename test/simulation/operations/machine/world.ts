@@ -59,6 +59,9 @@ export class World extends SimulatedWorld {
   }
 }
 
+/** A clock without a battery stands this long after a boot. Otherwise the disk's delays would rarely let a date repeat. */
+const startMs = 200;
+
 export class Machine {
   readonly world: World;
   readonly name: string;
@@ -78,6 +81,7 @@ export class Machine {
   #lastPid = 100;
   /** What its clock showed at the last boot. */
   #bootedAt = 0;
+  #standsUntil = 0;
 
   constructor(world: World, name: string, ip: string) {
     this.world = world;
@@ -95,11 +99,17 @@ export class Machine {
     return new Disk(this.world.clock.wallNow);
   }
 
+  wallNow(): number {
+    return Math.max(this.world.clock.wallNow(), this.#standsUntil) + this.clockAheadMs;
+  }
+
   /** With `earlierMs` it has no battery clock: the date is that of its last boot, less so many milliseconds. */
   boot(earlierMs?: number): void {
-    const now = this.world.clock.wallNow();
-    if (earlierMs !== undefined) this.clockAheadMs = this.#bootedAt - earlierMs - now;
-    this.#bootedAt = now + this.clockAheadMs;
+    if (earlierMs !== undefined) {
+      this.#standsUntil = this.world.clock.wallNow() + startMs;
+      this.clockAheadMs = this.#bootedAt - earlierMs - this.#standsUntil;
+    }
+    this.#bootedAt = Math.floor(this.wallNow());
     this.isOn = true;
     this.resetConnections();
   }
