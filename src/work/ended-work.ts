@@ -28,12 +28,15 @@ export interface Ending extends Point {
 /**
  * How much of a subject's work ends. Each scope includes the one before it.
  * - `unstored`: the actions of `defineAgent` that are on their way to the validators.
+ * - `requests`: the calls, runs and tasks that a link has asked for, but no message and nothing that follows from one.
  * - `open`: all calls, runs, tasks and messages. One-way messages stay owed.
  * - `ban`: its alarms are suspended, for as long as it is banned.
  * - `alarms`: its alarms are deleted, and their calls cancelled.
  * - `all`: nothing stays owed, because the subject is erased.
  */
-export type Scope = 'unstored' | 'open' | 'ban' | 'alarms' | 'all';
+export type Scope = 'unstored' | 'requests' | 'open' | 'ban' | 'alarms' | 'all';
+
+const endsMessages = (scope: Scope): boolean => scope !== 'unstored' && scope !== 'requests';
 
 export const endings = table<[subject: string, scope: Scope], Ending>('endings.ending');
 /** `bannedAt` is that of the ledger's entry, and tells a new ban from a second copy of this one. */
@@ -49,7 +52,7 @@ export const precedes = (
 export function isOfEndedWork(context: RowContext, subject: string | undefined, since: number | undefined): boolean {
   if (subject === undefined || since === undefined) return false;
   const { rows } = context;
-  const points = rows.range(endings, [subject]).flatMap(([[, scope], one]) => (scope === 'unstored' ? [] : [one]));
+  const points = rows.range(endings, [subject]).flatMap(([[, scope], one]) => (endsMessages(scope) ? [one] : []));
   return [rows.get(bans, [subject]), ...points].some((point) => isUpTo(context, since, point));
 }
 

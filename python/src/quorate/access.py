@@ -148,7 +148,7 @@ class Access:
     ) -> None:
         """End all tokens of a subject, and refuse new ones until `unban`.
 
-        By default, the work of a user is cancelled, and that of a link is kept.
+        By default, open work is cancelled, except for the messages that a link has delivered.
         """
         if work not in ("cancel", "keep", None):
             raise ValueError(f"work cannot be {work!r}. Pass 'cancel' or 'keep'.")

@@ -70,7 +70,8 @@ export interface Access extends Subjects {
    * that subject are then refused with the same error, except those that an undo starts. Its one-way messages stay owed:
    * `workflows.list({ owed: true, subject })` lists them.
    *
-   * For a link, `work` is `keep` by default, because the other side has been told that its messages are delivered.
+   * Without `work`, the ban of a link cancels only the calls, runs and tasks that the other side has asked for. Its
+   * messages were acknowledged, so they take effect, with all that follows from them.
    */
   ban(subject: string, options?: BanOptions): Promise<void>;
   /** Lets a subject have tokens and start work again, and resumes its alarms. Cancelled work needs a `rerun`. */

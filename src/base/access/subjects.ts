@@ -68,7 +68,7 @@ export interface EndWorkOptions {
 export interface BanOptions extends EndWorkOptions {
   /**
    * `suspend`, the default, keeps the subject's alarms from ringing until `unban`. `delete` ends them for good, and
-   * cancels the calls of those that have rung. A ban that keeps the subject's work refuses this option.
+   * cancels the calls of those that have rung. A ban that keeps any of the subject's work refuses this option.
    */
   readonly alarms?: 'suspend' | 'delete' | undefined;
 }

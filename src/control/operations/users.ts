@@ -70,14 +70,14 @@ export const users: readonly Operation[] = [
     name: 'access ban',
     help: `
 A user's alarms are suspended until 'access unban'. Her cancelled messages stay
-owed, and can be run again then. A link is disconnected, and the work that it
-has delivered goes on, unless you add --cancel-work.`,
+owed, and can be run again then. A link is disconnected, and the messages that
+it has delivered take effect, unless you add --cancel-work.`,
     access: 'administration',
     summary: "refuse all present and future tokens of a user, and cancel the user's work",
     input: {
       subject,
       keepWork: option('--keep-work', 'let open calls, runs and tasks go on', flag),
-      cancelWork: option('--cancel-work', 'for a link: also cancel the work that it has delivered', flag),
+      cancelWork: option('--cancel-work', 'for a link: also cancel the messages that it has delivered', flag),
       deleteAlarms: option('--delete-alarms', 'delete the alarms, instead of suspending them', flag),
       user: option('--user', 'the subject is a user, although it looks like a link', flag),
     },
@@ -88,8 +88,11 @@ has delivered goes on, unless you add --cancel-work.`,
     async run(mesh, { subject: banned, keepWork, cancelWork, deleteAlarms, user: isUser }) {
       const mayBeLink = !isUser && mesh.status().links !== undefined;
       if (mayBeLink) await refuseMisnamedLink(mesh, banned);
-      const keeps = keepWork || (mayBeLink && isLink(banned) && !cancelWork);
-      await mesh.access.ban(banned, { work: keeps ? 'keep' : 'cancel', alarms: deleteAlarms ? 'delete' : undefined });
+      const byDefault = mayBeLink && isLink(banned) && !cancelWork ? undefined : 'cancel';
+      await mesh.access.ban(banned, {
+        work: keepWork ? 'keep' : byDefault,
+        alarms: deleteAlarms ? 'delete' : undefined,
+      });
     },
     text(_answer, _reader, { subject: banned, keepWork, cancelWork, user: isUser }) {
       const keeps = keepWork || (!isUser && isLink(banned) && !cancelWork);

@@ -74,6 +74,7 @@ export function accessOver(parts: AccessParts): Access {
   }
   const endTokens = async (node: string): Promise<void> => (await authority()).rotateSigningKey({ node, graceMs: 0 });
   const members = parts.member && new Members({ ...parts, ...parts.member, endTokens });
+  const isLink = (subject: string): boolean => subject === subjectOfLink(linkIn(parts.links, subject) ?? '');
   const ofSubjects = { ...parts, ...parts.subjects };
   return {
     ...subjectsOver(ofSubjects, {
@@ -106,14 +107,13 @@ export function accessOver(parts: AccessParts): Access {
       await (await authority()).passToMirrors(whose.subject);
     },
     async ban(subject, given) {
-      const peer = linkIn(parts.links, subject);
-      const isLink = peer !== undefined && subject === subjectOfLink(peer);
-      const { work = isLink ? 'keep' : undefined, alarms } = checkCall('ban', banArguments, given);
-      if (work === 'keep' && alarms !== undefined)
-        throw invalid('Nobody was banned', { alarms: "needs work: 'cancel'" });
-      const scope = alarms === 'delete' ? 'alarms' : 'ban';
+      const { work, alarms } = checkCall('ban', banArguments, given);
+      const sparesMessages = work === undefined && isLink(subject);
+      const endsAllWork = work !== 'keep' && !sparesMessages;
+      if (!endsAllWork && alarms !== undefined) throw invalid('Nobody was banned', { alarms: "needs work: 'cancel'" });
+      const scope = sparesMessages ? 'requests' : alarms === 'delete' ? 'alarms' : 'ban';
       const tokens = await authority();
-      await tokens.ban(subject, work !== 'keep');
+      await tokens.ban(subject, endsAllWork);
       await endWork(ofSubjects, subject, { work, scope, prepare: (home) => tokens.passBan(subject, home) });
       await tokens.passToMirrors(subject);
     },

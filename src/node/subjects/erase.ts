@@ -15,6 +15,8 @@ const atOnce = 64;
 const undoMs = 10_000;
 const lookAgainMs = 200;
 const progressMs = 25;
+/** What validators of 0.4.0 do in the place of the scopes that they lack. They cannot spare a link's messages. */
+const scopesOfFormat9: Partial<Record<Scope, Scope>> = { requests: 'unstored', ban: 'all', alarms: 'all' };
 
 async function inPortions<T>(all: AsyncIterable<T> | Iterable<T>, act: (one: T) => Promise<unknown>): Promise<void> {
   const portion: T[] = [];
@@ -44,9 +46,8 @@ function withdrawCalls(inventory: Inventory, isMeant: (agent: string) => boolean
 export async function cancelWork(inventory: Inventory, scope: Scope): Promise<void> {
   const { parts, home, options } = inventory;
   const { client } = home.store;
-  // Validators of 0.4.0 know only one scope for a ban.
-  const isTooNew = (scope === 'ban' || scope === 'alarms') && !(await client.supports('debts', options));
-  if (await client.supports('endings', options)) await endInOrder(inventory, isTooNew ? 'all' : scope);
+  const known = (await client.supports('debts', options)) ? scope : (scopesOfFormat9[scope] ?? scope);
+  if (await client.supports('endings', options)) await endInOrder(inventory, known);
   else if (scope !== 'unstored') await cancelEach(inventory);
   if (scope === 'unstored') await withdrawCalls(inventory, (agent) => parts.definitions?.isStrict(agent) === true);
 }

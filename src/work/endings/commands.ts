@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { bytes, name, since } from '../../protocols/store/declare.ts';
 
 /** See `Scope`. */
-const scope = v.union([v.picklist(['unstored', 'open', 'all']), since(10, v.picklist(['ban', 'alarms']))]);
+const scope = v.union([v.picklist(['unstored', 'open', 'all']), since(10, v.picklist(['requests', 'ban', 'alarms']))]);
 
 const endCommand = v.strictObject({ kind: v.literal('endings.end'), of: name, scope });
 const progressQuery = v.strictObject({ kind: v.literal('endings.progress'), of: name, scope });

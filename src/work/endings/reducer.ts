@@ -3,7 +3,9 @@
  * `refusal.ts` keeps out what arrives later.
  */
 
+import { prefixOfSubject } from '../../base/access/owned-ids.ts';
 import { noNode } from '../../base/identity/node-id.ts';
+import { principalsOf } from '../../base/links/users.ts';
 import { numbers as taskNumbers } from '../../protocols/coordination/primitives/tasks/task.ts';
 import {
   type Answer,
@@ -85,6 +87,15 @@ const ofTasks: Pass = {
     (rows.get(taskNumbers, [queue, key]) ?? token) < token ? [{ kind: 'tasks.cancel', queue, key }] : [],
 };
 
+/** The key of a task that a peer has added begins with its link. */
+const ofRequestedTasks: Pass = {
+  next: ofTasks.next,
+  commandsFor(context, piece, ending, subject) {
+    const isRequested = principalsOf(subject).some((one) => piece[1].startsWith(prefixOfSubject(one)));
+    return isRequested ? ofTasks.commandsFor(context, piece, ending, subject) : [];
+  },
+};
+
 /** A call for which a run waits is cancelled with that run. */
 const ofMessages: Pass = {
   next: (rows, subject, after) => nextThing(rows, subject, 'message', after),
@@ -98,10 +109,14 @@ const ofMessages: Pass = {
 };
 
 /** The queued calls go first. Otherwise the end of a running call would begin the next. */
-const ofQueued = ofRuns(({ token, continued, source }) => token === 0 && continued === 0 && source === undefined);
+const isQueued = ({ token, continued, source }: Run): boolean => token === 0 && continued === 0 && source === undefined;
+const ofQueued = ofRuns(isQueued);
 const ofOthers = ofRuns(() => true);
+/** Children and callees end with the run that waits for them. */
+const isRequested = ({ sender, parent, isFollowUp }: Run): boolean => (sender ?? parent) === undefined && !isFollowUp;
 const passes: Record<Scope, readonly Pass[]> = {
   unstored: [],
+  requests: [ofRuns((run) => isQueued(run) && isRequested(run)), ofRuns(isRequested), ofRequestedTasks],
   open: [ofQueued, ofOthers, ofTasks, ofMessages],
   ban: [ofQueued, suspendingAlarms, ofOthers, ofTasks, ofMessages],
   alarms: [ofQueued, deletingAlarms, ofOthers, ofTasks, ofMessages],

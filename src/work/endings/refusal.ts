@@ -56,6 +56,7 @@ function ofWork(work: NewWork, { rows, time }: GuardContext): Answer | undefined
   if (subject === undefined) return undefined;
   if (!hasBegun && rows.has(bans, [subject])) return ended(rows, subject);
   for (const [[, scope], ending] of rows.range(endings, [subject])) {
+    if (scope === 'requests' && hasBegun) continue;
     const wasWaiting = waitedMs !== undefined && time - waitedMs < ending.at;
     const run = cause === undefined ? undefined : findRun(rows, cause);
     const isOfEndedRun = run?.subject === subject && precedes(run, ending);

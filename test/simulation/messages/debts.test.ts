@@ -133,6 +133,42 @@ describe('a message that a ban has ended', () => {
   });
 });
 
+it('the ban of a link cancels what it has asked for, and nothing that follows from its messages', async () => {
+  const grant = { agents: [{ prefix: 'desk/', methods: ['take'] }], tasks: ['jobs'] };
+  await using sim = await simulateMesh({ nodes: [{}, { zone: 'shop', link: { grant } }] });
+  const [hub, shop] = sim.nodes;
+  const later = hub.workflows.define('later', async (flow, item: string) => {
+    await flow.sleep(10_000);
+    await flow.send(log, 'a').add(item);
+  });
+  const desk = defineAgent({
+    name: 'desk',
+    actions: {
+      async take({ flow, key, subject }) {
+        await flow.step('pass on', async () => {
+          if (key !== 'sent') return;
+          await later.start('started', { subject });
+          await hub.coordination.tasks('jobs').add({ input: 'added', subject });
+        });
+        await flow.child('later', key);
+      },
+    },
+  });
+  const logs = hub.agents.host(log);
+  hub.agents.host(desk);
+  const till = defineAgent({ name: 'till', home: 'byKey', actions: { sell: ({ send }) => send(desk, 'sent').take() } });
+  await shop.agents.host(till).get('shop').sell(undefined, ada);
+  await shop.agents.get(desk, 'asked').take.start();
+  await shop.coordination.tasks('jobs').add({ input: 'asked' });
+  await sim.advance(3_000);
+  await hub.access.ban('link:shop');
+  await sim.advance(15_000);
+  expect((await logs.get('a').all()).toSorted()).toEqual(['sent', 'started']);
+  expect(await Array.fromAsync(hub.coordination.tasks('jobs').list({ state: 'ready' }))).toMatchObject([
+    { input: 'added' },
+  ]);
+});
+
 describe('a deleted agent', () => {
   it.each([
     ['delete', 1, 500],

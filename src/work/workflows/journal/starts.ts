@@ -2,6 +2,7 @@
 
 import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
+import { peerIn } from '../../../base/links/users.ts';
 import { type Answer, done, mayOpenWork } from '../../../protocols/store/declare.ts';
 import { isDeleted, newcomers, noteUse, tombstones } from '../../gone.ts';
 import { holderToken, recordLeaseMs } from '../../holds.ts';
@@ -51,6 +52,9 @@ function findKept(change: Change, id: string): Run | undefined {
   return undefined;
 }
 
+const isFollowUp = ({ context }: Change, { subject, hasBegun }: Pick<Start, 'subject' | 'hasBegun'>): boolean =>
+  hasBegun === true && context.features.debts && peerIn(subject) !== undefined;
+
 export function start(change: Change, node: NodeId, command: Start): Answer {
   const { rows, date } = change;
   const { id, workflow, input, trace, generated, undoable } = command;
@@ -81,6 +85,7 @@ export function start(change: Change, node: NodeId, command: Start): Answer {
   }
   const run = create(change, { id, workflow, starter: node, parent: parent?.number, isGenerated: generated === true });
   run.subject = command.subject;
+  run.isFollowUp = isFollowUp(change, command);
   if (command.keptFor) keepFor(change, run, command.keptFor);
   if (parent !== undefined) {
     run.isUndoable = undoable === true;
@@ -161,6 +166,7 @@ export function createCall(change: Change, node: NodeId, command: Omit<Start, 'k
     keepMs,
     isKeyless: change.context.features.keysLast && command.generated === true,
   });
+  run.isFollowUp = isFollowUp(change, command);
   if (command.keptFor) keepFor(change, run, command.keptFor);
   return run;
 }
@@ -261,6 +267,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   run.firstInput = former.firstInput ?? digestOf(first.value as Uint8Array);
   run.rerunOf = former.rerunOf;
   run.sender = former.sender;
+  run.isFollowUp = former.isFollowUp;
   run.home = former.home;
   run.dependent = former.dependent;
   giveTo(run, former);

@@ -141,6 +141,8 @@ export interface Run {
   isEndedWithSubject: boolean;
   /** For such a message that was still delayed, and for its reruns: the date at which its delay ends. */
   dueDate: number | undefined;
+  /** It has the subject of a link, but a step on this side has started it. */
+  isFollowUp: boolean;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -215,6 +217,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   passedUpTo: undefined,
   isEndedWithSubject: false,
   dueDate: undefined,
+  isFollowUp: false,
 });
 
 // Packing and unpacking name each field, because a loop would be the slowest part of a step. Only append fields.
@@ -230,7 +233,7 @@ const fieldsOf = (run: Run): Value[] => [
   run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt, run.agent, run.hold, run.parkedUntil, run.forAgent,
   run.subject, run.hasNamedKeys, run.holdings, run.isBeside, run.turn, run.isSuspended, run.parkedDate, run.isKeyless,
   run.isInLine, run.place, run.callees, run.sender, run.home, run.hasStaged, run.sent, run.dependent,
-  run.roundKey, run.passedUpTo, run.isEndedWithSubject, run.dueDate,
+  run.roundKey, run.passedUpTo, run.isEndedWithSubject, run.dueDate, run.isFollowUp,
 ];
 
 /** The fields before `ended`. They are always stored. */
@@ -263,6 +266,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   callees: at[60] ?? 0, sender: at[61], home: at[62], hasStaged: at[63] ?? false,
   sent: at[64],
   dependent: at[65], roundKey: at[66], passedUpTo: at[67], isEndedWithSubject: at[68] ?? false, dueDate: at[69],
+  isFollowUp: at[70] ?? false,
 }) as Run;
 
 const unset = fieldsOf(unpackRun(0, []));
