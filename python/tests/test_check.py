@@ -10,8 +10,6 @@ from functools import partial
 import pytest
 from conftest import CLI, ROOT
 
-pytestmark = pytest.mark.slow
-
 APP = """
 from dataclasses import dataclass
 import quorate

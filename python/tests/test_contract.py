@@ -7,14 +7,18 @@ import sys
 import pytest
 from conftest import NODE, ROOT
 
-SLOW = [("python", "nothing"), ("python", "restart"), ("python-zone", "crash"), ("python-spread", "sleep")]
+PAIRS = [
+    ("python", "nothing"),
+    ("python", "restart"),
+    ("python", "crash"),
+    ("python-zone", "sleep"),
+    ("python-zone", "crash"),
+    ("python-spread", "sleep"),
+]
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    ("placement", "interlude"),
-    [("python", "crash"), ("python-zone", "sleep"), *(pytest.param(*one, marks=pytest.mark.slow) for one in SLOW)],
-)
+@pytest.mark.parametrize(("placement", "interlude"), PAIRS)
 def test_python_keeps_the_contract(placement, interlude):
     command = [NODE, ROOT / "scripts/contract.ts", f"{placement}:{interlude}"]
     subprocess.run(command, env={**os.environ, "QUORATE_TEST_PYTHON": sys.executable}, check=True)

@@ -8,7 +8,6 @@ import quorate
 from quorate._requests import step_name
 
 
-@pytest.mark.slow
 async def test_a_step_waits_until_the_other_home_has_the_action(start_node):
     office, shop = start_node(), start_node("--hybrid", "--zone", "shop")
     async with office.connect() as at_office, shop.connect() as before, shop.connect() as after:

@@ -86,7 +86,6 @@ class Model(StrEnum):
     LARGE = "large"
 
 
-@pytest.mark.slow
 async def test_variables_and_breakers_outlive_the_node(start_node, monkeypatch):
     node = start_node(http=False)
     monkeypatch.setenv("QUORATE_RUNTIME_DIR", str(node.home / "run"))

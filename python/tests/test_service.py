@@ -96,7 +96,6 @@ async def test_work_outlives_lost_connections(link, name):
     await outlive(link.mesh, name, interrupt)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("how", ["terminate", "kill"])
 async def test_work_outlives_the_node(start_node, name, how):
     node = start_node()

@@ -208,7 +208,6 @@ async def test_a_bare_exception_is_named(mesh, name):
             assert repr(error) in str(failed.value)
 
 
-@pytest.mark.slow
 async def test_a_blocked_event_loop_loses_nothing(start_node, name):
     node, begun, everyone = start_node("--load", Path(__file__).with_name("hasty.mjs")), [], asyncio.Barrier(3)
     async with node.connect() as admin:

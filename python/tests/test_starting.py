@@ -42,7 +42,6 @@ async def test_joins_a_node_that_runs(node, monkeypatch, starts):
     assert starts() == 0
 
 
-@pytest.mark.slow
 async def test_the_node_stops_only_after_its_last_client(quorate_mesh, monkeypatch, starts):
     monkeypatch.setattr(_starting, "_IDLE", "2s")
     async with quorate_mesh:

@@ -12,7 +12,6 @@ import pytest
 HOSTS = Path(__file__).with_name("takeover")
 
 
-@pytest.mark.slow
 async def test_no_finished_step_runs_again_and_no_save_is_lost(start_node, request):
     keeper = start_node()
     gateway = start_node()

@@ -5,6 +5,8 @@ import { connect } from '../../src/client.ts';
 import { servedRoutes } from '../../src/integrations/http/routes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { nextMessage } from '../next-message.ts';
+import { execArgv } from '../programs.ts';
+import { runs } from '../simulation/seeds.ts';
 import { plain } from './served.ts';
 
 const id = fc.noBias(fc.nat(300));
@@ -34,11 +36,13 @@ const bombs = ['{},', '[', '[],', '0,', '"é",', '{"$error":{"message":""}},', '
 ]);
 
 it('no frames end a gateway with a small heap, or disturb another client', async () => {
-  const child = fork(new URL('gateway-process.ts', import.meta.url), { execArgv: ['--max-old-space-size=128'] });
+  const child = fork(new URL('gateway-process.ts', import.meta.url), {
+    execArgv: [...execArgv, '--max-old-space-size=128'],
+  });
   onTestFinished(() => void child.kill());
   const { url, token } = await nextMessage<{ url: string; token: string }>(child);
   using other = connect(url, { token });
-  const rounds = fc.sample(fc.tuple(fc.array(request, { minLength: 10 }), odd), { seed: 43, numRuns: 150 });
+  const rounds = fc.sample(fc.tuple(fc.array(request, { minLength: 10 }), odd), { seed: 43, numRuns: runs(150) });
   const seen = new Set<unknown>();
   for (const sent of [...rounds.map((round) => round.flat()), ...bombs]) {
     const { ws, frames, ask } = await plain(url, token);

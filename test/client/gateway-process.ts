@@ -1,8 +1,8 @@
 /** A gateway in a process of its own, which tells its parent where it listens. */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { serveClients } from '../../src/http.ts';
-import { createMesh } from '../../src/index.ts';
+import { createMesh } from 'quorate';
+import { serveClients } from 'quorate/http';
 
 const mesh = await createMesh();
 await mesh.registry.register('echo', (message: unknown) => message);

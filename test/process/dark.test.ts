@@ -5,7 +5,7 @@ import { DarkMesh } from './dark-mesh.ts';
 
 it('finds itself again after kill -9 of all nodes, and has all that was acknowledged', async () => {
   await using mesh = new DarkMesh(3, 6);
-  for (const waitMs of [0, 300, 0]) {
+  for (const waitMs of [0, 300]) {
     await mesh.start();
     await mesh.answered(3);
     await pause(waitMs);

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { seeds } from '../seeds.ts';
 import { bank, stateOf } from './bank.ts';
 
 async function hosts(nodes: number): Promise<SimulatedMesh> {
@@ -42,7 +43,7 @@ const define = (node: Mesh) =>
     },
   }));
 
-it.each([1, 2, 3, 4, 5])('seed %i: a node that has just joined finds the agents that run already', async (seed) => {
+it.each(seeds(5))('seed %i: a node that has just joined finds the agents that run already', async (seed) => {
   await using mesh: SimulatedMesh = await simulateMesh({ nodes: 5, seed });
   const [a, , , , last] = mesh.nodes as Mesh[] as [Mesh, Mesh, Mesh, Mesh, Mesh];
   mesh.crash(last);
@@ -84,7 +85,7 @@ it('a strategy that is a function chooses the node', async () => {
   expect(['x', 'y', 'z'].map((id) => a.registry.lookup(id)?.node)).toEqual([chosen.id, chosen.id, chosen.id]);
 });
 
-it.each([1, 2, 3, 4])('seed %i: a node that stops loses no call, drained before or not', async (seed) => {
+it.each(seeds(4))('seed %i: a node that stops loses no call, drained before or not', async (seed) => {
   await using mesh = await bank(3, {}, seed);
   const [a, b] = mesh.nodes as [Mesh, Mesh];
   await a.agents.start('account', { id: 'x' });

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { seeds } from '../seeds.ts';
 import { type Account, account, bank, stateOf } from './bank.ts';
 
 type Counter = { add(): number; done(): void };
@@ -22,7 +23,7 @@ async function counters(seed: number): Promise<SimulatedMesh> {
   return mesh;
 }
 
-it.each([1, 2, 3])('a start on another node gets the state that was saved at the stop (seed %i)', async (seed) => {
+it.each(seeds(3))('a start on another node gets the state that was saved at the stop (seed %i)', async (seed) => {
   await using mesh = await counters(seed);
   let count = 0;
   for (const { agents } of [...mesh.nodes, ...mesh.nodes]) {

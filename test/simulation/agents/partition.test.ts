@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { AgentContext, AgentKindOptions, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { seeds } from '../seeds.ts';
 import { type Account, bank } from './bank.ts';
 
 type Words = readonly string[];
@@ -109,7 +110,7 @@ it.each([
   expect(await get(b)).toEqual(words);
 });
 
-it.each([1, 2, 3])('seed %i: `merge` gets the state of a cut-off host, whatever that hears first', async (seed) => {
+it.each(seeds(3))('seed %i: `merge` gets the state of a cut-off host, whatever that hears first', async (seed) => {
   await using mesh = await simulateMesh({ nodes: 5, seed, validators: 1, latency: { minMs: 50, maxMs: 110 } });
   const [a, ...hosts] = mesh.nodes;
   for (const node of hosts) hostLists(node, { merge: union });

@@ -7,6 +7,7 @@ import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
 import type { WorkflowRun, WorkflowWait } from '../../../src/work/workflows/workflows.ts';
 import { SharedOrder } from '../../protocols/store/local-store.ts';
+import { seeds } from '../../simulation/seeds.ts';
 import { outcomeOf, until } from './waiting.ts';
 
 const numbers = (count: number): number[] => [...Array(count).keys()];
@@ -102,7 +103,7 @@ describe('definitions', () => {
 });
 
 describe('a rerun', () => {
-  it.each([1, 2, 3])('replays concurrent steps from any of them, seed %i', async (seed) => {
+  it.each(seeds(3))('replays concurrent steps from any of them, seed %i', async (seed) => {
     await using scene = setUp();
     const rng = seededRng(seed);
     let ran: string[] = [];

@@ -8,11 +8,12 @@ import type { Flow } from '../../../src/work/workflows/calls.ts';
 import { JournalReducer } from '../../../src/work/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/work/workflows/mesh-workflows.ts';
 import { type Fault, SharedOrder, settle } from '../../protocols/store/local-store.ts';
+import { seeds } from '../../simulation/seeds.ts';
 import { outcomeOf, until } from './waiting.ts';
 
 const faults: readonly Fault[] = ['before', 'after', 'later'];
 
-describe.each([1, 2, 3, 4, 5])('seed %i', (seed) => {
+describe.each(seeds(5))('seed %i', (seed) => {
   it('each step runs once and in order, whatever becomes of the commands', async () => {
     const rng = seededRng(seed);
     const shared = new SharedOrder([new JournalReducer()]);

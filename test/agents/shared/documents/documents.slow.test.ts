@@ -7,6 +7,7 @@ import { OrderedDocuments } from '../../../../src/agents/shared/documents/ordere
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { createMesh, type Mesh, type OpenDocumentOptions } from '../../../../src/index.ts';
 import { simulateMesh } from '../../../../src/testing.ts';
+import { seeds } from '../../../simulation/seeds.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -155,7 +156,7 @@ it('says so when the validators have no room', async () => {
   expect(troubleOf(mesh)?.advice).toContain("'plan' does not reach the validators");
 });
 
-it.each([1, 2, 3])('keeps all that writers have saved, when all of them are lost: seed %i', async (seed) => {
+it.each(seeds(3))('keeps all that writers have saved, when all of them are lost: seed %i', async (seed) => {
   await using sim = await simulateMesh({ nodes: 4, validators: 1, seed, loss: 0.02 });
   const [reader, ...writers] = sim.nodes;
   const rng = seededRng(seed);

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { Rng } from '../../../../src/base/runtime/clock.ts';
 import { OrderedLocks } from '../../../../src/protocols/coordination/primitives/locks/ordered-locks.ts';
 import { LockReducer } from '../../../../src/protocols/coordination/primitives/locks/reducer.ts';
+import { seeds } from '../../../simulation/seeds.ts';
 import { toolsOver } from '../local-store.ts';
 import { GroupWorld } from './group-world.ts';
 
@@ -35,7 +36,7 @@ async function holdForAMinute(seed: number, delay: (rng: Rng, now: number) => nu
   return undefined;
 }
 
-test.each([1, 2, 3, 4])('at a loss of 20 percent, seed %i', async (seed) => {
+test.each(seeds(4))('at a loss of 20 percent, seed %i', async (seed) => {
   expect(await holdForAMinute(seed, (rng) => lossy(rng, 0.2))).toBeUndefined();
 });
 
