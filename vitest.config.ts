@@ -31,7 +31,7 @@ export default defineConfig({
       MASTRA_OFFLINE: '1',
     },
     include: testFiles(tier),
-    tags: [{ name: 'large', description: 'Tries a full size or a long time, and is left to npm run test:release.' }],
+    tags: [{ name: 'large', description: 'A full size, a long time or a planted fault. It is left to a release.' }],
     sequence: { sequencer: Sequencer },
     setupFiles: ['test/setup.ts'],
     ...(check && { reporters: ['default', recorder(check)] }),

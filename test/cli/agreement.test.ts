@@ -399,9 +399,7 @@ describe('quorate auction', () => {
 });
 
 describe('founding', () => {
-  it('is explained where keys are made, and wrong groups are refused before anything happens', {
-    tags: ['large'],
-  }, async () => {
+  it('is explained where keys are made, and wrong groups are refused before anything happens', async () => {
     expect((await run('keygen', '--help')).out).toContain('--validators $ids');
     expect(await run('up', '--validators', 'me')).toMatchObject({
       code: exitCodes.usage,

@@ -43,7 +43,7 @@ it('reads times, and repeats them in the line for other hosts', () => {
   }
 });
 
-it("a program gets back what the machine's standby validator has archived", { tags: ['large'] }, async () => {
+it("a program gets back what the machine's standby validator has archived", async () => {
   const folder = mkdtempSync(join(tmpdir(), 'restore-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const at = (name: string): string => join(folder, name);

@@ -8,7 +8,7 @@ import { run } from './ran.ts';
 
 afterEach(() => vi.unstubAllEnvs());
 
-it('backs up and recovers the mesh of several processes, without a path', { tags: ['large'] }, async () => {
+it('backs up and recovers the mesh of several processes, without a path', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'backup-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const at = (name: string) => join(folder, name);

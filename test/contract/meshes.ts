@@ -56,7 +56,6 @@ export async function validatorWithClients(
 /** Runs a suite in both: in one process, and on a validator with so many clients. */
 export function forMeshes(suite: (options: ConformanceOptions<MeshSubject<SuiteNode>>) => void, clients = 2): void {
   describe('in one process', () => suite({ test: declare, create: oneProcess }));
-  describe('ordered by a validator, with clients on other nodes', { tags: ['large'] }, () =>
-    suite({ test: declare, create: () => validatorWithClients(clients) }),
-  );
+  describe('ordered by a validator, with clients on other nodes', () =>
+    suite({ test: declare, create: () => validatorWithClients(clients) }));
 }

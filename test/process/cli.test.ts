@@ -183,9 +183,7 @@ describe('when nobody reads the output any more', () => {
 });
 
 describe('a node that stands still', () => {
-  it('loses its locks for those who hold them through it too, and is no node that does not run', {
-    tags: ['large'],
-  }, async () => {
+  it('loses its locks for those who hold them through it too, and is no node that does not run', async () => {
     const own = join(folder, 'run-6');
     const node = new QuorateProcess(['up', '--json', '--validators', 'self', '--no-durable'], own);
     await node.json({ event: 'ready' });

@@ -123,7 +123,7 @@ const distant = { valueBytes: 40_000, latencyMs: 150, bytesPerMs: 100_000 };
 /** Half of what the writers bring. */
 const narrow = { latencyMs: 5, bytesPerMs: 500 };
 
-describe.each(seeds(1))('under steady writes, with seed %i', { tags: ['large'] }, (seed) => {
+describe.each(seeds(1))('under steady writes, with seed %i', (seed) => {
   test.each([
     ['large values, far away', distant, 20_000],
     ['large values, behind a narrow link', { ...narrow, valueBytes: 40_000 }, 35_000],

@@ -6,7 +6,6 @@ import { defineAgent, type Mesh } from '../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
 import { costly, seeds } from './seeds.ts';
 
-const large = { tags: ['large'] };
 const statusOf = (node: Mesh) => node.coordination.status().zone ?? node.coordination.status();
 const isSeated = (node: Mesh): boolean => statusOf(node).present.includes(node.id);
 const checksOf = (node: Mesh): string[] => node.health().findings.map(({ check }) => check);
@@ -63,7 +62,7 @@ describe.each([
     expect(await longestWait(sim, rest[1]!, 1)).toBeLessThan(2_000);
   });
 
-  test.each(seeds(costly(12)))('any four of seven may stop at any moments: seed %i', large, async (seed) => {
+  test.each(seeds(costly(12)))('any four of seven may stop at any moments: seed %i', async (seed) => {
     const rng = seededRng(seed);
     await using sim = await started(7, seed);
     for (const node of members(sim).filter((one) => isSeated(one) && rng.below(2) === 0)) {
@@ -81,7 +80,7 @@ describe.each([
     await until(sim, () => rest.every((node) => isSeated(node) && statusOf(node).validators.length === 3));
   });
 
-  test('further deploys change no seat, and a machine that stays away loses its own', large, async () => {
+  test('further deploys change no seat, and a machine that stays away loses its own', async () => {
     await using sim = await started(4);
     await deploy(sim);
     await deploy(sim);
@@ -96,7 +95,7 @@ describe.each([
     expect(statusOf(other).present).toHaveLength(3);
   });
 
-  test('a primary that hangs just after a deploy is replaced within seconds', large, async () => {
+  test('a primary that hangs just after a deploy is replaced within seconds', async () => {
     await using sim = await started(3);
     await deploy(sim);
     await deploy(sim);
@@ -131,7 +130,7 @@ describe.each([
     await until(sim, () => watchers.flatMap(checksOf).length === 0);
   });
 
-  test('validators that all stop order the last commands of the slowest', large, async () => {
+  test('validators that all stop order the last commands of the slowest', async () => {
     await using sim = await started(3);
     const [slowest] = members(sim) as [Mesh];
     const begun = Promise.withResolvers<void>();
@@ -150,7 +149,7 @@ describe.each([
   });
 });
 
-test('a home that has shrunk to one validator says so', large, async () => {
+test('a home that has shrunk to one validator says so', async () => {
   await using sim = await simulateMesh({ nodes: [{}, { home: 'a' }, { home: 'a' }, { home: 'a' }], seed: 1 });
   const [office, last, ...others] = sim.nodes;
   await until(sim, () => statusOf(last).present.length === 3);
@@ -160,7 +159,7 @@ test('a home that has shrunk to one validator says so', large, async () => {
   for (const node of [office, last]) expect(node.health().findings[0]?.found).toContain('have shrunk to node-2');
 });
 
-test('the quorum of the root stays out of a shard, also across a restart of its server', large, async () => {
+test('the quorum of the root stays out of a shard, also across a restart of its server', async () => {
   const shard = { home: 'a' };
   await using sim = await simulateMesh({ nodes: [{}, shard, shard, shard], validators: 'auto', seed: 1 });
   await sim.advance(20_000);
@@ -180,7 +179,7 @@ test('status says that four machines in three zones tolerate no lying validator'
   expect(shown).toContain('3 validators tolerate no lying one (f = 0)');
 });
 
-test('coordination.f gets four seats in three zones, and keeps them', large, async () => {
+test('coordination.f gets four seats in three zones, and keeps them', async () => {
   const nodes = [...'xyzx'].map((zone) => ({ zone, coordination: { f: 1 } }));
   await using sim = await simulateMesh({ nodes, validators: 'auto', seed: 1 });
   await until(sim, () => sim.nodes.every(isSeated));
@@ -203,7 +202,7 @@ describe.each([3, 4])('of %i validators', (count) => {
     expect(await longestWait(sim, other, 2_000)).toBeLessThan(50);
   });
 
-  test('a primary behind a slow link gives way', large, async () => {
+  test('a primary behind a slow link gives way', async () => {
     const views = [];
     for (let far = 0; far < count; far++) {
       const nodes = Array.from({ length: count }, (_, index) => ({ zone: index === far ? 'far' : 'near' }));
@@ -216,7 +215,7 @@ describe.each([3, 4])('of %i validators', (count) => {
     expect(views.filter((view) => view !== 0)).toEqual([1]);
   });
 
-  test.each(['disks', 'links'])('the primary stays if all %s are slow', large, async (what) => {
+  test.each(['disks', 'links'])('the primary stays if all %s are slow', async (what) => {
     await using sim = await simulateMesh({ nodes: count, latency: what === 'links' ? 300 : 1, seed: 1 });
     if (what === 'disks') for (const node of sim.nodes) sim.slowDisk(node, 200);
     // The first write also waits for connections, before the group has measured its pace.

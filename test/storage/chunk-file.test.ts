@@ -70,7 +70,7 @@ it('keeps nothing of a deleted chunk, also where SQLite has moved rows between p
   await view.close();
 });
 
-it('empties the log that a killed process has left, although nothing is written', { tags: ['large'] }, async () => {
+it('empties the log that a killed process has left, although nothing is written', async () => {
   const body = `store.put('a', Buffer.from('a secret')); await store.flush();
     store.delete('a'); await store.flush(); process.kill(process.pid, 'SIGKILL');`;
   spawnSync(process.execPath, await program(body));

@@ -28,7 +28,7 @@ test('added nodes share the data, and may bring a home', async () => {
   expect(await added[1].homes.of('till/eu/1')).toBe('eu');
 });
 
-test('the data outlives all machines that are replaced in turn', { tags: ['large'] }, async () => {
+test('the data outlives all machines that are replaced in turn', async () => {
   await using sim = await simulateMesh({ nodes: 3, validators: 'auto' });
   await count(sim.nodes[0]);
   for (const node of sim.nodes) {

@@ -246,7 +246,7 @@ describe('options', () => {
     await expect(simulateMesh(options as never)).rejects.toThrow(help);
   });
 
-  test('that keep the nodes from finding each other end the start', { tags: ['large'] }, async () => {
+  test('that keep the nodes from finding each other end the start', async () => {
     await expect(simulateMesh({ nodes: 2, latency: 60_000 })).rejects.toMatchObject({ code: 'TIMED_OUT' });
   });
 

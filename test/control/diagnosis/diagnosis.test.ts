@@ -205,7 +205,7 @@ describe('a node', () => {
     expect(found).toMatchObject({ level, advice: expect.any(String) });
   });
 
-  it('fails a process that is still being blocked', { tags: ['large'] }, async () => {
+  it('fails a process that is still being blocked', async () => {
     const blocking = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700));
     onTestFinished(() => clearInterval(blocking));
     expect(levels(await check({ lag: { eventLoopMs: 4_000, feedsBehind: 0 } }))['event loop']).toBe('fail');

@@ -53,7 +53,7 @@ describe('the node to ask', () => {
     );
   });
 
-  it('comes with a note on those that do not answer', { tags: ['large'] }, async () => {
+  it('comes with a note on those that do not answer', async () => {
     const path = join(controlDirectory(), '1234-stopped.sock');
     const stopped = createServer(() => undefined);
     await new Promise<void>((resolve) => stopped.listen(path, resolve));

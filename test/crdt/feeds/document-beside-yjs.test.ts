@@ -22,9 +22,7 @@ describe('FeedDocument beside Yjs', () => {
   const shown = (doc: Y.Doc) =>
     [...doc.getMap<Uint8Array>('e').entries()].map(([key, bytes]) => [key, canonical(bytes)]);
 
-  it('holds what a Y.Doc holds after the same updates: all that Yjs writes, and damaged ones that are accepted', {
-    tags: ['large'],
-  }, () => {
+  it('holds what a Y.Doc holds after the same updates: all that Yjs writes, and damaged ones that are accepted', () => {
     const small = fc.array(
       fc.uniqueArray(
         fc.tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f', 'g'), fc.option(fc.nat(99), { nil: undefined })),

@@ -635,7 +635,7 @@ describe('FeedStore limits', () => {
 describe('FeedStore against hostile authors', () => {
   const hostile = new HostileAuthor('mallory');
 
-  it('never throws, keeps its bounds and everybody else’s entries, whatever is signed', { tags: ['large'] }, () => {
+  it('never throws, keeps its bounds and everybody else’s entries, whatever is signed', () => {
     const limits = { maxTotalBytes: 20_000, maxAuthors: 3 };
     fc.assert(
       fc.property(

@@ -84,7 +84,7 @@ describe.each(['JSONRPC', 'HTTP+JSON'])('an agent that another mesh serves over 
   });
 });
 
-it('serves the other nodes of the mesh, whose breakers ignore a rejected task', { tags: ['large'] }, async () => {
+it('serves the other nodes of the mesh, whose breakers ignore a rejected task', async () => {
   const { seen, url, options } = await serve('JSONRPC');
   seen.gate.resolve();
   const here = await node();

@@ -88,7 +88,7 @@ describe.each(Object.entries(shapes))('with three questions in %s', (_, builder)
     }
   });
 
-  it('an answer counts once, at whichever write the process dies', { tags: ['large'] }, async () => {
+  it('an answer counts once, at whichever write the process dies', async () => {
     for (let [allowed, isCut] = [0, true]; isCut; allowed++) {
       const { call } = await asked(builder);
       let left = allowed;
@@ -129,7 +129,7 @@ it('applies the update of a repeated command once', async () => {
   }
 });
 
-it('takes different answers under one run_id, and ends a loop that gives the same', { tags: ['large'] }, async () => {
+it('takes different answers under one run_id, and ends a loop that gives the same', async () => {
   const { call } = await asked(inOneNode);
   await call(yes(), 'turn');
   expect((await call(new Command({ resume: 'no' }), 'turn')).open).toBe('ship');

@@ -133,7 +133,7 @@ function graphOn(checkpointer: BaseCheckpointSaver) {
 it.each([
   ['as with MemorySaver', false],
   ['as with MemorySaver, however they are pruned', true],
-])('graphs run %s', { tags: ['large'] }, async (_, prunes) => {
+])('graphs run %s', async (_, prunes) => {
   const operation = fc.record({
     kind: fc.constantFrom('turn', 'turn', 'turn', 'turn', 'fork', 'edit', 'copy'),
     order: fc.constantFrom('call', 'call ask', 'remember', 'remember ask', 'work', 'work file', 'ask'),

@@ -75,7 +75,7 @@ it('gives back the space of values and of ended subgraphs', async () => {
   ).toBeLessThan(200);
 });
 
-it('prunes by itself with keep, so that a thread stops growing', { tags: ['large'] }, async () => {
+it('prunes by itself with keep, so that a thread stops growing', async () => {
   const used = [];
   for (let turn = 0; turn < 45; turn++) {
     await replace(new MeshSaver(mesh, { keep: 5 }), turn);
@@ -85,7 +85,7 @@ it('prunes by itself with keep, so that a thread stops growing', { tags: ['large
   expect((await history(forgetful as never)).length).toSatisfy((length: number) => length >= 5 && length <= 25);
 });
 
-it('drops the history of a delta channel up to its last snapshot', { tags: ['large'] }, async () => {
+it('drops the history of a delta channel up to its last snapshot', async () => {
   const saver = new MeshSaver(mesh);
   await talk(withDeltas, saver, 0, 53);
   await saver.prune(['t']);

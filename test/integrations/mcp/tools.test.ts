@@ -150,9 +150,7 @@ describe('tasks', () => {
     expect(await (await sessionOf('ada')).use('take_task')).toMatch(/^A human has paused/);
   });
 
-  it('go to another agent when the session ends, and the agent hears of a task that it lost', {
-    tags: ['large'],
-  }, async () => {
+  it('go to another agent when the session ends, and the agent hears of a task that it lost', async () => {
     const [ada, bo] = [await sessionOf('ada'), await sessionOf('bo')];
     await todo().add([
       { key: 'a', input: 'first' },

@@ -192,7 +192,7 @@ it('passes files between an agent of Cursor and its subagents, which have sessio
   expect(await edit('one', 'a.ts')).toBeUndefined();
 });
 
-it('takes few claims for many files, and loses none of them', { tags: ['large'] }, async () => {
+it('takes few claims for many files, and loses none of them', async () => {
   const files = Array.from({ length: 150 }, (_, n) => `${n}.ts`);
   for (const file of files) expect(await edit('one', file)).toBeUndefined();
   await expect.poll(async () => (await mesh.coordination.claims()).length).toBeLessThanOrEqual(16);
@@ -355,7 +355,7 @@ it('reads the byte order mark that Cursor sends on Windows', async () => {
   expect(await edit('two', 'a.ts')).toContain('claude-one');
 });
 
-it('does not keep an agent waiting when nobody answers, and says so', { tags: ['large'] }, async () => {
+it('does not keep an agent waiting when nobody answers, and says so', async () => {
   connect = () => new Promise(() => undefined);
   const input = { tool_name: 'Write', tool_input: { file_path: join(root, 'a.ts') } };
   expect(await tell('one', 'PreToolUse', input)).toEqual({ systemMessage: expect.stringContaining('no answer came') });

@@ -63,7 +63,7 @@ it('brings back the only validator with what was agreed on, and agents with thei
   expect(await mesh.call('x', 'again')).toEqual(['before', 'again']);
 });
 
-it('has no validator vote that may have promised more since', { tags: ['large'] }, async () => {
+it('has no validator vote that may have promised more since', async () => {
   await expect(restoreDataDir(path('backup'), path('vague'))).rejects.toMatchObject(
     refused('lost the votes that it cast'),
   );

@@ -47,7 +47,7 @@ it('creates no file until a document has content', async () => {
   expect(await readdir(dir)).toEqual([]);
 });
 
-it('has all that was saved after its process is killed', { tags: ['large'] }, async () => {
+it('has all that was saved after its process is killed', async () => {
   for (const lines of [3, 8, 21]) {
     const child = spawn(process.execPath, [join(import.meta.dirname, 'document-worker.ts'), dir], {
       stdio: ['ignore', 'pipe', 'inherit'],

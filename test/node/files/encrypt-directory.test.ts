@@ -93,7 +93,7 @@ function changeValues(statement: string): void {
   database.close();
 }
 
-it('goes on after a crash at any step of a conversion or a change of key', { tags: ['large'] }, async () => {
+it('goes on after a crash at any step of a conversion or a change of key', async () => {
   const crashes: string[] = [];
   step.mockImplementation(() => {
     const copy = join(place.folder, `crash-${crashes.length}`);

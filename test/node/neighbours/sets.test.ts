@@ -104,7 +104,7 @@ it('a missing disk stops the members of its set, and no other directory', async 
   expect(await start('c')).toEqual({ data: at('c'), meets: [], said: [] });
 });
 
-it('real nodes count in their own directories, also after a move', { tags: ['large'] }, async () => {
+it('real nodes count in their own directories, also after a move', async () => {
   const { createMesh } = await import('../../../src/index.ts');
   const { validatorDataDir } = await import('../../../src/admin.ts');
   vi.stubEnv('QUORATE_STATE_DIR', at('state'));

@@ -482,7 +482,7 @@ describe('ClusterRegistry and authors that say very much at once', () => {
     expect(most.agents).toBe(1_000);
   });
 
-  it('checks one wrong proof in a turn, and fewer and fewer of an author that has more', { tags: ['large'] }, () => {
+  it('checks one wrong proof in a turn, and fewer and fewer of an author that has more', () => {
     const { clock, registry, most, proofs, hear } = counting();
     const [evil, honest] = [new TestNode(), new TestNode()];
     hear(evil, 5_000, (n) => strongEntry(n + 1, 'forged'));
@@ -532,7 +532,7 @@ describe('ClusterRegistry and authors that say very much at once', () => {
     expect(most.agents).toBe(1_000);
   });
 
-  it('remembers nothing of claims that were withdrawn before they were due', { tags: ['large'] }, () => {
+  it('remembers nothing of claims that were withdrawn before they were due', () => {
     const { clock, registry, hear } = counting();
     const author = new TestNode();
     for (let round = 0; round < 5; round++) {

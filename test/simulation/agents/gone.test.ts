@@ -129,9 +129,7 @@ const events: Record<string, { before: Move[]; during: Move[]; ends: string; isF
 };
 
 describe.each(Object.entries(placements))('with %s', (name, placement) => {
-  const tags = name === 'named hosts' || name === 'homes by key' ? [] : ['large'];
-
-  it('each primitive handles each event alike', { tags }, async () => {
+  it('each primitive handles each event alike', async () => {
     await using team = await office(placement);
     const cells = all.flatMap((primitive) =>
       Object.entries(events).map(([event, row]) => ({ ...row, ...scene(team, primitive, event) })),
@@ -153,7 +151,7 @@ describe.each(Object.entries(placements))('with %s', (name, placement) => {
     expect(team.logged).toEqual([]);
   });
 
-  it.each([false, true])('an earlier deletion, with staysDeleted: %s', { tags }, async (staysDeleted) => {
+  it.each([false, true])('an earlier deletion, with staysDeleted: %s', async (staysDeleted) => {
     await using team = await office(placement, { staysDeleted });
     const cells = all.map((primitive) => scene(team, primitive, 'reset'));
     for (const move of ['hire', 'delete'] as const) await Promise.all(cells.map((cell) => cell[move]()));
@@ -168,7 +166,7 @@ describe.each(Object.entries(placements))('with %s', (name, placement) => {
     expect(team.logged).toEqual([]);
   });
 
-  it('being asked neither creates an agent nor revives one that a query has woken', { tags }, async () => {
+  it('being asked neither creates an agent nor revives one that a query has woken', async () => {
     await using team = await office(placement, { staysDeleted: true });
     const asking = all.filter((primitive) => !isBarrier(primitive));
     for (const primitive of asking) {

@@ -34,7 +34,7 @@ it.each([
   ['the highest term', (at: number) => ({ at, born: at, term: 2 ** 52 })],
   ['a high term', (at: number) => ({ at, born: at, term: at })],
   ['an ending in the future', (at: number) => ({ at: at + msToStamp(3_600_000), term: 2 ** 51, ending: 'stopped' })],
-])('an agent can be stopped and started after a spec with %s', { tags: ['large'] }, async (_, forged) => {
+])('an agent can be stopped and started after a spec with %s', async (_, forged) => {
   await using mesh = await simulateMesh({ nodes: 2, seed: 1 });
   const [host, liar] = mesh.nodes;
   const { entries, at } = await prepare(host, liar);
@@ -51,7 +51,7 @@ it.each([
     'many failures',
     (at: number, host: string) => ({ at, born: at, term: 2 ** 25, aside: 2 ** 52, failures: 99, host }),
   ],
-])('an agent can be stopped, started and moved after a spec with %s', { tags: ['large'] }, async (_, forged) => {
+])('an agent can be stopped, started and moved after a spec with %s', async (_, forged) => {
   await using mesh = await simulateMesh({ nodes: 3, seed: 1 });
   const [host, other, liar] = mesh.nodes;
   const { entries, at } = await prepare(host, liar);

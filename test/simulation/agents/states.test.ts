@@ -115,9 +115,7 @@ it('an agent whose state is out of reach waits, says why, and starts when it is 
   expect(JSON.stringify(caller.health())).not.toContain('cannot start');
 });
 
-it('resume gives up a state that only a lost node has, for the last one of the validators', {
-  tags: ['large'],
-}, async () => {
+it('resume gives up a state that only a lost node has, for the last one of the validators', async () => {
   await using mesh = await chats({ nodes: 3, validators: 1 }, 1);
   const [validator] = mesh.nodes as [Mesh];
   await chatOf(validator).add([100_000, 1]);
@@ -220,9 +218,7 @@ it('an agent that ends without a quorum keeps its state until the validators are
   expect(await chatOf(host).sizes()).toEqual([10]);
 });
 
-it('the larger side wins a conflict also after the state has come from the validators', {
-  tags: ['large'],
-}, async () => {
+it('the larger side wins a conflict also after the state has come from the validators', async () => {
   await using mesh = await chats({ nodes: 3, validators: 1 }, 1);
   const [validator] = mesh.nodes as [Mesh];
   await chatOf(validator).addAndLeave([2, 1]);
@@ -239,9 +235,7 @@ it('the larger side wins a conflict also after the state has come from the valid
   expect(await chatOf(host).sizes()).toEqual([2, 4, 6]);
 });
 
-it('at the quota a growing save fails, and one that shrinks or a deletion makes room', {
-  tags: ['large'],
-}, async () => {
+it('at the quota a growing save fails, and one that shrinks or a deletion makes room', async () => {
   const node = { coordination: { quotaBytes: 16 << 20 } };
   await using mesh = await chats({ nodes: [node, node, node] });
   const [first] = mesh.nodes as [Mesh];

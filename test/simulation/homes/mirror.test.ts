@@ -120,7 +120,7 @@ it('without the option, a shard beyond a cut refuses tokens, and holds up no rev
   expect(await verdict(rig.shard, rig.token)).toBe('NO_QUORUM');
 });
 
-it('serves a page over WebSocket from a node that has started without the root', { tags: ['large'] }, async () => {
+it('serves a page over WebSocket from a node that has started without the root', async () => {
   const root = await node({ discover: false, dataDir: await directory(), coordination: { validators: ['self'] } });
   const options = { home: 'eu', mirrorAccess: true, discover: false, dataDir: await directory() };
   const token = await grant(root);

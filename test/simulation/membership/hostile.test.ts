@@ -143,7 +143,7 @@ test('a flood of control frames is cut off at a rate, garbage at once, and membe
   expect(mesh.agree(nodes, nodes)).toBe(true);
 });
 
-test('connections on demand are shared, fail with a code, and go when they are idle', { tags: ['large'] }, async () => {
+test('connections on demand are shared, fail with a code, and go when they are idle', async () => {
   mesh = new MembersWorld({ seed: 3 });
   const nodes = await mesh.formed(40);
   await mesh.world.run(60_000);

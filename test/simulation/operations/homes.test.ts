@@ -21,9 +21,7 @@ test.each(seeds(costly(3)))('nor if a home is down when the root is back: seed %
   holds({ scenario: hardest, seed }),
 );
 
-test.each(['home-founded-anew', 'homes-before-the-upgrade'])('%s', { tags: ['large'] }, (scenario) =>
-  holds({ scenario, seed: 1 }),
-);
+test.each(['home-founded-anew', 'homes-before-the-upgrade'])('%s', (scenario) => holds({ scenario, seed: 1 }));
 
 test('the checker finds a root that does not rebuild its pins', { tags: ['large'] }, async () => {
   await using faulty = new Simulator();

@@ -6,7 +6,7 @@ import { report, Simulator } from './simulator.ts';
 const simulator = new Simulator();
 afterAll(() => simulator[Symbol.asyncDispose]());
 
-test.each(seeds(costly(4)))('no trial counts twice, and none is lost: seed %i', { tags: ['large'] }, async (seed) => {
+test.each(seeds(costly(4)))('no trial counts twice, and none is lost: seed %i', async (seed) => {
   const job = { scenario: 'trials', seed };
   const outcome = await simulator.run(job);
   if (outcome.violations.length > 0) expect.fail(report(job, outcome));

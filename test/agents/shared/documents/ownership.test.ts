@@ -60,7 +60,7 @@ it('leaves all with keepDocuments', async () => {
   expect(await left(mesh, ...ids)).toEqual(ids);
 });
 
-it('never adopts a document that an earlier release has stored', { tags: ['large'] }, async () => {
+it('never adopts a document that an earlier release has stored', async () => {
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-documents-'));
   onTestFinished(() => rm(dataDir, { recursive: true }));
   const start = () => createMesh({ mode: 'cluster', discover: false, dataDir, coordination: { validators: ['self'] } });

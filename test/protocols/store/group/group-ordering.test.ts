@@ -160,7 +160,7 @@ describe('a group of validators', () => {
     expect(memory.definition).toBeDefined();
   });
 
-  test('validators are replaced at run time; a newcomer learns of it with proof', { tags: ['large'] }, async () => {
+  test('validators are replaced at run time; a newcomer learns of it with proof', async () => {
     const group = new GroupWorld({ seed: 4, reducers, trustChanges: true });
     const nodes = await group.found();
     const { world } = group;
