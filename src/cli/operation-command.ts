@@ -14,7 +14,7 @@ import { exitCodes } from './exit-codes.ts';
 /** The notice is printed only if no reply or error has arrived within this time. */
 const noticeAfterMs = 200;
 
-export function asking(operation: Operation): CliCommand {
+export function asking(operation: Operation, onReply?: (reply: Value) => void): CliCommand {
   return {
     ...operation,
     async run(input, { terminal, interrupted, json, node, typed }) {
@@ -29,6 +29,7 @@ export function asking(operation: Operation): CliCommand {
       try {
         for await (const item of client.stream(operation.name, input as Record<string, Value>, interrupted)) {
           clearTimeout(timer);
+          onReply?.(item);
           const { certificate, answer } = typeof file === 'string' ? certified(item) : { answer: item };
           const shown = json || operation.isVerbatim ? answer : readableReply(answer);
           if (json) for (const value of linesOf(operation, answer)) terminal.out(`${toJson(value)}\n`);

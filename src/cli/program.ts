@@ -11,6 +11,7 @@ import { currentLine } from '../deprecated/command-line.ts';
 import { addCommand, type CliCommand } from './command.ts';
 import { addTasks } from './commands/add-tasks.ts';
 import { backup, recover } from './commands/backup.ts';
+import { call } from './commands/call.ts';
 import { check } from './commands/check.ts';
 import { claim, claims } from './commands/claim.ts';
 import { demo } from './commands/demo.ts';
@@ -36,6 +37,7 @@ const special: readonly CliCommand[] = [doctor, lock, claim, claims, top];
 function commandsOf(operation: Operation): readonly CliCommand[] {
   const own = special.find(({ name }) => name === operation.name);
   if (own !== undefined) return [own];
+  if (operation.name === 'call') return [call(operation)];
   if (operation.name === 'tasks add') return [addTasks(operation)];
   return operation.text === undefined ? [] : [asking(operation)];
 }

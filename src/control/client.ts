@@ -37,7 +37,7 @@ export interface ControlClient {
   readonly greeting: Greeting;
   /** False once the connection has closed, or `close` was called. */
   readonly isOpen: boolean;
-  /** Returns the name of a node whose id appeared in an earlier reply. */
+  /** Returns the name of this node, or of one whose id appeared in an earlier reply. */
   readonly nameOf: (node: string) => string;
   /**
    * Runs an operation and resolves with its reply. Rejects with the node's error, or with `CONTROL_UNAVAILABLE` if the
@@ -134,6 +134,7 @@ class SocketClient implements ControlClient {
   constructor(path: string, greeting: Greeting, socket: Socket, reader: FrameReader) {
     this.path = path;
     this.greeting = greeting;
+    this.#names.set(greeting.node, greeting.name);
     this.#socket = socket;
     this.#reader = reader;
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));

@@ -88,7 +88,7 @@ describe('quorate place and rebalance', () => {
     });
     const refused = await run('place', 'poet');
     expect(refused).toMatchObject({ code: exitCodes.noMatch, out: expect.stringContaining('does not host poet') });
-    expect((await run('rebalance')).out).toBe('All agents run where they fit.\n');
+    expect((await run('rebalance')).out).toMatch(/^Nothing to move\./);
     expect(await json('rebalance', '--apply')).toEqual({ moves: [], stuck: [] });
   });
 });

@@ -38,7 +38,7 @@ const senderOf = (node: Node) =>
         await flow.call(inboxOf(node), `${key}-reader`).follow();
         const participants = [`inbox/${key}-reader`, { subject: key }];
         const { answers } = await flow.ask('mood', { participants, deadlineMs: hourMs });
-        return answers.map(({ value }) => value);
+        return answers.map((answer) => (answer.state === 'answered' ? answer.value : answer.state));
       },
     },
   });

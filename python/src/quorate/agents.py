@@ -261,7 +261,7 @@ class Agents:
         timeout: Duration | None = None,
         **criteria: object,
     ) -> AsyncGenerator[Answer[T], None]:
-        """Call all agents that match, and yield each answer as it comes."""
+        """Call all matching agents that are awake, and yield each answer as it comes."""
         fields = given(where={"capabilities": capability, **criteria}, method=method, timeoutMs=milliseconds(timeout))
         async with aclosing(self._requests.loop("agents/call-all", {**fields, "message": message})) as answers:
             async for one in answers:

@@ -86,7 +86,7 @@ class Breaker:
         return next(found, BreakerStatus("closed", 0, 0, None))
 
     async def trip(self, agent: str | None = None, *, duration: Duration | None = None) -> None:
-        """Open it until `reset`, or for a time. Like `mesh.access`, both are for administration."""
+        """Open it on this client's node until `reset`, or for a time. Both are for administration."""
         fields = await self._declaration.accepted() | given(agent=agent, ms=milliseconds(duration))
         await self._requests.ask("breakers/trip", fields, repeat="freely")
 

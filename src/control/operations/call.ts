@@ -42,7 +42,10 @@ export const call = operation({
   name: 'call',
   help: `
 To call a method of the durable agent with the kind 'cart' and the key 'ada':
-  quorate call cart/ada '{"item": "tea"}' --method add`,
+  quorate call cart/ada '{"item": "tea"}' --method add
+
+--all wakes no agent, and reaches one with a home only if it runs on the node
+that you ask. It says on standard error how many it has skipped.`,
   access: 'local',
   summary: 'call an agent and print its reply',
   input: {
@@ -53,7 +56,7 @@ To call a method of the durable agent with the kind 'cart' and the key 'ada':
       'call the best agent that matches, e.g. --where capabilities=summarise --',
       criteria,
     ),
-    all: option('--all', 'with --where: call all that match, and print each reply as it comes', flag),
+    all: option('--all', 'with --where: call all matching agents that are awake, and skip sleeping ones', flag),
     ...how,
     idempotencyKey: option('--key <text>', 'idempotency key: a repeat with the same key runs once', text),
     stream: option('--stream', 'print each item of a streamed reply as it comes', flag),
@@ -213,7 +216,7 @@ export const calls: readonly Operation[] = [
     name: 'agents call-all',
     access: calling,
     reply: replies.answer,
-    summary: 'call all agents that match, and return each reply as it comes',
+    summary: 'call all matching agents that are awake, and return each reply as it comes',
     input: {
       where: requiredOption('--where <terms...>', 'criteria, such as {"capabilities": "summarise"}', criteria),
       message: ofOne.message,
@@ -317,7 +320,10 @@ async function* callAll(
   options: CallAllOptions,
 ): AsyncGenerator<OneOfAll, void> {
   const answers = mesh.callAll(where, message, options);
-  if (answers.agents.length === 0) throw new QuorateError('NO_MATCH', 'No agent matches.', { criteria: where });
+  if (answers.agents.length === 0) {
+    const why = 'No agent matches among the awake ones that this node knows. Sleeping agents are not called.';
+    throw new QuorateError('NO_MATCH', why, { criteria: where });
+  }
   for await (const answer of answers) {
     const { agent } = answer;
     if (answer.ok) yield { agent, ok: true, value: answer.value };

@@ -7,7 +7,7 @@ import { figure } from '../../base/reporting/figures.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
-import { few, paint, paintState, seconds, table, usedOf } from '../text.ts';
+import { few, paint, paintState, plural, seconds, table, usedOf } from '../text.ts';
 
 type Infrastructure = ReturnType<Mesh['infrastructure']['status']>;
 type Limit = Infrastructure['limiters'][number] | Awaited<ReturnType<Mesh['infrastructure']['limits']>>[number];
@@ -36,6 +36,9 @@ export const infrastructure: readonly Operation[] = [
     name: 'breakers reset',
     access: 'administration',
     summary: 'close a breaker on all nodes in its scope, so that calls pass again',
+    help: `
+Other nodes follow one reset of each node per recovery time, 30 s by default.
+To reset it again sooner, use another node.`,
     input: breaker,
     async run(mesh, { id, agent }) {
       const found = breakerOf(mesh, id);
@@ -47,7 +50,13 @@ export const infrastructure: readonly Operation[] = [
   operation({
     name: 'breakers trip',
     access: 'administration',
-    summary: 'open a breaker on all nodes in its scope, so that calls are refused',
+    summary: 'open a breaker on this node, and say whether the other nodes follow',
+    help: `
+One node cannot stop the calls of others, unless the agent runs on it. So trip
+the breaker on more nodes than 'membership.liars': two by default. A node's
+trip ends when that node stops.
+  quorate breakers trip provider --node n1
+  quorate breakers trip provider --node n2`,
     input: { ...breaker, ms: option('--for <ms>', 'for this long (default: until it is reset)', wholeFrom(1)) },
     async run(mesh, { id, agent, ms }) {
       const found = breakerOf(mesh, id);
@@ -109,7 +118,7 @@ function noneHere(kind: string, id: string, made: readonly string[], where: stri
   return `This node has no ${kind} '${id}'${didYouMean(id, made)}: ${there}. Ask a node ${where}, with --node.`;
 }
 
-function describeBreakers(breakers: Breakers, { nameOf }: Reader): string {
+function describeBreakers(breakers: Breakers, { self, nameOf }: Reader): string {
   if (breakers.length === 0) return `${paint.dim('This node has made no breakers.')}\n`;
   const rows = breakers.flatMap(({ id, scope, agents }) => {
     if (agents.length === 0) return [[paint.bold(id), scope, '', 'no call yet', '', '', '']];
@@ -126,7 +135,17 @@ function describeBreakers(breakers: Breakers, { nameOf }: Reader): string {
       ];
     });
   });
-  return table(['BREAKER', 'SCOPE', 'AGENT', 'STATE', 'FAILED', 'RETRY IN', 'REASON'], rows);
+  const trips = breakers.flatMap((one) => describeTrips(one, nameOf(self)));
+  return table(['BREAKER', 'SCOPE', 'AGENT', 'STATE', 'FAILED', 'RETRY IN', 'REASON'], rows) + trips.join('');
+}
+
+function describeTrips({ id, agents }: Breakers[number], node: string): readonly string[] {
+  return agents.flatMap(({ agent, tripsMissing }) => {
+    if (tripsMissing === undefined) return [];
+    if (tripsMissing === 0) return `  ${id}: all nodes in its scope refuse calls of ${agent}.\n`;
+    const rest = `To stop the other nodes too, trip it on ${plural(tripsMissing, 'more node')}, with --node.`;
+    return `  ${id}: ${paint.yellow(`only ${node} is sure to refuse calls of ${agent}. ${rest}`)}\n`;
+  });
 }
 
 function describeLimits(limits: readonly Limit[], reader: Reader): string {

@@ -5,7 +5,7 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { findNode } from '../find-node.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
-import { paint, plural, table } from '../text.ts';
+import { few, paint, plural, table } from '../text.ts';
 import { collect, lacking, limit, without } from './listing.ts';
 
 type Placement = ReturnType<Mesh['agents']['plan']>[number];
@@ -13,6 +13,18 @@ type AgentStatus = ReturnType<Mesh['agents']['list']>[number];
 
 const statusOf = ({ agents }: Mesh, agent: string): AgentStatus | undefined =>
   agents.list().find(({ id }) => id === agent);
+
+/** `list` lacks an agent that sleeps, and one with a home that runs on another node. */
+type Whereabouts = Pick<AgentStatus, 'id' | 'kind' | 'node'> & {
+  readonly state: AgentStatus['state'] | 'asleep' | 'left';
+};
+
+async function storedStatusOf({ agents }: Mesh, agent: string, signal: AbortSignal): Promise<Whereabouts | undefined> {
+  const found = await agents.inspect(agent, { largeValues: false, signal });
+  return (
+    found && { id: agent, kind: found.kind, node: found.node, state: found.node === undefined ? 'asleep' : 'running' }
+  );
+}
 
 /** Planning blocks the node's event loop, so the count is limited. */
 const maxPlanned = 1_000;
@@ -23,7 +35,7 @@ export const supervision: readonly Operation[] = [
   operation({
     name: 'agents start',
     access: 'administration',
-    summary: 'start an agent on a suitable node; the mesh keeps it running',
+    summary: 'start an agent on a suitable node; the mesh keeps it running, unless its kind sleeps when idle',
     input: {
       kind: argument('<kind>', 'a kind that some node has defined with agents.define', text),
       input: argument('[input]', 'the input that the agent receives at every start: JSON, or plain text', json),
@@ -32,7 +44,7 @@ export const supervision: readonly Operation[] = [
     },
     async run(mesh, { kind, ...options }, { signal }) {
       const started = await mesh.agents.start(kind, { ...options, signal });
-      return statusOf(mesh, started.id);
+      return statusOf(mesh, started.id) ?? (await storedStatusOf(mesh, started.id, signal));
     },
     notice: ({ kind }) => `Waiting until an agent of the kind '${kind}' can be called …`,
     text: describeWhere,
@@ -40,17 +52,18 @@ export const supervision: readonly Operation[] = [
   operation({
     name: 'agents stop',
     access: 'administration',
-    summary: 'stop an agent, and the agents that it started',
+    summary: 'end an agent and those that it started; one that can sleep only sleeps until its next message',
     input: { id },
     async run(mesh, { id: agent }, { signal }) {
       if (await mesh.agents.stop(agent, { signal })) return statusOf(mesh, agent);
       const why =
         mesh.registry.lookup(agent) === undefined
-          ? `There is no agent '${agent}'. See all with 'quorate agents'.`
+          ? `There is no agent '${agent}' that runs: it is asleep, has ended or never existed. See 'quorate agents search'.`
           : `A program has registered agent '${agent}'. Only that program can end it.`;
       throw new QuorateError('NOT_FOUND', why, { id: agent });
     },
-    text: (_, _reader, { id: agent }) => `${paint.bold(agent)} has ended.\n`,
+    text: (status, _reader, { id: agent }) =>
+      `${paint.bold(agent)} ${status?.state === 'ended' ? 'has ended' : 'has stopped. Its next message or alarm wakes it'}.\n`,
   }),
   operation({
     name: 'agents delete',
@@ -85,14 +98,14 @@ export const supervision: readonly Operation[] = [
   operation({
     name: 'agents move',
     access: 'administration',
-    summary: 'move an agent with its state to another node; calls wait meanwhile',
+    summary: 'move an awake agent with its state to another node; calls wait meanwhile',
     input: {
       id,
       to: option('--to <node>', 'the name or id of the target node (default: where the agent fits best)', text),
     },
     async run(mesh, { id: agent, to }, { signal }) {
       await mesh.agents.move(agent, { ...(to !== undefined && { to: findNode(mesh, to) }), signal });
-      return statusOf(mesh, agent);
+      return statusOf(mesh, agent) ?? (await storedStatusOf(mesh, agent, signal));
     },
     text: describeWhere,
   }),
@@ -101,11 +114,15 @@ export const supervision: readonly Operation[] = [
     access: 'administration',
     summary: 'start agents that are waiting for stopped nodes, without the state that those nodes saved',
     input: {},
-    run: async (mesh) => ({ without: mesh.agents.resume() }),
-    text: ({ without }) =>
-      without.length === 0
-        ? 'Agents wait for no node.\n'
-        : `Agents go on without the saves of ${without.join(', ')}.\n`,
+    async run({ agents }) {
+      const waiting = agents.list().flatMap((agent) => (agent.state === 'waiting' ? [agent.id] : []));
+      return { without: agents.resume(), waiting };
+    },
+    text({ without, waiting = [] }) {
+      if (without.length > 0) return `Agents go on without the saves of ${without.join(', ')}.\n`;
+      if (waiting.length === 0) return 'Agents wait for no node.\n';
+      return `Waiting until now: ${few(waiting, 20)}. Any whose state is out of reach goes on without it.\n`;
+    },
     json: (answer) => [answer],
   }),
   operation({
@@ -127,17 +144,22 @@ export const supervision: readonly Operation[] = [
   operation({
     name: 'rebalance',
     access: 'administration',
-    summary: 'spread agents more evenly over the nodes, or show the plan',
-    input: { apply: option('--apply', 'move the agents, a tenth at a time, instead of only showing the plan', flag) },
+    summary: 'even out the agents that never sleep, or show the plan',
+    input: { apply: option('--apply', 'move up to a tenth of the agents, instead of only showing the plan', flag) },
     async run(mesh, { apply = false }, { signal }) {
-      const { moves, stuck } = await mesh.agents.rebalance({ dryRun: !apply, signal });
-      const waiting = mesh.agents.list().filter(({ state }) => state === 'waiting').length;
+      const { moves: planned, stuck } = await mesh.agents.rebalance({ dryRun: !apply, signal });
+      const all = mesh.agents.list();
+      const nodeOf = new Map(all.map((agent) => [agent.id, agent.node]));
+      // A planned move is dropped if its agent has ended or moved meanwhile.
+      const moves = planned.filter(({ agent, to }) => !apply || nodeOf.get(agent) === to);
+      const waiting = all.filter(({ state }) => state === 'waiting').length;
       return { moves, stuck: stuck.map(inLines), ...(waiting > 0 && { waiting }) };
     },
     text({ moves, waiting = 0, stuck }, _reader, { apply }) {
       const lines = [...moves.map((move) => move.text), ...stuck.map((agent) => agent.lines.join('\n  '))];
       if (waiting > 0) lines.push(`Waiting for a node: ${plural(waiting, 'agent')}. See 'quorate agents'.`);
-      if (lines.length === 0) return `${paint.dim('All agents run where they fit.')}\n`;
+      if (lines.length === 0)
+        return `${paint.dim('Nothing to move. Agents that can sleep, or have just started or moved, are left where they are.')}\n`;
       const note = apply ? `${plural(moves.length, 'agent')} moved.` : 'Nothing has moved. Add --apply to move them.';
       return `${lines.join('\n')}\n${paint.dim(note)}\n`;
     },
@@ -150,11 +172,13 @@ export const drain = operation({
   access: 'local',
   isAboutNode: true,
   summary: 'move the agents of a node to other nodes',
+  help: '\nAn agent that can sleep falls asleep, and wakes on another node when needed.',
   input: {},
   async run(mesh) {
     const here = mesh.agents.list().filter(({ node, state }) => node === mesh.id && state !== 'ended');
     await mesh.drain();
-    return here.flatMap((agent) => statusOf(mesh, agent.id) ?? []);
+    const listed = new Map(mesh.agents.list().map((agent) => [agent.id, agent]));
+    return here.map((agent): Whereabouts => listed.get(agent.id) ?? { ...agent, node: undefined, state: 'left' });
   },
   notice: () => 'Moving agents; calls to them wait meanwhile …',
   text(moved, reader) {
@@ -162,7 +186,7 @@ export const drain = operation({
     return `${moved.map((agent) => describeWhere(agent, reader)).join('')}${paint.dim(note)}\n`;
   },
   // Agents that no other node can take keep running here, which is not a failure.
-  outcome: (moved) => (moved.some((agent) => agent.state !== 'running') ? 'failure' : undefined),
+  outcome: (moved) => (moved.some(({ state }) => state !== 'running' && state !== 'left') ? 'failure' : undefined),
 });
 
 /** Splits the explanation into lines, because the command line escapes line breaks within a string. */
@@ -170,8 +194,9 @@ function inLines({ text: words, ...placement }: Placement) {
   return { ...placement, lines: words.split('\n') };
 }
 
-function describeWhere(agent: AgentStatus | undefined, { nameOf }: Reader): string {
+function describeWhere(agent: Whereabouts | undefined, { nameOf }: Reader): string {
   if (agent === undefined) return '';
   const { id: name, state, node } = agent;
+  if (state === 'left') return `${paint.bold(name)} has left this node, and wakes on another when it is needed\n`;
   return `${paint.bold(name)} ${node === undefined ? `is ${state}` : `runs on ${nameOf(node)}`}\n`;
 }

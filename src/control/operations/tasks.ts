@@ -235,7 +235,7 @@ You can leave out the word 'list', unless the queue is named like a command.`,
       const tasks = mesh.coordination.tasks(name);
       const wereOpen = await Promise.all(keys.map((one) => tasks.cancel(one, { ...options, signal })));
       const over = keys.filter((_, at) => !wereOpen[at]);
-      if (over.length > 0) missing(name, over, 'is open');
+      if (over.length > 0) missing(name, over, 'is open', forOthers('Cancelled', keys.length - over.length));
     },
     text: () => 'cancelled\n',
   }),
@@ -243,7 +243,10 @@ You can leave out the word 'list', unless the queue is named like a command.`,
     name: 'tasks delete',
     access: needs('manage', 'tasks', 'queue'),
     reply: replies.deleted,
-    summary: 'delete tasks that have ended, and free their space',
+    summary: 'delete tasks that have ended, and free their space and their keys',
+    help: `
+A task that is added again under a freed key runs again. Deleting a failed task
+cancels those that depend on it. A result that an open task needs is kept.`,
     input: {
       queue,
       keys: argument('[keys...]', 'the keys of the tasks', wordsOrLines),
@@ -265,7 +268,12 @@ You can leave out the word 'list', unless the queue is named like a command.`,
       const wereDeleted = await Promise.all(keys.map((one) => tasks.delete(one, waitOptions)));
       const kept = keys.filter((_, at) => !wereDeleted[at]);
       return kept.length > 0
-        ? missing(name, kept, 'has ended and is needed by no open task')
+        ? missing(
+            name,
+            kept,
+            'has ended and is needed by no open task',
+            forOthers('Deleted', keys.length - kept.length),
+          )
         : { deleted: keys.length };
     },
     text: ({ deleted }) => `${plural(deleted, 'task')} deleted\n`,
@@ -310,8 +318,12 @@ function withCommand(refusal: QuorateError, name: string, wanted: string, scope:
   return new QuorateError(refusal.code, message, refusal.data);
 }
 
-function missing(name: string, keys: readonly string[], state = 'exists'): never {
-  throw new QuorateError('NOT_FOUND', `No task '${keys.join("', '")}' in '${name}' ${state}.`, { keys });
+/** Says what a command has done, although it fails for some of its keys. */
+const forOthers = (done: string, count: number): string =>
+  count === 0 ? '' : ` ${done} ${plural(count, 'other task')}.`;
+
+function missing(name: string, keys: readonly string[], state = 'exists', more = ''): never {
+  throw new QuorateError('NOT_FOUND', `No task '${keys.join("', '")}' in '${name}' ${state}.${more}`, { keys });
 }
 
 function describe(all: Listed, { nameOf }: Reader, { queue: name }: { readonly queue?: string }): string {

@@ -151,7 +151,8 @@ export interface Messaging {
   cast(target: AgentId | Criteria, message: unknown, options?: CastOptions): Promise<void>;
   /**
    * Calls every agent that currently matches, or every agent in a list of ids. A failed call yields an answer with its
-   * error. Leaving the loop early cancels the calls in flight.
+   * error. Leaving the loop early cancels the calls in flight. Criteria skip sleeping agents, and those with a home that
+   * run on other nodes. `agents.find` has both.
    *
    * Throws `INVALID_ARGUMENT`, `INVALID_CRITERIA`, `UNSUPPORTED_VALUE` or `STOPPED`. It does not throw if no agent
    * matches.

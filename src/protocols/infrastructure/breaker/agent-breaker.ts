@@ -128,6 +128,8 @@ export class AgentBreaker {
     this.#refresh();
     const now = this.#host.tools.clock.now();
     const { failures, successes, reporters } = this.#scope.counted();
+    const { options, tools } = this.#host;
+    const tripsMissing = options.scope === 'node' ? undefined : this.#scope.tripsMissing(tools.clock.wallNow());
     return {
       agent: this.agent,
       state: this.#state,
@@ -136,6 +138,7 @@ export class AgentBreaker {
       counted: { failures, successes, reporters },
       retryAfterMs: this.#state === 'closed' ? undefined : this.retryAfterMs(),
       reason: this.#reason,
+      ...(tripsMissing !== undefined && { tripsMissing }),
     };
   }
 

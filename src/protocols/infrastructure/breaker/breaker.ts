@@ -95,6 +95,11 @@ export interface AgentBreakerStatus {
   /** Milliseconds until the next probe, while open. */
   readonly retryAfterMs: number | undefined;
   readonly reason: string | undefined;
+  /**
+   * Set while this node has tripped a shared breaker: how many more nodes must trip it before it is open in the whole
+   * scope, wherever the agent runs.
+   */
+  readonly tripsMissing?: number;
 }
 
 /** The status of a breaker and of the agents that it tracks. */

@@ -145,6 +145,15 @@ export class ScopeBreaker {
     this.#trippedUntil = until;
   }
 
+  /** Returns how many more nodes must join this node's trip before all follow it. Undefined without such a trip. */
+  tripsMissing(wall: number): number | undefined {
+    if (this.#trippedUntil <= wall) return undefined;
+    const joined = [...this.#others.values()].filter(
+      ({ trippedUntil, generation }) => generation >= this.#generation && trippedUntil > wall,
+    );
+    return Math.max(0, this.#options.liars - joined.length);
+  }
+
   report(wall: number): Report | undefined {
     const closed = this.#closed !== undefined && wall < this.#closed.toldUntil ? this.#closed : undefined;
     const trippedUntil = this.#trippedUntil > wall ? this.#trippedUntil : 0;
