@@ -28,7 +28,7 @@ export interface Ending extends Point {
 /**
  * How much of a subject's work ends. Each scope includes the one before it.
  * - `unstored`: the actions of `defineAgent` that are on their way to the validators.
- * - `requests`: the calls, runs and tasks that a link has asked for, but no message and nothing that follows from one.
+ * - `requests`: the calls and runs that a link has asked for, but no message and nothing that follows from one.
  * - `open`: all calls, runs, tasks and messages. One-way messages stay owed.
  * - `ban`: its alarms are suspended, for as long as it is banned.
  * - `alarms`: its alarms are deleted, and their calls cancelled.

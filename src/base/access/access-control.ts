@@ -70,7 +70,7 @@ export interface Access extends Subjects {
    * that subject are then refused with the same error, except those that an undo starts. Its one-way messages stay owed:
    * `workflows.list({ owed: true, subject })` lists them.
    *
-   * Without `work`, the ban of a link cancels only the calls, runs and tasks that the other side has asked for. Its
+   * Without `work`, the ban of a link cancels only the calls and runs that the other side has asked for. Its
    * messages were acknowledged, so they take effect, with all that follows from them.
    */
   ban(subject: string, options?: BanOptions): Promise<void>;

@@ -3,9 +3,7 @@
  * `refusal.ts` keeps out what arrives later.
  */
 
-import { prefixOfSubject } from '../../base/access/owned-ids.ts';
 import { noNode } from '../../base/identity/node-id.ts';
-import { principalsOf } from '../../base/links/users.ts';
 import { numbers as taskNumbers } from '../../protocols/coordination/primitives/tasks/task.ts';
 import {
   type Answer,
@@ -87,15 +85,6 @@ const ofTasks: Pass = {
     (rows.get(taskNumbers, [queue, key]) ?? token) < token ? [{ kind: 'tasks.cancel', queue, key }] : [],
 };
 
-/** The key of a task that a peer has added begins with its link. */
-const ofRequestedTasks: Pass = {
-  next: ofTasks.next,
-  commandsFor(context, piece, ending, subject) {
-    const isRequested = principalsOf(subject).some((one) => piece[1].startsWith(prefixOfSubject(one)));
-    return isRequested ? ofTasks.commandsFor(context, piece, ending, subject) : [];
-  },
-};
-
 /** A call for which a run waits is cancelled with that run. */
 const ofMessages: Pass = {
   next: (rows, subject, after) => nextThing(rows, subject, 'message', after),
@@ -116,7 +105,7 @@ const ofOthers = ofRuns(() => true);
 const isRequested = ({ sender, parent, isFollowUp }: Run): boolean => (sender ?? parent) === undefined && !isFollowUp;
 const passes: Record<Scope, readonly Pass[]> = {
   unstored: [],
-  requests: [ofRuns((run) => isQueued(run) && isRequested(run)), ofRuns(isRequested), ofRequestedTasks],
+  requests: [ofRuns((run) => isQueued(run) && isRequested(run)), ofRuns(isRequested)],
   open: [ofQueued, ofOthers, ofTasks, ofMessages],
   ban: [ofQueued, suspendingAlarms, ofOthers, ofTasks, ofMessages],
   alarms: [ofQueued, deletingAlarms, ofOthers, ofTasks, ofMessages],

@@ -134,7 +134,7 @@ describe('a message that a ban has ended', () => {
 });
 
 it('the ban of a link cancels what it has asked for, and nothing that follows from its messages', async () => {
-  const grant = { agents: [{ prefix: 'desk/', methods: ['take'] }], tasks: ['jobs'] };
+  const grant = { agents: [{ prefix: 'desk/', methods: ['take'] }] };
   await using sim = await simulateMesh({ nodes: [{}, { zone: 'shop', link: { grant } }] });
   const [hub, shop] = sim.nodes;
   const later = hub.workflows.define('later', async (flow, item: string) => {
@@ -159,7 +159,6 @@ it('the ban of a link cancels what it has asked for, and nothing that follows fr
   const till = defineAgent({ name: 'till', home: 'byKey', actions: { sell: ({ send }) => send(desk, 'sent').take() } });
   await shop.agents.host(till).get('shop').sell(undefined, ada);
   await shop.agents.get(desk, 'asked').take.start();
-  await shop.coordination.tasks('jobs').add({ input: 'asked' });
   await sim.advance(3_000);
   await hub.access.ban('link:shop');
   await sim.advance(15_000);
