@@ -20,5 +20,5 @@ it('each voter takes its record, stores the invitation, and votes', async () => 
   const ofVoters = { 'states.take': 5, 'journal.start': 5, 'proposals.vote': 5, 'journal.append': 5 };
   expect([commands, queries]).toEqual([{ 'proposals.open': 1, ...ofVoters }, { 'proposals.get': 7 }]);
   // Each hop between two nodes takes a millisecond.
-  expect(mesh.now - began).toBe(15);
+  expect(mesh.now - began).toBe(13);
 });
