@@ -82,7 +82,7 @@ export class BesiegedMesh {
     const name = `try-${tries++}`;
     const lock = await coordination.lock(name, { timeoutMs });
     const second = this.honest.node(0).mesh.coordination.lock(name, { wait: false, timeoutMs });
-    await expect(second).rejects.toMatchObject({ code: 'TIMED_OUT', details: { holder: this.member.mesh.id } });
+    await expect(second).rejects.toMatchObject({ code: 'TIMED_OUT', data: { holder: this.member.mesh.id } });
     await lock.release();
     const adders = [this.member, ...this.validators].map(({ mesh }) => mesh.coordination.counter(name).add(1));
     await Promise.all(adders);

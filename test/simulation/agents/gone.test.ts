@@ -128,7 +128,7 @@ const events: Record<string, { before: Move[]; during: Move[]; ends: string; isF
   'created again': { before: ['hire', 'delete', 'greet'], during: ['arrive'], ends: 'with cy', isFound: true },
 };
 
-describe.each(Object.entries(placements))('with %s', (name, placement) => {
+describe.each(Object.entries(placements))('with %s', (_, placement) => {
   it('each primitive handles each event alike', async () => {
     await using team = await office(placement);
     const cells = all.flatMap((primitive) =>
