@@ -1,5 +1,5 @@
 /** Each command that changes something says what it has done, as another node sees it. */
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createProgram } from '../../../src/cli/program.ts';
@@ -49,7 +49,8 @@ test('no command that changes something is left out', () => {
   const covered = [...Object.keys(checks).flatMap((key) => key.split(', ')), ...Object.keys(testedIn)];
   expect(changing.sort()).toEqual(covered.sort());
   for (const [name, file] of Object.entries(testedIn)) {
-    const source = readFileSync(join(import.meta.dirname, `../../${file}.test.ts`), 'utf8');
+    const [found = file] = globSync(join(import.meta.dirname, `../../${file}{,.slow,.release}.test.ts`));
+    const source = readFileSync(found, 'utf8');
     expect(new RegExp(`\\b${name.replace(' ', '\\W+')}\\b`).test(source), `${name} in ${file}`).toBe(true);
   }
 });
