@@ -7,7 +7,6 @@ import subprocess
 import sys
 from functools import partial
 
-import pytest
 from conftest import CLI, ROOT
 
 APP = """

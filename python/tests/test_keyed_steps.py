@@ -2,8 +2,6 @@
 
 import asyncio
 
-import pytest
-
 import quorate
 from quorate._requests import step_name
 

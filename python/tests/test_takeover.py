@@ -7,8 +7,6 @@ from collections import Counter, defaultdict
 from pathlib import Path
 from time import monotonic
 
-import pytest
-
 HOSTS = Path(__file__).with_name("takeover")
 
 

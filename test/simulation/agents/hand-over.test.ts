@@ -74,7 +74,6 @@ async function meshIn(home: Home) {
 }
 
 describe.each([undefined, 'zone', 'spread'] as const)('with home: %s', (home) => {
-
   it('a draining agent answers queries, and its actions run once and in order', async () => {
     await using all = await meshIn(home);
     const { sim, caller, first, second } = all;
