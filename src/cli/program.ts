@@ -14,6 +14,7 @@ import { backup, recover } from './commands/backup.ts';
 import { call } from './commands/call.ts';
 import { check } from './commands/check.ts';
 import { claim, claims } from './commands/claim.ts';
+import { deleteAgent } from './commands/delete-agent.ts';
 import { demo } from './commands/demo.ts';
 import { doctor } from './commands/doctor.ts';
 import { init } from './commands/init.ts';
@@ -38,6 +39,7 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
   const own = special.find(({ name }) => name === operation.name);
   if (own !== undefined) return [own];
   if (operation.name === 'call') return [call(operation)];
+  if (operation.name === 'agents delete') return [deleteAgent(operation)];
   if (operation.name === 'tasks add') return [addTasks(operation)];
   return operation.text === undefined ? [] : [asking(operation)];
 }

@@ -68,7 +68,11 @@ export const supervision: readonly Operation[] = [
   operation({
     name: 'agents delete',
     access: 'administration',
-    summary: 'stop an agent, and delete its saved state',
+    summary: 'stop an agent, and delete its saved state and its work',
+    help: `
+Its alarms, runs and streams go too, with the messages that wait in its queue or
+are owed, and those that it has sent to itself. A later call or message from
+others, also a delayed one, creates the agent anew.`,
     input: { id, keepDocuments: option('--keep-documents', "leave the agent's documents", flag), timeoutMs: timeout() },
     async run(mesh, { id: agent, ...options }, { signal }) {
       if (await mesh.agents.delete(agent, { ...options, signal })) return true;

@@ -41,4 +41,5 @@ it('inspect, a ban, a cleanup, a rerun and a deletion each say what becomes of m
   await quorate('access unban ada');
   await quorate(`workflows rerun ${(await owed())[0]?.id}`);
   expect(await quorate('workflows list --state cancelled')).toContain('run again as');
+  expect(await quorate('agents delete card/a')).toContain('also deleted 2 messages that had not taken effect');
 });
