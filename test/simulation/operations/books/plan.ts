@@ -1,7 +1,7 @@
 /** A hub with a home and two linked sites, whose operator bans, cancels, deletes, cleans up and reruns at random. */
 import { isQuorateError } from '../../../../src/index.ts';
 import * as act from '../actions.ts';
-import { untilWhole } from '../calm.ts';
+import { lasting, untilWhole } from '../calm.ts';
 import type { Deployment, Host } from '../deployment.ts';
 import { pick, shuffled } from '../draws.ts';
 import { work } from '../homes-plan.ts';
@@ -54,20 +54,25 @@ const cleanUp =
   };
 
 const acts: Record<string, Act> = {
-  /** A device without a battery clock boots twice, and notes each boot first of all. */
+  /** A device without a battery clock boots a few times. Each life notes more, so its requests outnumber the last's. */
   async reboot({ d, business }) {
     const host = pick(d.rng, d.hosts.slice(2));
-    for (const earlierMs of [undefined, pick(d.rng, [0, 1, 3, 7])]) {
+    for (const [life, earlierMs] of [7, 0, pick(d.rng, [0, 1, 3, 7])].entries()) {
       await d.end(host, 'power');
       d.start(host, earlierMs);
-      await untilWhole(d);
-      const boot = business.newName('boot');
-      const isStored = await on(host, async ({ coordination }) => {
-        const boots = coordination.map('boots', { scope: 'home' });
-        await boots.set(boot, true);
-        return (await boots.get(boot)) !== undefined;
+      await lasting(d, () => (host.programs[0]?.mesh ? undefined : 'it has not started'));
+      await on(host, async ({ coordination }) => {
+        const notes = coordination.map('notes', { scope: 'home' });
+        for (let count = 0; count <= 5 * life; count++) {
+          const note = business.newName('note');
+          const isConfirmed = await notes.set(note, true).then(
+            () => true,
+            (error) => (isQuorateError(error, 'UNKNOWN_OUTCOME') ? false : Promise.reject(error)),
+          );
+          if (isConfirmed && (await notes.get(note)) === undefined)
+            d.record.violated('confirmed', `${host.name} has confirmed ${note}, and has not stored it`);
+        }
       });
-      if (!isStored) d.record.violated('confirmed', `${host.name} has confirmed ${boot}, and has not stored it`);
     }
     host.machine.clockAheadMs = 0;
   },
