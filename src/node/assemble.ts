@@ -21,6 +21,7 @@ import type { StatePeers } from '../agents/supervised/saves/peers.ts';
 import { isOneOf } from '../base/catching.ts';
 import { stopped } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
+import type { Finding } from '../base/reporting/finding.ts';
 import { stacksTo } from '../base/reporting/log.ts';
 import { warnOnce } from '../base/reporting/warn-once.ts';
 import { HybridClock } from '../base/runtime/hlc.ts';
@@ -77,6 +78,7 @@ import { noAgents } from './wiring/zone-only.ts';
 
 /** Provides the parts that depend on where the mesh runs. The methods are called once, in the order listed here. */
 export interface Platform<Custom> {
+  readonly findings?: () => Finding[];
   readonly self: NodeId;
   readonly membership: Membership & {
     announce(changes: Partial<Pick<MemberInfo, 'capacity' | 'unready'>>): void;
@@ -423,6 +425,7 @@ export async function assemble<Custom>(
     agentsStuck: () => supervised.stuck(),
     alarmsFailing: () => scheduleDrivers[0]?.failingAlarms,
     stuckWork: () => [
+      ...(platform.findings?.() ?? []),
       ...stuckWork.findings(),
       ...hostsFindings(policies, entries),
       ...homesFindings(homes),

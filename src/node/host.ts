@@ -15,6 +15,8 @@ export interface Host {
   readonly identity: Identity;
   /** Increases with each start of the same identity. */
   readonly epoch: number;
+  /** Makes the epoch of the next start higher than this one. Undefined if the node persists nothing. */
+  readonly passEpoch?: ((epoch: number) => Promise<unknown>) | undefined;
   /** Not started yet. */
   readonly network: Network;
   /** The storage of the root's group. */

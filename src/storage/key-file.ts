@@ -3,7 +3,8 @@
  *
  * The epoch numbers a node's runs. Two runs with the same epoch would look like a node that contradicts itself, and
  * other nodes would quarantine it. So a new epoch is persisted before it is used. The epoch is also at least the wall
- * clock time in milliseconds, so it still increases if a node loses the epoch file but keeps its key.
+ * clock time in milliseconds, so it still increases if a node loses the epoch file but keeps its key. If the clock is
+ * behind, the step is random, so that two copies of a disk do not arrive at the same epoch.
  */
 import { createHash, createPrivateKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -12,7 +13,7 @@ import { decodeText } from '../base/encoding/text.ts';
 import { QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
-import { type Clock, realClock } from '../base/runtime/clock.ts';
+import { type Clock, realClock, realRng } from '../base/runtime/clock.ts';
 import { isKeyExposed } from '../base/system.ts';
 import type { Cipher } from './encryption/cipher.ts';
 import { openFile } from './file-system.ts';
@@ -20,6 +21,8 @@ import { createWhole, ifThere, overwrite, replaceWhole, unusable, whyOfDisk } fr
 
 export const keyName = 'node.key';
 const epochName = 'node.epoch';
+/** About a minute, so that a clock which is corrected soon leads again. */
+const maxStep = 2 ** 16;
 /** A key file has about 120 bytes. */
 const maxKeyFileBytes = 4_096;
 /** PKCS #8 header of an Ed25519 private key (RFC 8410); the 32 bytes of the seed follow. */
@@ -127,7 +130,8 @@ export async function nextEpoch(dataDir: string, clock: Pick<Clock, 'wallNow'> =
   const file = join(dataDir, epochName);
   try {
     const last = await readEpoch(file);
-    const epoch = Math.max(last + 1, Math.floor(clock.wallNow()));
+    const now = Math.floor(clock.wallNow());
+    const epoch = now > last ? now : last + 1 + realRng.below(maxStep);
     const content = `${epoch} ${checksum(epoch)}\n`;
     await replaceWhole(file, content).catch(async (error: unknown) => {
       // A device with a full disk must still start, because it may have no operator to free space.

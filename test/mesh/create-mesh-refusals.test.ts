@@ -4,6 +4,7 @@ import { chmod, cp, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { wireVersions } from '../../src/p2p/handshake/hello.ts';
+import { nextEpoch } from '../../src/storage/key-file.ts';
 import { Attacker } from '../adversary/attacker.ts';
 import { addressOf, beside, directory, eventsOf, failure, meet, node, quiet, socketOf } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
@@ -152,7 +153,23 @@ describe('one identity in two processes', () => {
     expect(a.status().state).toBe('running');
   });
 
-  it('and the same when a third node stands between them', async () => {
+  it('an older copy whose clock is behind is not ready, and is heard again after a restart', async () => {
+    const [dataDir, copy] = await copies();
+    const third = await node();
+    await nextEpoch(dataDir, { wallNow: () => Date.now() + 86_400_000 });
+    const original = await beside([third], { dataDir });
+    await meet(original, third);
+    await original.stop();
+    const stale = await beside([third], { dataDir: copy });
+    await pollUntil(() => stale.health().findings.some(({ check, unready }) => check === 'identity' && unready));
+    await stale.stop();
+    const restarted = await beside([third], { dataDir: copy });
+    await restarted.registry.register('heard', () => 'yes');
+    await pollUntil(() => third.registry.lookup('heard') !== undefined);
+    expect(restarted.health().findings.map(({ check }) => check)).not.toContain('identity');
+  });
+
+  it('the later one also stops when a third node stands between them', async () => {
     const [dataDir, copy] = await copies();
     const third = await node();
     const a = await beside([third], { dataDir });

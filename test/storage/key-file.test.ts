@@ -80,10 +80,18 @@ describe('the epoch', () => {
 
   it('rises with every start, and with the wall clock', async () => {
     expect(await nextEpoch(dir, at(1_000))).toBe(1_000);
-    expect(await nextEpoch(dir, at(1_000))).toBe(1_001);
-    expect(await nextEpoch(dir, at(500))).toBe(1_002);
-    expect(await nextEpoch(dir, at(5_000))).toBe(5_000);
+    const second = await nextEpoch(dir, at(1_000));
+    expect(second).toBeGreaterThan(1_000);
+    expect(await nextEpoch(dir, at(500))).toBeGreaterThan(second);
+    expect(await nextEpoch(dir, at(500_000))).toBe(500_000);
     expect(await readdir(dir)).toEqual(['node.epoch']);
+  });
+
+  it('differs between the boots of one disk image whose clock is behind', async () => {
+    await nextEpoch(dir, at(1_000));
+    const image = await readFile(join(dir, 'node.epoch'));
+    const boot = () => writeFile(join(dir, 'node.epoch'), image).then(() => nextEpoch(dir, at(1_000)));
+    expect(new Set([await boot(), await boot(), await boot()]).size).toBeGreaterThan(1);
   });
 
   it('is never given twice, whatever the clock does', async () => {
@@ -105,7 +113,7 @@ describe('the epoch', () => {
     const epoch = await nextEpoch(dir, at(7));
     expect(await readFile(join(dir, 'node.epoch'), 'utf8')).toMatch(new RegExp(`^${epoch} `));
     await writeFile(join(dir, 'node.epoch.1.abcd.tmp'), '9');
-    expect(await nextEpoch(dir, at(7))).toBe(epoch + 1);
+    expect(await nextEpoch(dir, at(7))).toBeGreaterThan(epoch);
   });
 
   it.skipIf(process.platform !== 'linux' || process.getuid?.() !== 0)(

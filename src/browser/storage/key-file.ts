@@ -12,10 +12,10 @@ export async function loadOrCreateIdentity(dataDir: string): Promise<Identity> {
 }
 
 /** Returns an epoch higher than all earlier ones, after persisting it. */
-export async function nextEpoch(dataDir: string): Promise<number> {
+export async function nextEpoch(dataDir: string, clock = { wallNow: Date.now }): Promise<number> {
   const file = `${dataDir}/node.epoch`;
   const last = await read(file);
-  const epoch = Math.max(typeof last === 'number' ? last + 1 : 0, Date.now());
+  const epoch = Math.max(typeof last === 'number' ? last + 1 : 0, clock.wallNow());
   await write(file, epoch);
   return epoch;
 }

@@ -22,7 +22,7 @@ import { lockDataDir, namesInDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { cipherOfDirectory } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } from '../../storage/encryption/keys.ts';
-import { identityIn } from '../../storage/key-file.ts';
+import { identityIn, nextEpoch } from '../../storage/key-file.ts';
 import { createWhole, ifThere, unusable, whyOfDisk, whyUnsupported } from '../../storage/whole-file.ts';
 import { ensureNodeKey } from '../files/node-key.ts';
 import { openNewDataDir } from '../files/open-data-dir.ts';
@@ -185,6 +185,8 @@ export async function restoreDataDir(
     }
     const cipher = await openNewDataDir(dataDir, keys);
     await restoreStores(file, data, dataDir, isNew, cipher);
+    // The device may boot with a clock that is behind the epochs of its earlier processes.
+    await nextEpoch(dataDir);
     // Write the key last, so that an interrupted restore leaves no usable node.
     const names = Object.keys(files).toSorted((a, b) => Number(a === keyName) - Number(b === keyName));
     for (const name of names) {

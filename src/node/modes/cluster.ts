@@ -9,6 +9,7 @@ import { StatePeers } from '../../agents/supervised/saves/peers.ts';
 import { isSuperseded } from '../../agents/supervised/specs/superseded.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import type { Finding } from '../../base/reporting/finding.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
@@ -45,6 +46,7 @@ import { isRootless } from '../link-options.ts';
 import type { PlatformReport } from '../parts.ts';
 import { type Assembly, partOf } from '../parts.ts';
 import { findOthers, openFeeds, registryHeads } from '../wiring/feeds.ts';
+import { watchForLaterEpoch } from '../wiring/later-epoch.ts';
 import { makeMembership } from '../wiring/membership.ts';
 import type { Directory } from '../wiring/store.ts';
 import { sourceChoice } from '../wiring/zone-only.ts';
@@ -59,6 +61,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   readonly membership: MeshMembership;
   readonly states: Platform<Custom>['states'];
   resumption: MeshResumption | undefined;
+  readonly findings: () => Finding[];
   readonly #assembly: Assembly<Custom>;
   readonly #host: Host;
   readonly #refusals: RefusalCounts;
@@ -112,6 +115,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       makeRoom: () => this.#departures.makeRoom(),
       isExcluded: (author) => this.#gatekeeper.excluded.has(author),
     });
+    this.findings = watchForLaterEpoch(assembly, host, this.#store);
     const ofMembership = partOf(assembly, 'membership');
     this.#gatekeeper = new Gatekeeper({
       ...ofMembership,

@@ -53,6 +53,7 @@ export async function realHost<Custom>(assembly: Assembly<Custom>, open?: Open):
   return {
     identity,
     epoch,
+    passEpoch: dataDir === undefined ? undefined : (taken) => nextEpoch(dataDir, { wallNow: () => taken }),
     network,
     files: await filesIn(directories?.root),
     homeFiles: options.home === undefined ? undefined : await filesIn(directories?.home),
