@@ -175,7 +175,11 @@ test('status says that four machines in three zones tolerate no lying validator'
   await using sim = await simulateMesh({ nodes: [...'xyzx'].map((zone) => ({ zone })), validators: 'auto', seed: 1 });
   await until(sim, () => sim.nodes.every((node) => statusOf(node).forgoesFourthSeat));
   const mesh = sim.nodes[0]!;
-  const shown = status.text?.({ ...mesh.status(), health: mesh.health(), validators: null } as never, {} as never);
+  const shown = status.text?.(
+    { ...mesh.status(), health: mesh.health(), validators: null } as never,
+    {} as never,
+    {} as never,
+  );
   expect(shown).toContain('3 validators tolerate no lying one (f = 0)');
 });
 

@@ -1,12 +1,13 @@
 /** `workflows delete`, and the words in which it says what it has done. */
 import * as v from 'valibot';
 import { type CleanupOptions, type CleanupReport, cleanUpRuns, type RunTally } from '../../base/cleanup.ts';
-import { QuorateError } from '../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { hiddenWorkflow, nameOfWorkflow } from '../../base/reporting/run-names.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, option, text, timeout, words } from '../field.ts';
 import { needs, type Operation, operation } from '../operation.ts';
+import type { WaitOptions } from '../overview/runs.ts';
 import * as replies from '../replies.ts';
 import { plural } from '../text.ts';
 
@@ -20,6 +21,8 @@ export const deleteRuns: Operation = operation({
   name: 'workflows delete',
   help: `
 Deleting a run frees its idempotency key, so a repeat of its request runs again.
+An owed message that you name will never take effect.
+
 --ended says which keys it has freed, and --keep-keys frees none. It spares the
 messages that are owed, and the runs that open work still needs.`,
   access: needs('manage', 'runs', 'ids'),
@@ -51,11 +54,26 @@ messages that are owed, and the runs that open work still needs.`,
   },
   async run({ workflows }, { ids = [], ended, ...options }, { signal }): Promise<Report> {
     if (ended) return deleteEnded(workflows, { ...options, signal });
-    for (const id of ids) await workflows.get(id).delete({ timeoutMs: options.timeoutMs, signal });
-    return { deleted: ids.length, kept: 0 };
+    return deleteNamed(workflows, ids, { timeoutMs: options.timeoutMs, signal });
   },
   text: (report, _, { keepKeys }) => describe(report, keepKeys),
 });
+
+async function deleteNamed(
+  workflows: Mesh['workflows'],
+  ids: readonly string[],
+  options: WaitOptions,
+): Promise<Report> {
+  for (const [deleted, id] of ids.entries()) {
+    try {
+      await workflows.get(id).delete(options);
+    } catch (error) {
+      if (deleted === 0 || !isQuorateError(error)) throw error;
+      throw new QuorateError(error.code, `${error.message} Deleted ${plural(deleted, 'run')} before it.`, error.data);
+    }
+  }
+  return { deleted: ids.length, kept: 0 };
+}
 
 /** Also takes `workflow` as the tables print it. */
 async function deleteEnded(workflows: Mesh['workflows'], options: CleanupOptions): Promise<CleanupReport> {

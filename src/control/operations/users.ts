@@ -104,9 +104,18 @@ it has delivered take effect, unless you add --cancel-work.`,
     access: 'administration',
     summary: "lift the ban of a user or link, and resume the user's alarms",
     input: { subject },
-    run: ({ access }, { subject: user }) => access.unban(user),
-    text: (_answer, _reader, { subject: user }) =>
-      `The ban is lifted. ${isLink(user) ? 'The site connects at its next attempt' : 'The user needs a new token'}.\n${whereOwed(user)}`,
+    async run({ access }, { subject: user }) {
+      // A home must be able to lift its own ban while the root, which lists the bans, is down.
+      const bans = await access.banned().catch(ignoring('NO_QUORUM', 'NO_VALIDATORS', 'TIMED_OUT'));
+      await access.unban(user);
+      return bans?.every((ban) => ban.subject !== user) ? { wasBanned: false } : undefined;
+    },
+    text(answer, _reader, { subject: user }) {
+      if (answer?.wasBanned === false)
+        return `'${printable(user)}' was not banned. 'quorate access banned' lists who is.\n`;
+      const next = isLink(user) ? 'The site connects at its next attempt' : 'The user needs a new token';
+      return `The ban is lifted. ${next}.\n${whereOwed(user)}`;
+    },
   }),
   operation({
     name: 'access banned',

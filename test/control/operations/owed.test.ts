@@ -38,7 +38,8 @@ it('inspect, a ban, a cleanup, a rerun and a deletion each say what becomes of m
     /Freed the idempotency keys.*\n {2}1 of order.place: order\/a\/place:first/,
   );
 
-  await quorate('access unban ada');
+  expect(await quorate('access unban adda')).toContain('was not banned');
+  expect(await quorate('access unban ada')).toContain('The ban is lifted');
   await quorate(`workflows rerun ${(await owed())[0]?.id}`);
   expect(await quorate('workflows list --state cancelled')).toContain('run again as');
   expect(await quorate('agents delete card/a')).toContain('also deleted 2 messages that had not taken effect');

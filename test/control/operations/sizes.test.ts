@@ -77,7 +77,8 @@ describe('workflows', () => {
     }
     const { deleted, kept } = await json('workflows delete --ended --workflow quick');
     expect([deleted, kept]).toEqual([250, 1]);
-    expect((await quorate('workflows delete open')).err).toContain('has not ended');
+    await (await other.start(null, { id: 'two' })).result();
+    expect((await quorate('workflows delete two open')).err).toMatch(/has not ended.*Deleted 1 run before it/s);
     expect((await quorate('workflows delete one')).out).toBe('1 run deleted\n');
   });
 

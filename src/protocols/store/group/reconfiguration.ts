@@ -62,6 +62,7 @@ export class Reconfiguration {
   #offeredAt = new Map<NodeId, number>();
   #whole: { readonly epoch: number; readonly since: number } | undefined;
   #restsUntil = 0;
+  #fourthSeat: { readonly isForgone: boolean; readonly until: number } | undefined;
   #learnedAt: number | undefined;
   /** Undefined until the node has looked for a log from an earlier process. */
   #hasReturned: boolean | undefined;
@@ -99,13 +100,20 @@ export class Reconfiguration {
     const { ordering, offers } = this.#parts;
     const [only, second] = ordering.group?.validators ?? [];
     const awaited = only === undefined || second !== undefined ? [] : offers.awaitedBy(only);
-    const { group } = ordering;
-    const forgoes = group?.validators.length === fewest && forgoesFourthSeat(this.seating(group));
     return {
       awaitsSeat: this.#awaitsSeat(),
       ...(awaited.length > 0 && { awaited }),
-      ...(forgoes && { forgoesFourthSeat: true }),
+      ...(this.#forgoesFourthSeat() && { forgoesFourthSeat: true }),
     };
+  }
+
+  /** Each wake of an agent reads the status, and a seating visits all members. So the answer is kept for a moment. */
+  #forgoesFourthSeat(): boolean {
+    const { ordering, clock } = this.#parts;
+    if (ordering.group?.validators.length !== fewest) return false;
+    if (this.#fourthSeat === undefined || clock.now() >= this.#fourthSeat.until)
+      this.#fourthSeat = { isForgone: forgoesFourthSeat(this.seating(ordering.group)), until: clock.now() + lookMs };
+    return this.#fourthSeat.isForgone;
   }
 
   /** Returns what this node sees of the group now. */
