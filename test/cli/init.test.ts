@@ -1,4 +1,4 @@
-/** What `quorate init` writes and refuses. test/process/templates.release.test.ts runs the projects. */
+/** What `quorate init` writes and refuses. test/process/templates.test.ts runs the projects. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

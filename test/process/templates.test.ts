@@ -120,7 +120,7 @@ it('team: passes its tests, reviews a file with the key in .env beside another p
 });
 
 // python/tests/test_installing.py runs this project, and kills it.
-it('python: installs the node from its tarball', async () => {
+it('python: installs the node from its tarball', { tags: ['large'] }, async () => {
   const folder = join(home, 'python');
   const { next } = JSON.parse(await quorate('init', folder, '--template', 'python', '--json'));
   const [, create, install] = next;
