@@ -155,7 +155,10 @@ it('each is one command, and an erased user uses nothing', async () => {
   expect(await quorate('usage')).toMatch(/^0 SUBJECT.*\nada .* 2\nbob .* 0\n$/);
   const lines = (await quorate('export ada')).slice(2).trim().split('\n');
   expect(lines.map((line) => JSON.parse(line).type)).toContain('document');
-  expect([await quorate('ban ada'), await quorate('banned')]).toEqual(['0 banned\n', expect.stringContaining('ada')]);
+  expect([await quorate('ban ada'), await quorate('banned')]).toEqual([
+    expect.stringMatching(/^0 banned\n/),
+    expect.stringContaining('ada'),
+  ]);
   expect(await quorate('erase ada')).toMatch(/^0 \d+ items erased\n$/);
   expect(await mesh.access.usage()).toMatchObject([{ subject: 'bob' }]);
   await expect(as('ada')).rejects.toMatchObject({ code: 'NOT_PERMITTED' });

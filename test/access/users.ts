@@ -119,6 +119,7 @@ const unused = [
   ...['certificate', 'rule', 'zones', 'deadlineMs', 'reason', 'onLost', 'minimum', 'mechanism', 'reserve', 'bidMs'],
   ...['revealMs', 'startPrice', 'increment', 'quietMs', 'hardEndMs', 'stepBy', 'stepMs'],
   ...['context', 'among', 'user'],
+  ...['keepKeys', 'includeOwed'],
   ...['tokens', 'burst', 'total', 'per'],
   ...['failureThreshold', 'failureRatio', 'windowMs', 'recoveryTimeMs', 'maxRecoveryTimeMs', 'slowCallMs'],
   // A step is looked up under the client's own subject (test/control/open-steps.test.ts).
@@ -175,6 +176,7 @@ export function inputsFor(route: string, { input }: Operation, things: Things): 
     ...{ agent: [agent], map: [name], overlapping: [name], paths: [[name]], lease: [lease], ended: [true] },
     ...{ queue: [name, 'shared'], key: ['k', task], keys: [['k'], [task], []] },
     ...{ workflow: [name, 'shared'], id: runs, ids: [runs, []], as: runs },
+    ...(route === 'workflows/list' && { owed: [true], subject: [user] }),
     ...(route === 'variables/report' && { name: [`learns/${user}`] }),
     ...(route === 'variables/trial' && { name: [`learns/${user}`, 'shared'], subject: [user] }),
     ...(route === 'variables/rate' && { name: [`learns/${user}`, 'shared'], id: [ticket], subject: [user] }),

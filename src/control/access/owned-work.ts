@@ -34,6 +34,7 @@ const readingAll: Need = { verb: 'read', resource: 'runs', name: allNames };
 export const listingRuns = {
   hidden,
   confine<Input extends Listing>(input: Input, client: Principal): Input {
+    if ((input.subject ?? client.subject) !== client.subject) demand(client, readingAll);
     return input.agent || client.may(readingAll) ? input : { ...input, subject: client.subject };
   },
   needs({ agent, workflow, subject }: Listing): [Need] {
