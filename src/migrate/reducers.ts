@@ -13,6 +13,7 @@ import { convertBarriers, MemoryBarriers } from './format-6/barriers.ts';
 import { convertLocks, MemoryLockReducer } from './format-6/locks.ts';
 import { convertNumbers, MemoryNumberReducer } from './format-6/numbers.ts';
 import { convertProposals, MemoryProposals } from './format-6/proposals.ts';
+import { ConvertingChannelsReducer } from './format-9/channels.ts';
 import { formatMachines } from './format-machine.ts';
 
 /** Returns the reducers that were in memory up to format 6, and are on rows since. */
@@ -63,6 +64,7 @@ export function inFormat(format: number, today: Reducers): Reducers {
     machines.define(formatMachines);
     machines.hasReservedSlots = format >= 7;
   }
+  if (format >= 10) return today.map((one) => (one.name === 'channels' ? new ConvertingChannelsReducer() : one));
   if (format >= 7) return today;
   const in6 = replaced(today, inMemoryUpTo6(today));
   if (format === 6) return in6;

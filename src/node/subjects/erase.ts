@@ -4,6 +4,7 @@ import type { Erasure, SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
+import { knownScope } from '../../migrate/format-9/endings.ts';
 import { notAHost, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Scope } from '../../work/ended-work.ts';
 import { progressSchema } from '../../work/endings/commands.ts';
@@ -15,8 +16,6 @@ const atOnce = 64;
 const undoMs = 10_000;
 const lookAgainMs = 200;
 const progressMs = 25;
-/** What validators of 0.4.0 do in the place of the scopes that they lack. They cannot spare a link's messages. */
-const scopesOfFormat9: Partial<Record<Scope, Scope>> = { requests: 'unstored', ban: 'all', alarms: 'all' };
 
 async function inPortions<T>(all: AsyncIterable<T> | Iterable<T>, act: (one: T) => Promise<unknown>): Promise<void> {
   const portion: T[] = [];
@@ -46,8 +45,7 @@ function withdrawCalls(inventory: Inventory, isMeant: (agent: string) => boolean
 export async function cancelWork(inventory: Inventory, scope: Scope): Promise<void> {
   const { parts, home, options } = inventory;
   const { client } = home.store;
-  const known = (await client.supports('debts', options)) ? scope : (scopesOfFormat9[scope] ?? scope);
-  if (await client.supports('endings', options)) await endInOrder(inventory, known);
+  if (await client.supports('endings', options)) await endInOrder(inventory, await knownScope(client, scope, options));
   else if (scope !== 'unstored') await cancelEach(inventory);
   if (scope === 'unstored') await withdrawCalls(inventory, (agent) => parts.definitions?.isStrict(agent) === true);
 }

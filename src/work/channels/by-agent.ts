@@ -2,15 +2,17 @@
 
 import { fieldOf } from '../../base/thrown-fields.ts';
 import type { Value } from '../../base/value.ts';
-import { endOfDelay, type RowContext, type RowReader, type Rows, table } from '../../protocols/store/declare.ts';
+import { type RowContext, type RowReader, type Rows, table } from '../../protocols/store/declare.ts';
 import { batchSize } from './commands.ts';
-import { agentsOf, delayed, ofGroup, type Parcel, parcels, payerOf, takeParcel, toSelf, writeParcel } from './rows.ts';
+import { agentsOf, delayed, ofGroup, type Parcel, parcels, payerOf, takeParcel, toSelf } from './rows.ts';
 
 /** For a deleted agent whose parcels to itself are still being dropped: the id of the last. */
 const droppedUpTo = table<[agent: string], number>('channels.droppedUpTo');
 
-/** The keys of the deadlines that go on with a long job. */
-export type Sweep = { readonly dropsOf: string } | { readonly listsAfter: number };
+/** The key of the deadline that drops the next portion. */
+export interface Dropping {
+  readonly dropsOf: string;
+}
 
 /**
  * Delayed messages that `inspect` shows of one agent: those that were sent first.
@@ -45,38 +47,10 @@ export function dropOwn(context: RowContext, agent: string): void {
   dropSome(context, agent);
 }
 
-export function sweep(context: RowContext, job: Sweep): void {
-  if ('dropsOf' in job) dropSome(context, job.dropsOf);
-  else listStored(context, job.listsAfter);
-}
-
-function goOn({ schedule, time }: RowContext, job: Sweep): void {
-  schedule({ at: time, key: JSON.stringify(job), kind: 'timer' }, ofGroup);
-}
-
-function dropSome(context: RowContext, agent: string): void {
-  const { rows } = context;
+export function dropSome({ rows, time, schedule }: RowContext, agent: string): void {
   const left = rows.range(toSelf, [agent], { from: [agent, rows.get(droppedUpTo, [agent]) ?? 0], reverse: true });
   const portion = left.take(batchSize).toArray();
   for (const [[, id]] of portion) takeParcel(rows, id);
   if (portion.length < batchSize) rows.delete(droppedUpTo, [agent]);
-  else goOn(context, { dropsOf: agent });
-}
-
-/** Lists a portion of the delayed parcels that an earlier format has stored. */
-export function listStored(context: RowContext, after: number): void {
-  const { rows, date } = context;
-  const portion = rows
-    .range(parcels, [], { after: [after] })
-    .take(batchSize)
-    .toArray();
-  for (const [[id], stored] of portion) {
-    if (stored.delay === undefined || endOfDelay(...stored.delay, context) <= date) continue;
-    const sender = fieldOf(fieldOf(stored.message, 'sender'), 'agent') as string | undefined;
-    const parcel = { sender, ...stored };
-    writeParcel(rows, id, parcel);
-    listByAgent(rows, id, parcel);
-  }
-  const [last] = portion[batchSize - 1] ?? [];
-  if (last !== undefined) goOn(context, { listsAfter: last[0] });
+  else schedule({ at: time, key: JSON.stringify({ dropsOf: agent } satisfies Dropping), kind: 'timer' }, ofGroup);
 }

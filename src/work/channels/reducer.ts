@@ -12,7 +12,6 @@
 import {
   type Answer,
   done,
-  type Features,
   type QuotaClass,
   type RowCommandContext,
   type RowContext,
@@ -22,7 +21,7 @@ import {
   type Rows,
   since,
 } from '../../protocols/store/declare.ts';
-import { dropOwn, listStored, type Sweep, sweep } from './by-agent.ts';
+import { type Dropping, dropOwn, dropSome } from './by-agent.ts';
 import {
   type ChannelCommand,
   type ChannelQuery,
@@ -91,20 +90,16 @@ export class ChannelsReducer implements RowReducer<ChannelCommand, ChannelQuery>
   expire({ key }: RowDeadline, context: RowContext): void {
     if (typeof key === 'number') checkDelay(context, key);
     else {
-      const job = JSON.parse(key) as Kept | Gap | Sweep;
+      const job = JSON.parse(key) as Kept | Gap | Dropping;
       if ('digest' in job) trim(context, job);
       else if ('until' in job) failCallsBefore(context, job);
-      else sweep(context, job);
+      else dropSome(context, job.dropsOf);
     }
   }
 
   redate(deadline: RowDeadline, context: RowContext): void {
     context.unschedule(deadline);
     this.expire(deadline, context);
-  }
-
-  upgraded(before: Features, context: RowContext): void {
-    if (context.features.delayIndex && !before.delayIndex) listStored(context, 0);
   }
 
   recovered(context: RowContext): void {

@@ -42,7 +42,7 @@ const call = {
 
 export const wireMessage = v.variant('kind', [
   v.object({ kind: v.literal('call'), ...call }),
-  /** A message whose user's work was ended. It is a kind of its own, so that an earlier release does not run it. */
+  /** A message whose user's work was ended. It is a kind of its own, because a peer ignores fields that it lacks. */
   v.object({ kind: v.literal('ended'), ...call, delayMs: whole(0, 2 ** 48) }),
   v.object({ kind: v.literal('cancel'), id: name, agent }),
   v.object({

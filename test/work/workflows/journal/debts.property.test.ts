@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { createReducers } from '../../../../src/agents/reducers.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
+import { inFormat } from '../../../../src/migrate/reducers.ts';
 import { CoordinationMachine } from '../../../../src/protocols/store/machine/machine.ts';
 import { decoded } from '../../../../src/work/workflows/failures.ts';
 import { runs } from '../../../simulation/seeds.ts';
@@ -13,7 +14,7 @@ const reducers = () => createReducers(() => true, []);
 
 class Machine extends CoordinationMachine {
   upgrade(): void {
-    this.convert(10, reducers(), {});
+    this.convert(10, inFormat(10, reducers()), {});
   }
 }
 
