@@ -4,7 +4,7 @@ import type { Erasure, SubjectItem } from '../../base/access/subjects.ts';
 import { ignoring } from '../../base/catching.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { knownScope } from '../../migrate/format-9/endings.ts';
+import { knownScope } from '../../migrate/ending-scopes.ts';
 import { notAHost, unwrap, useSchema } from '../../protocols/store/store.ts';
 import type { Scope } from '../../work/ended-work.ts';
 import { progressSchema } from '../../work/endings/commands.ts';
