@@ -44,7 +44,7 @@ def uses(routes):
         async def watched(**fixtures):
             answered, send = set(), Line.open
 
-            def spy(line, id, frame, receiver):
+            def spy(line, id, frame, receiver, **options):
                 route = re.search(rb'"op":"(.+?)"', frame)[1].decode()
 
                 def receive(reply):
