@@ -52,7 +52,7 @@ def uses(routes):
                         answered.add(route)
                     receiver(reply)
 
-                return send(line, id, frame, receive)
+                return send(line, id, frame, receive, **options)
 
             with patch.object(Line, "open", spy), patch.multiple(quorate.Mesh, request=None, subscribe=None):
                 await test(**fixtures)

@@ -18,7 +18,7 @@ import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import { decodeStable } from '../../protocols/pbft/encoding.ts';
 import { defineGroup, type GroupDefinition } from '../../protocols/store/group/definition.ts';
 import { isDamage } from '../../storage/chunk-store.ts';
-import { lockDataDir, namesInDataDir } from '../../storage/data-dir.ts';
+import { checkLayout, lockDataDir, namesInDataDir } from '../../storage/data-dir.ts';
 import type { Cipher } from '../../storage/encryption/cipher.ts';
 import { cipherOfDirectory } from '../../storage/encryption/directory-key.ts';
 import { type EncryptionOptions, encryptionKeyArgument, readEncryptionKeys } from '../../storage/encryption/keys.ts';
@@ -185,6 +185,8 @@ export async function restoreDataDir(
     }
     const cipher = await openNewDataDir(dataDir, keys);
     await restoreStores(file, data, dataDir, isNew, cipher);
+    // The layout comes before the epoch, as at a start. An encrypted directory has it already.
+    if (cipher === undefined) await checkLayout(dataDir);
     // The device may boot with a clock that is behind the epochs of its earlier processes.
     await nextEpoch(dataDir);
     // Write the key last, so that an interrupted restore leaves no usable node.

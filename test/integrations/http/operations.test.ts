@@ -114,7 +114,7 @@ it('starts, signals, approves and reads runs', async () => {
   await api.ok('workflows/cancel', { id: again.id });
   expect(await api.ask('workflows/result', { id: again.id })).toMatchObject({ status: 424 });
   expect(await api.ok('workflows/list')).toHaveLength(2);
-  expect(await api.ok('workflows/delete', { ended: true })).toEqual({ deleted: 2, kept: 0 });
+  expect(await api.ok('workflows/delete', { ended: true })).toMatchObject({ deleted: 2, kept: 0, spared: [] });
   expect(await api.ok('workflows/start', { workflow: 'pubish' })).toMatchObject({ defined: ['publish'] });
 });
 

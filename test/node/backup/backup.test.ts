@@ -80,7 +80,14 @@ it('has no validator vote that may have promised more since', async () => {
     await expect(alone).rejects.toMatchObject(refused('there were others'));
     const { id } = await restoreDataDir(file, path(`${name} new`), { validator: 'new' });
     expect([first.id, second.id]).not.toContain(id);
-    expect((await readdir(path(`${name} new`))).sort()).toEqual(['feeds.log', 'node.key', 'node.lock', 'validators']);
+    expect((await readdir(path(`${name} new`))).sort()).toEqual([
+      'feeds.log',
+      'layout',
+      'node.epoch',
+      'node.key',
+      'node.lock',
+      'validators',
+    ]);
   }
 });
 
