@@ -14,6 +14,7 @@ import { convertLocks, MemoryLockReducer } from './format-6/locks.ts';
 import { convertNumbers, MemoryNumberReducer } from './format-6/numbers.ts';
 import { convertProposals, MemoryProposals } from './format-6/proposals.ts';
 import { ConvertingChannelsReducer } from './format-9/channels.ts';
+import { Format9TasksReducer } from './format-9/tasks.ts';
 import { formatMachines } from './format-machine.ts';
 
 /** Returns the reducers that were in memory up to format 6, and are on rows since. */
@@ -65,8 +66,9 @@ export function inFormat(format: number, today: Reducers): Reducers {
     machines.hasReservedSlots = format >= 7;
   }
   if (format >= 10) return today.map((one) => (one.name === 'channels' ? new ConvertingChannelsReducer() : one));
-  if (format >= 7) return today;
-  const in6 = replaced(today, inMemoryUpTo6(today));
+  const in9 = today.map((one) => (one.name === 'tasks' ? new Format9TasksReducer() : one));
+  if (format >= 7) return in9;
+  const in6 = replaced(in9, inMemoryUpTo6(today));
   if (format === 6) return in6;
   return replaced(in6, inMemoryUpTo5()).filter((reducer) => !isOnRows(reducer));
 }

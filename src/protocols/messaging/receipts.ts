@@ -3,7 +3,7 @@
  * limit. The idempotency key of such a message is called its ticket.
  *
  * A node sends these messages to an agent one at a time, in the order of their numbers. So the receiver needs to store
- * only the last one, because all earlier ones have ended.
+ * only the last one, because all earlier ones of that epoch have ended.
  */
 import type { QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';

@@ -21,6 +21,7 @@ import type { Sent, Store } from '../../protocols/store/store.ts';
 import { givenName, isRetryable } from '../../protocols/store/store.ts';
 import type { DeliveryNotes } from './delivery-notes.ts';
 import { type OutboxStore, ownerOfOutbox, type StoredMessage } from './outbox-store.ts';
+import { overtakenText } from './shared-receipts.ts';
 
 /**
  * After a partition, the former host of an agent may become reachable this much later than the new one; a guess.
@@ -131,7 +132,7 @@ export class Delivery {
           : { kind: 'tasks.finish', ...done, result: encodeLarge('A result', value) };
       const command = { ...sending.command, queue, ...(owner === undefined && { sent: number }) };
       const options = { need: kind === 'task' ? 'new' : 'open', signal } as const;
-      accepted(await store.client.submit(command, options), errorMessages);
+      accepted(await store.client.submit(command, options), { ...errorMessages, CONFLICT: () => overtakenText(queue) });
       return true;
     } catch (error) {
       if (isRetryable(error)) return false;

@@ -149,6 +149,10 @@ function failureFields({ message, cause }: QuorateError): Value[] {
   return cause === undefined ? [text] : [text, describeThrown(cause, maxCauseBytes)];
 }
 
+/** Explains why a message is refused whose node has sent one with a later epoch. That need not have known of it. */
+export const overtakenText = (to: string): string =>
+  `The outbox entry for '${to}' was refused, because a later process of its node has sent there. The node's disk may be an older copy: set its clock and restart it. Check whether the entry arrived earlier before you send it again.`;
+
 /** Returns the outcome of the message, if the receipt is for this message or a later one. */
 function outcomeIn(receipt: unknown, number: MessageNumber, agent: AgentId): HandlerOutcome | undefined {
   const { success, output } = v.safeParse(receiptSchema, receipt);
@@ -156,6 +160,7 @@ function outcomeIn(receipt: unknown, number: MessageNumber, agent: AgentId): Han
   const [epoch, last, error, thrown] = output;
   const order = compareNumbers(number, [epoch, last]);
   if (order > 0) return undefined;
+  if (number[0] < epoch) return { error: new QuorateError('HANDLER_FAILED', overtakenText(agent), { agent }) };
   if (order < 0 || error === undefined) return { value: undefined };
   const cause = thrown === undefined ? undefined : reviveThrown(thrownIn(thrown));
   return { error: new QuorateError('HANDLER_FAILED', error, { agent }, { cause }) };

@@ -53,7 +53,7 @@ const numbers = fc.tuple(fc.nat(3), fc.nat(5));
 const senders = fc.constantFrom(till, other);
 const agents = fc.constantFrom('a', 'b');
 
-test('a message has ended when it or a later one of its sender has, for that agent, also after a restart', () => {
+test('a receipt confirms the earlier messages of its epoch, and refuses those of earlier epochs, also after a restart', () => {
   const step = fc.record({ number: numbers, from: senders, agent: agents, restarts: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step), (steps) => {
@@ -62,10 +62,13 @@ test('a message has ended when it or a later one of its sender has, for that age
       let receipts = receiptsOver(entries);
       for (const one of steps) {
         const { number, from, agent, restarts } = one;
-        const isOver = ended.some(
+        const later = ended.filter(
           (former) => former.from === from && former.agent === agent && compareNumbers(number, former.number) <= 0,
         );
-        expect(receipts.find(message(number, one))).toEqual(isOver ? { value: undefined } : undefined);
+        const found = receipts.find(message(number, one));
+        if (later.some((former) => former.number[0] > number[0]))
+          expect(found).toHaveProperty('error.code', 'HANDLER_FAILED');
+        else expect(found).toEqual(later.length > 0 ? { value: undefined } : undefined);
         receipts.keep(message(number, one), { value: 'a reply' });
         ended.push(one);
         if (!restarts) continue;
@@ -86,7 +89,7 @@ test('what went wrong is told again for the last message', () => {
 test('other nodes are believed only where the sender names them', () => {
   const entries = new Seen();
   const receipts = receiptsOver(entries);
-  entries.say(other, `applied ${till} a`, [9, 9]);
+  entries.say(other, `applied ${till} a`, [1, 9]);
   expect(receipts.find(message([1, 1]))).toBeUndefined();
   expect(receipts.find(message([1, 1], { former: [other] }))).toEqual({ value: undefined });
   expect(receipts.find(message([10, 1], { former: [other] }))).toBeUndefined();

@@ -15,7 +15,13 @@ const sent = table<[sender: string], readonly [...Sequence, until: number]>('tas
 
 export function wasSent(rows: RowReader, node: NodeId, queue: string, [epoch, count]: Sequence): boolean {
   const last = rows.get(sent, [`${node} ${queue}`]);
-  return last !== undefined && (epoch < last[0] || (epoch === last[0] && count <= last[1]));
+  return last !== undefined && epoch === last[0] && count <= last[1];
+}
+
+/** Returns whether the node has sent with a later epoch. That proves nothing, as its disk may be an older copy. */
+export function isOvertaken(rows: RowReader, node: NodeId, queue: string, [epoch]: Sequence): boolean {
+  const last = rows.get(sent, [`${node} ${queue}`]);
+  return last !== undefined && epoch < last[0];
 }
 
 export function noteSent(context: RowContext, node: NodeId, queue: string, sequence: Sequence): void {

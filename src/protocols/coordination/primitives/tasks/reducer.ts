@@ -13,12 +13,13 @@ import type {
 import { type Answer, done, onSession, type Payer } from '../../../store/declare.ts';
 import { add } from './adding.ts';
 import { type CommandOf, type TaskCommand, type TaskQuery, taskCommands, taskQueries } from './commands.ts';
-import { forgetAdded, forgetSent, noteSent, wasSent } from './deduplication.ts';
+import { forgetAdded, forgetSent, isOvertaken, noteSent, wasSent } from './deduplication.ts';
 import { continueSpread, giveUp } from './dependencies.ts';
 import { exchange } from './exchange.ts';
 import { freeSlot, pause, review, setLimits } from './limits.ts';
 import { answerTo } from './queries.ts';
 import { deadlineIn } from './queue.ts';
+import { refused } from './refusals.ts';
 import { deleteEnded, deleteOne, hasChosenKey, setRetention, sweep } from './retention.ts';
 import { assignAll } from './scheduler.ts';
 import { TaskStore } from './store.ts';
@@ -76,6 +77,7 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
     const { client } = context;
     const sent = 'sent' in command ? command.sent : undefined;
     if (sent !== undefined && wasSent(context.rows, client, command.queue, sent)) return done();
+    if (sent !== undefined && isOvertaken(context.rows, client, command.queue, sent)) return this.answerOvertaken();
     if (command.kind === 'tasks.add')
       for (const { subject, hasBegun } of command.tasks) if (!hasBegun) context.limitTo(subject);
     return during(context, (store) => {
@@ -84,6 +86,10 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
       if (sent !== undefined) noteSent(context, client, command.queue, sent);
       return answer;
     });
+  }
+
+  protected answerOvertaken(): Answer {
+    return refused('CONFLICT', { reason: 'overtaken' });
   }
 
   query(query: TaskQuery, rows: RowReader): Answer {

@@ -10,5 +10,5 @@ export const { accepted, refused, tooMany } = defineRefusals({
     'too-far-ahead': 'notBefore is too far in the future',
     'replace-after': 'a task cannot have both replace and after',
   },
-  handled: ['expired', 'withdrawn', 'unknown', 'needed'],
+  handled: ['expired', 'withdrawn', 'unknown', 'needed', 'overtaken'],
 });

@@ -58,7 +58,7 @@ const eventsOf = ({ machine }: Replica): unknown =>
     });
 
 function compare(all: readonly Step[], convertAt: number): void {
-  const [old, rows] = [new Replica({ format: 5 }), new Replica({ format: convertAt < 0 ? 6 : 5 })];
+  const [old, rows] = [new Replica({ format: 5 }), new Replica({ format: convertAt < 0 ? 9 : 5 })];
   // Format 5 orders the deadlines of one instant by their text, which is by number only for numbers of one length.
   for (const { machine } of [old, rows]) machine.skipTo(100_000);
   all.forEach((step, at) => {

@@ -210,8 +210,8 @@ describe('what a node repeats until it has an answer', () => {
     expect(queue.get('order-5,1')).toBeUndefined();
     const { machine } = queue;
     machine.restore(machine.snapshot());
-    order([5, 1]);
-    order([4, 9]);
+    expect(order([5, 1])).toEqual([undefined]);
+    expect(order([4, 9])).toEqual(['CONFLICT', { reason: 'overtaken' }]);
     expect(queue.get('order-5,1')).toBeUndefined();
     expect(queue.get('order-4,9')).toBeUndefined();
     order([5, 1], 'other');

@@ -4,11 +4,11 @@ import { decodePayload, encodePayload } from '../../../../../src/base/encoding/c
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
 import { TasksReducer as Format5Reducer } from '../../../../../src/migrate/format-5/tasks/reducer.ts';
+import { Format9TasksReducer } from '../../../../../src/migrate/format-9/tasks.ts';
 import { converters, loadMigrations } from '../../../../../src/migrate/reducers.ts';
 import type { TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { TaskGroupStatus } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
-import { newestFormat } from '../../../../../src/protocols/store/machine/formats.ts';
 import { maxAnswerBytes } from '../../../../../src/protocols/store/machine/limits.ts';
 import { CoordinationMachine, rowsRootOf } from '../../../../../src/protocols/store/machine/machine.ts';
 import type { Usage } from '../../../../../src/protocols/store/machine/storage-reducer.ts';
@@ -25,7 +25,7 @@ export type Told = readonly [Value] | readonly [code: string, data: Fields];
 
 class Machine extends CoordinationMachine {
   toRows(): void {
-    this.convert(newestFormat, [new TasksReducer()], converters);
+    this.convert(9, [new Format9TasksReducer()], converters);
   }
 }
 
@@ -40,13 +40,18 @@ const newTask = (key: string, fields: Fields = {}): Fields => ({
   ...fields,
 });
 
+const reducers = { 5: Format5Reducer, 9: Format9TasksReducer, 10: TasksReducer };
+
 export class Replica {
   readonly machine: Machine;
   time = 1_000_000;
   #seq = 0;
 
-  constructor({ format = 6, quotaBytes }: { readonly format?: 5 | 6; readonly quotaBytes?: number } = {}) {
-    this.machine = new Machine([format === 5 ? new Format5Reducer() : new TasksReducer()], undefined, { quotaBytes });
+  constructor({
+    format = 10,
+    quotaBytes,
+  }: { readonly format?: keyof typeof reducers; readonly quotaBytes?: number } = {}) {
+    this.machine = new Machine([new reducers[format]()], undefined, { quotaBytes });
   }
 
   /** Runs a command as a batch of its own. Only 'val' is a validator. */
