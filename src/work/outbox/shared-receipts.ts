@@ -149,7 +149,7 @@ function failureFields({ message, cause }: QuorateError): Value[] {
   return cause === undefined ? [text] : [text, describeThrown(cause, maxCauseBytes)];
 }
 
-/** Explains why a message is refused whose node has sent one with a later epoch. That need not have known of it. */
+/** The error text for a message from an earlier epoch than the last one that its receiver has seen. */
 export const overtakenText = (to: string): string =>
   `The outbox entry for '${to}' was refused, because a later process of its node has sent there. The node's disk may be an older copy: set its clock and restart it. Check whether the entry arrived earlier before you send it again.`;
 

@@ -18,7 +18,7 @@ export function wasSent(rows: RowReader, node: NodeId, queue: string, [epoch, co
   return last !== undefined && epoch === last[0] && count <= last[1];
 }
 
-/** Returns whether the node has sent with a later epoch. That proves nothing, as its disk may be an older copy. */
+/** Returns whether the node has used a later epoch. The command may still be new, if the disk is an older copy. */
 export function isOvertaken(rows: RowReader, node: NodeId, queue: string, [epoch]: Sequence): boolean {
   const last = rows.get(sent, [`${node} ${queue}`]);
   return last !== undefined && epoch < last[0];
